@@ -5,6 +5,10 @@ use std::{
     hash::{Hash, Hasher},
 };
 
+use serde_json::Value;
+
+use crate::Fault;
+
 /// The four headers that the relay sets on a forwarded row; a received header of the same name is replaced.
 pub const RELAY_HEADERS: [&str; 4] = ["x-inbox-id", "x-source", "x-idempotency-key", "X-Correlation-Id"];
 
@@ -86,9 +90,34 @@ pub fn set(headers: &mut Vec<(String, String)>, name: &str, value: impl Into<Str
     headers.push((name.to_owned(), value.into()));
 }
 
+/// Reads the `headers` column. A value that is not a string becomes its JSON text, and a null is skipped.
+///
+/// # Errors
+/// The column is not a JSON object, so the message can never be sent (contract 2.1).
+pub fn parse(column: &str) -> Result<Vec<(String, String)>, Fault> {
+    const EXPECTED: &str = "the headers column must be a JSON object of strings";
+    let parsed =
+        serde_json::from_str(column).map_err(|error| Fault::refused("headers", format!("{EXPECTED}: {error}")))?;
+    let Value::Object(object) = parsed else { return Err(Fault::refused("headers", EXPECTED)) };
+    let pairs = object.into_iter().filter_map(|(name, value)| match value {
+        Value::Null => None,
+        Value::String(text) => Some((name, text)),
+        other => Some((name, other.to_string())),
+    });
+    Ok(pairs.collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn headers_of_other_types_are_sent_as_json_text() {
+        let parsed = parse(r#"{"a":"x","n":12345678901234567890,"b":true,"o":{"k":[1]},"gone":null}"#).unwrap();
+        let expected = [("a", "x"), ("n", "12345678901234567890"), ("b", "true"), ("o", r#"{"k":[1]}"#)];
+        assert_eq!(parsed, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        assert!(parse("[]").is_err() && parse("nonsense").is_err());
+    }
 
     #[test]
     fn later_headers_replace_earlier_ones_however_many_there_are() {

@@ -16,6 +16,7 @@ pub mod lane;
 pub mod message;
 pub mod pattern;
 pub mod ports;
+pub mod rate;
 pub mod redact;
 pub mod retry;
 pub mod secret;

@@ -50,22 +50,32 @@ pub struct Backoff {
 }
 
 impl Backoff {
+    /// From `first`, doubling up to `longest`.
+    pub const fn new(first: Duration, longest: Duration) -> Self {
+        Self { first, longest, failures: 0 }
+    }
+
     /// Between connections. The contract allows up to 30 s (7.5); 10 s is chosen so that messages flow again within 15 s
     /// after the server is back, however long it was unavailable.
     pub const fn connecting() -> Self {
-        Self { first: Duration::from_secs(1), longest: Duration::from_secs(10), failures: 0 }
+        Self::new(Duration::from_secs(1), Duration::from_secs(10))
     }
 
     /// After a failed store: 1 s doubling to 60 s (contract 6.7).
     pub const fn storing() -> Self {
-        Self { first: Duration::from_secs(1), longest: Duration::from_secs(60), failures: 0 }
+        Self::new(Duration::from_secs(1), Duration::from_secs(60))
     }
 
     /// The pause after one more failure: up to a quarter longer than its nominal length, never above the longest.
     pub fn pause(&mut self) -> Duration {
+        self.pause_with(&mut rand::rng())
+    }
+
+    /// The same, with jitter from a given generator.
+    pub fn pause_with(&mut self, rng: &mut impl Rng) -> Duration {
         let nominal = self.first.saturating_mul(1 << self.failures.min(16));
         self.failures = self.failures.saturating_add(1);
-        nominal.mul_f64(1.0 + rand::rng().random_range(0.0..=0.25)).min(self.longest)
+        nominal.mul_f64(1.0 + rng.random_range(0.0..=0.25)).min(self.longest)
     }
 
     /// After a success.

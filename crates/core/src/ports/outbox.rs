@@ -146,6 +146,24 @@ impl FoundRow {
     }
 }
 
+impl From<&OutboxRow> for FoundRow {
+    /// A row that was read is in its queue, so it counts as not merely scheduled.
+    fn from(row: &OutboxRow) -> Self {
+        Self {
+            position: row.position(),
+            version: row.version(),
+            lane: row.lane,
+            topic: row.topic.clone(),
+            key: row.key.clone(),
+            destination: row.destination.clone(),
+            parent_id: row.parent_id,
+            crashes: row.crashes,
+            is_scheduled: false,
+            due_in_us: row.due_in_us,
+        }
+    }
+}
+
 /// Answer of a poll.
 #[derive(Debug, Clone, Default)]
 pub struct Polled {

@@ -5,39 +5,28 @@ use std::{
     time::Duration,
 };
 
+use queuebox_core::rate::TokenBucket;
 use tokio::time::Instant;
 
 /// Saves up at most a minute's worth of requests.
-pub(super) struct RateLimit {
-    per_minute: f64,
-    bucket: Mutex<Bucket>,
-}
-
-struct Bucket {
-    tokens: f64,
-    filled: Instant,
-}
+pub(super) struct RateLimit(Mutex<TokenBucket>);
 
 impl RateLimit {
     pub(super) fn new(per_minute: u32) -> Self {
         let per_minute = f64::from(per_minute);
-        Self { per_minute, bucket: Mutex::new(Bucket { tokens: per_minute, filled: Instant::now() }) }
+        Self(Mutex::new(TokenBucket::new(per_minute / 60.0, per_minute, Instant::now().into())))
     }
 
     /// Takes a token, or returns after what time there will be one. `workers` share the limit.
     pub(super) fn take(&self, workers: usize) -> Result<(), Duration> {
-        let per_minute = self.per_minute / f64::from(u32::try_from(workers).unwrap_or(u32::MAX).max(1));
-        let per_second = per_minute / 60.0;
-        let now = Instant::now();
-        let mut bucket = self.bucket.lock().unwrap_or_else(PoisonError::into_inner);
-        let grown = now.saturating_duration_since(bucket.filled).as_secs_f64() * per_second;
-        bucket.tokens = (bucket.tokens + grown).min(per_minute.max(1.0));
-        bucket.filled = now;
-        if bucket.tokens >= 1.0 {
-            bucket.tokens -= 1.0;
-            return Ok(());
+        let mut bucket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now().into();
+        bucket.set_share(1.0 / workers.max(1) as f64, now);
+        if let Some(wait) = bucket.wait(now) {
+            return Err(wait);
         }
-        Err(Duration::try_from_secs_f64((1.0 - bucket.tokens) / per_second).unwrap_or(Duration::from_secs(60)))
+        bucket.take(now);
+        Ok(())
     }
 }
 
