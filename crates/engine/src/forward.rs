@@ -23,29 +23,31 @@ use std::{
 
 use queuebox_core::{
     Fault, LaneSet, Uuid,
-    headers::RELAY_HEADERS,
     message::{DeadCode, Forward, PushRow},
     ports::{Fence, Inbox, inbox::Forwarded},
     retry::RetrySchedule,
     template::Template,
 };
-use serde_json::{Map, Value};
 use tokio::{
     sync::{Notify, watch},
     time::Instant,
 };
 use tokio_util::sync::CancellationToken;
 
-use self::refused::RefusedRows;
+use self::{
+    outbox_row::{Topic, forwarded_headers, topic},
+    parked::{PARKED_MAX, Parked},
+    refused::RefusedRows,
+};
 use crate::{
-    attributes::{KEY_CHARACTERS_MAX, Warnings},
+    attributes::Warnings,
     ids::Ids,
     inbox_observer::{InboxEvent, InboxObserver},
-    intake::render_topic,
-    json,
     spans::{self, Begin, Span, Step, Tracer},
 };
 
+mod outbox_row;
+mod parked;
 mod refused;
 
 /// What this worker owns of the inbox.
@@ -109,9 +111,6 @@ const QUICK: Duration = Duration::from_millis(5);
 /// Longest wait while the database fails.
 const FAILING_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Rows that are left alone at most; behind this many of them a pass may find nothing else.
-const PARKED_MAX: usize = 20_000;
-
 /// Parked rows are looked at again after this time, unless their retry comes earlier.
 const PARKED_FOR: Duration = Duration::from_secs(30);
 
@@ -126,39 +125,6 @@ pub struct Relay {
     refused: RefusedRows,
     /// Sources that are not configured, and until when that is known.
     unknown_sources: HashMap<String, Instant>,
-}
-
-/// Rows that cannot be forwarded as things are, and those that wait behind one of them, until when: a row that is held holds the later
-/// ones of its aggregate, and nothing else (contract 4).
-#[derive(Debug, Default)]
-struct Parked {
-    rows: HashMap<Uuid, Instant>,
-    aggregates: HashMap<String, Instant>,
-}
-
-impl Parked {
-    /// Until when an earlier row of its aggregate is held. Rows are read in order, so the earlier one is always met first.
-    fn holds(&self, row: &PushRow) -> Option<Instant> {
-        self.aggregates.get(row.aggregate_id.as_deref()?).copied()
-    }
-
-    /// False when too many rows are left alone already.
-    fn add(&mut self, row: &PushRow, until: Instant) -> bool {
-        if let Some(aggregate) = row.aggregate_id.clone().filter(|aggregate| !aggregate.is_empty()) {
-            self.aggregates.insert(aggregate, until);
-        }
-        let has_room = self.rows.len() < PARKED_MAX;
-        if has_room {
-            self.rows.insert(row.id, until);
-        }
-        has_room
-    }
-
-    /// Lets go of what is to be looked at again.
-    fn expire(&mut self, now: Instant) {
-        self.rows.retain(|_, until| *until > now);
-        self.aggregates.retain(|_, until| *until > now);
-    }
 }
 
 /// How a pass went.
@@ -302,7 +268,7 @@ impl Relay {
                 moved |= self.park(row, until);
                 continue;
             }
-            match self.topic(row) {
+            match topic(row, &self.config.topics) {
                 Topic::Is(topic) => {
                     let outbox_id = self.parts.ids.next();
                     batch.push((row, Forward { inbox_id: row.id, outbox_id, topic, headers: forwarded_headers(row) }));
@@ -475,33 +441,6 @@ impl Relay {
         }
     }
 
-    /// The stored topic, else the template's of the row's source.
-    fn topic(&self, row: &PushRow) -> Topic {
-        if let Some(topic) = &row.topic {
-            return Topic::Is(topic.clone());
-        }
-        let Some(template) = self.config.topics.get(&row.source) else { return Topic::Unknown };
-        let topic = render_topic(template, &row.source, row.event_type.as_deref());
-        match topic.chars().count() {
-            0 => Topic::Unusable(
-                DeadCode::EmptyTopic,
-                format!(
-                    "the topic template {:?} of source {} is empty for this message",
-                    template.as_str(),
-                    row.source
-                ),
-            ),
-            length if length > KEY_CHARACTERS_MAX => Topic::Unusable(
-                DeadCode::BadTopic,
-                format!("the topic must have at most {KEY_CHARACTERS_MAX} characters, found {length}"),
-            ),
-            _ if topic.contains('\0') => {
-                Topic::Unusable(DeadCode::BadTopic, "the topic must not contain the character U+0000".to_owned())
-            }
-            _ => Topic::Is(topic),
-        }
-    }
-
     /// Leaves a row alone for a while; true when others may be read in its place.
     fn park(&mut self, row: &PushRow, until: Instant) -> bool {
         let parked = self.parked.add(row, until);
@@ -538,67 +477,5 @@ impl Relay {
 
     fn healthy(&self) {
         self.health.send_if_modified(|health| health.failure.take().is_some());
-    }
-}
-
-enum Topic {
-    Is(String),
-    Unusable(DeadCode, String),
-    Unknown,
-}
-
-/// The stored headers, then the four that only the relay sets (contract 8). Stored values that are no text go as JSON text,
-/// null ones not at all; what is no object at all counts as none.
-fn forwarded_headers(row: &PushRow) -> String {
-    let stored: Map<String, Value> = serde_json::from_str(&row.headers).unwrap_or_default();
-    let is_ours = |name: &str| RELAY_HEADERS.iter().any(|ours| ours.eq_ignore_ascii_case(name));
-    let mut headers: Vec<(String, String)> = stored
-        .into_iter()
-        .filter(|(name, value)| !is_ours(name) && !value.is_null())
-        .map(|(name, value)| match value {
-            Value::String(text) => (name, text),
-            other => (name, other.to_string()),
-        })
-        .collect();
-    let [inbox_id, source, idempotency_key, correlation_id] = RELAY_HEADERS.map(str::to_owned);
-    headers.push((inbox_id, row.id.to_string()));
-    headers.push((source, row.source.clone()));
-    headers.push((idempotency_key, row.idempotency_key.clone()));
-    headers.extend(row.correlation_id.clone().map(|id| (correlation_id, id)));
-    json::object_of_strings(&headers)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// conformance 36
-    #[test]
-    fn sender_cannot_set_relay_headers() {
-        let row = PushRow {
-            id: Uuid::nil(),
-            source: "github".into(),
-            idempotency_key: "d-42".into(),
-            aggregate_id: None,
-            event_type: None,
-            topic: None,
-            headers: r#"{"a":"1","X-Inbox-ID":"evil","X-SOURCE":"evil","x-idempotency-key":"evil","x-correlation-id":"evil","n":5,"z":null}"#
-                .into(),
-            correlation_id: Some("c".into()),
-            trace_parent: None,
-            crashes: 0,
-        };
-        let id = Uuid::nil();
-        assert_eq!(
-            forwarded_headers(&row),
-            format!(
-                r#"{{"a":"1","n":"5","x-inbox-id":"{id}","x-source":"github","x-idempotency-key":"d-42","X-Correlation-Id":"c"}}"#
-            )
-        );
-        let bare = PushRow { headers: "[]".into(), correlation_id: None, ..row };
-        assert_eq!(
-            forwarded_headers(&bare),
-            format!(r#"{{"x-inbox-id":"{id}","x-source":"github","x-idempotency-key":"d-42"}}"#)
-        );
     }
 }

@@ -1,0 +1,139 @@
+use proptest::prelude::*;
+
+use super::*;
+
+fn check(text: &str) -> Result<(), Unusable> {
+    scan(text.as_bytes(), Limits::default(), &mut ())
+}
+
+fn nested(levels: usize) -> String {
+    format!("{}{}", "[".repeat(levels), "]".repeat(levels))
+}
+
+#[test]
+fn json_is_json() {
+    for text in
+        ["{}", " [ ] ", "1", "-0.5e+10", "\"\\u00e9\"", "null", "[1,{\"a\":[true,false,null]}]\n", "\"\\ud83d\\ude00\""]
+    {
+        assert_eq!(check(text), Ok(()), "{text}");
+    }
+}
+
+#[test]
+fn what_is_no_json_is_told_where() {
+    for (text, offset) in [
+        ("", 0),
+        ("{", 1),
+        ("{\"a\"}", 4),
+        ("[1,]", 3),
+        ("01", 1),
+        ("1.", 2),
+        ("tru", 0),
+        ("{} x", 3),
+        ("[1}", 2),
+        ("\"a\u{1}\"", 2),
+    ] {
+        assert_eq!(check(text), Err(Unusable::NotJson { offset }), "{text}");
+    }
+    assert_eq!(scan(b"\"\xff\"", Limits::default(), &mut ()), Err(Unusable::NotJson { offset: 1 }));
+}
+
+/// case D23
+#[test]
+fn what_no_database_stores_is_unusable() {
+    assert_eq!(check(r#"{"id":"n1","s":"a\u0000b"}"#), Err(Unusable::Nul));
+    assert_eq!(check(r#"{"id":"n2","a\u0000":1}"#), Err(Unusable::Nul));
+    assert_eq!(check(r#"{"id":"n3","s":"\ud800"}"#), Err(Unusable::LoneSurrogate));
+    assert_eq!(check(r#"["\ude00\ud83d"]"#), Err(Unusable::LoneSurrogate));
+    assert_eq!(check(r#"["\ud83d\u0041"]"#), Err(Unusable::LoneSurrogate));
+    assert_eq!(check(&nested(100)), Ok(()));
+    assert_eq!(check(&nested(101)), Err(Unusable::TooDeep { depth_max: 100 }));
+    assert!(matches!(check(r#"["\u0000""#), Err(Unusable::NotJson { .. })), "no JSON wins");
+}
+
+#[test]
+fn a_million_levels_overflow_nothing() {
+    assert_eq!(check(&nested(1_000_000)), Err(Unusable::TooDeep { depth_max: 100 }));
+}
+
+#[test]
+fn mysql_refuses_numbers_that_it_would_change() {
+    let limits = Limits { numbers: NumberRule::IntegerOrDouble, ..Limits::default() };
+    for number in ["18446744073709551615", "-9223372036854775808", "1.10", "1e3"] {
+        assert_eq!(scan(number.as_bytes(), limits, &mut ()), Ok(()), "{number}");
+    }
+    for number in ["18446744073709551616", "0.12345678901234567890123", "1e400"] {
+        assert!(matches!(scan(number.as_bytes(), limits, &mut ()), Err(Unusable::NumberChanges { .. })), "{number}");
+    }
+}
+
+/// Collects every name and text that the scan meets.
+#[derive(Default)]
+struct Texts(Vec<String>);
+
+impl<'a> Sink<'a> for Texts {
+    fn name(&mut self, name: Text<'a>) {
+        self.0.push(name.decoded().into_owned());
+    }
+    fn scalar(&mut self, value: Scalar<'a>) {
+        if let Scalar::Text(text) = value {
+            self.0.push(text.decoded().into_owned());
+        }
+    }
+    fn open(&mut self, _: bool) {}
+    fn close(&mut self, _: bool) {}
+}
+
+#[test]
+fn escapes_are_resolved() {
+    let mut texts = Texts::default();
+    scan(br#"{"a\u00e9\n":"\ud83d\ude00\/\\\"\b\f\r\t"}"#, Limits::default(), &mut texts).unwrap();
+    assert_eq!(texts.0, ["aé\n", "😀/\\\"\u{8}\u{c}\r\t"]);
+}
+
+/// Texts that are nearly JSON.
+fn nearly_json() -> impl Strategy<Value = String> {
+    let piece = prop_oneof![
+        Just("{"),
+        Just("}"),
+        Just("["),
+        Just("]"),
+        Just(","),
+        Just(":"),
+        Just("\"a\""),
+        Just("\"\\u0041\""),
+        Just("1"),
+        Just("-"),
+        Just("0.5"),
+        Just("e3"),
+        Just("true"),
+        Just("null"),
+        Just(" "),
+        Just("\\"),
+        Just("\""),
+        Just("\\ud83d\\ude00"),
+        Just("é"),
+    ];
+    proptest::collection::vec(piece, 0..12).prop_map(|pieces| pieces.concat())
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(400))]
+
+    #[test]
+    fn agrees_with_serde(text in nearly_json()) {
+        let theirs = serde_json::from_str::<&serde_json::value::RawValue>(&text).is_ok();
+        let ours = !matches!(check(&text), Err(Unusable::NotJson { .. }));
+        prop_assert_eq!(ours, theirs, "{}", text);
+    }
+
+    #[test]
+    fn reads_what_serde_wrote(name in any::<String>(), value in any::<String>()) {
+        let text = serde_json::json!({ name.clone(): [value.clone()] }).to_string();
+        let mut texts = Texts::default();
+        match scan(text.as_bytes(), Limits::default(), &mut texts) {
+            Ok(()) => prop_assert_eq!(texts.0, vec![name, value]),
+            Err(problem) => prop_assert!(problem == Unusable::Nul && (name.contains('\0') || value.contains('\0'))),
+        }
+    }
+}
