@@ -102,9 +102,12 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
     let known = (parts.sources)();
     found.extend(parts.relay.sources.iter().filter_map(|source| self::source(source, &known)));
     for destination in &parts.relay.destinations {
-        let seen = state.driver.destinations.iter().find(|seen| seen.name == destination.name);
+        let seen = state.dispatcher.destinations.iter().find(|seen| seen.name == destination.name);
         found.extend(seen.and_then(|seen| self::destination(destination, seen, state)));
         found.extend(paused(destination, seen));
+    }
+    if let (Some(refused), None) = (&state.dispatcher.refused, &state.dispatcher.failing) {
+        found.push(Cause::new("Database refusing to update outbox messages", refused));
     }
     if found.is_empty() {
         found.extend(late(state));
@@ -150,7 +153,7 @@ fn database(database: &checked::Database, state: &WorkerState, unreachable: Opti
         return Some(Cause::new(format!("{name} unavailable"), why).since(state.lease.answered_at).down(&all));
     }
     let lease = state.lease.failing.as_deref().map(|why| (why, state.lease.answered_at));
-    match lease.or_else(|| Some((state.driver.failing.as_deref()?, None))) {
+    match lease.or_else(|| Some((state.dispatcher.failing.as_deref()?, None))) {
         Some((why, since)) => Some(Cause::new(format!("{name} failing"), why).since(since).down(&["outbox-poller"])),
         None if state.lease.fence.is_none() => {
             let why = format!("{name} has not confirmed it yet");
@@ -294,7 +297,7 @@ pub(crate) fn failures(seen: &DestinationState) -> Option<String> {
 fn late(state: &WorkerState) -> Option<Cause> {
     let age = Duration::from_micros(u64::try_from(state.backlog.outbox.oldest_due_age_us).ok()?);
     let since = state.backlog.counted_at?.checked_sub(age)?;
-    let in_flight: u32 = state.driver.destinations.iter().map(|seen| seen.in_flight).sum();
+    let in_flight: u32 = state.dispatcher.destinations.iter().map(|seen| seen.in_flight).sum();
     let why = format!(
         "deliveries in progress: {in_flight}. An earlier message of its key is being retried, or messages arrive faster than destinations accept them"
     );

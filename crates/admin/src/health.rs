@@ -156,7 +156,7 @@ fn counted(parts: &ManagementParts, state: &WorkerState) -> Vec<(String, Option<
         names.push((format!("{}.{}", source.connector.kind(), source.name), paused(source.paused).or(detail)));
     }
     for destination in &relay.destinations {
-        let seen = state.driver.destinations.iter().find(|seen| seen.name == destination.name);
+        let seen = state.dispatcher.destinations.iter().find(|seen| seen.name == destination.name);
         let pause = seen.filter(|seen| seen.is_paused).and_then(|seen| seen.held_because.clone());
         names.push((format!("destination.{}", destination.name), pause.or_else(|| paused(destination.paused))));
     }

@@ -47,7 +47,7 @@ pub(crate) async fn status(parts: &ManagementParts, database: &DatabaseCheck, co
             "failingForSeconds": failing.and_then(Cause::lasted).map_or(0.0, rounded),
             "missing": missing_of(&missing, Kind::Relay, &relay.name),
         },
-        "noRoutePerMinute": state.driver.no_route_per_minute,
+        "noRoutePerMinute": state.dispatcher.no_route_per_minute,
         "lanes": { "outbox": state.lease.lanes.0, "inbox": state.lease.lanes.1 },
         "backlog": backlog(&state),
         "missing": missing.iter().map(|it| it.reference.to_string()).collect::<Vec<_>>(),
@@ -75,7 +75,7 @@ fn backlog(state: &WorkerState) -> Value {
     let Some(counted_at) = backlog.counted_at else {
         return Value::Null;
     };
-    let startable = &state.driver.startable;
+    let startable = &state.dispatcher.startable;
     let inbox: Vec<Value> = backlog
         .inbox
         .iter()
@@ -133,7 +133,7 @@ fn sources(parts: &ManagementParts, missing: &[UsedReference]) -> Vec<Value> {
 
 fn destinations(parts: &ManagementParts, state: &WorkerState, missing: &[UsedReference]) -> Vec<Value> {
     let view = |destination: &queuebox_api::checked::Destination| {
-        let found = state.driver.destinations.iter().find(|found| found.name == destination.name);
+        let found = state.dispatcher.destinations.iter().find(|found| found.name == destination.name);
         let breaker = found.map_or(0, |found| found.breaker);
         let failing = found.and_then(|found| found.failing);
         let held = found.and_then(|found| found.held_because.as_deref()).map(redact);

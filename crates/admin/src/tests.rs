@@ -256,7 +256,7 @@ async fn every_component_is_named() {
 async fn what_is_down_says_why_without_a_secret() {
     let mut world = World::with(MANIFESTS, || {
         let mut state = working();
-        state.driver.destinations.push(DestinationState {
+        state.dispatcher.destinations.push(DestinationState {
             name: "events".to_owned(),
             queued: 0,
             in_flight: 0,
@@ -301,7 +301,7 @@ async fn causes(state: impl Fn(&mut WorkerState) + Send + Sync + 'static) -> Vec
 }
 
 fn hook(state: &mut WorkerState) -> &mut DestinationState {
-    state.driver.destinations = vec![DestinationState {
+    state.dispatcher.destinations = vec![DestinationState {
         name: "hook".to_owned(),
         queued: 0,
         in_flight: 3,
@@ -313,7 +313,7 @@ fn hook(state: &mut WorkerState) -> &mut DestinationState {
         last_failure: None,
         silent_since: None,
     }];
-    &mut state.driver.destinations[0]
+    &mut state.dispatcher.destinations[0]
 }
 
 fn ago(seconds: u64) -> Instant {
@@ -333,8 +333,8 @@ async fn causes_have_their_reason_and_duration() {
     assert_eq!(causes(failing).await, [format!("Destination hook failing for 1m 20s: {why}")]);
     let held = move |state: &mut WorkerState| {
         failing(state);
-        state.driver.destinations[0].breaker = 2;
-        state.driver.destinations[0].held_because = Some("its breaker is open".to_owned());
+        state.dispatcher.destinations[0].breaker = 2;
+        state.dispatcher.destinations[0].held_because = Some("its breaker is open".to_owned());
     };
     assert_eq!(causes(held).await, [format!("Destination hook held by its breaker for 0s: {why}")]);
     let silent = causes(|state| hook(state).silent_since = Some(ago(7))).await;

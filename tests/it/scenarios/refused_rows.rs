@@ -58,6 +58,12 @@ async fn refused_outcome_holds_nobody(kind: Kind) {
     world.db.wait_states("outbox", &[("pending", 6), ("sent", 54)]).await;
     worker.process.wait_output(&format!("message_id={sent}"), PATIENCE).await;
     assert_eq!(worker.get("/readyz").await.status, 200, "{:?}", worker.get("/readyz").await);
+    queuebox_testkit::eventually("the status names the refusal", PATIENCE, || async {
+        let status = worker.get("/status").await.body;
+        (status.contains("Database refusing to update outbox messages") && status.contains("refuse_outcome"))
+            .then_some(())
+    })
+    .await;
     world.receiver.answer_always(Answer::ok());
     world.db.execute(&allow).await;
     world.db.wait_states("outbox", &[("sent", 60)]).await;

@@ -142,7 +142,7 @@ fn destinations(
     waiting: &Waiting,
 ) -> Markup {
     let line = |destination: &checked::Destination| {
-        let seen = state.driver.destinations.iter().find(|seen| seen.name == destination.name);
+        let seen = state.dispatcher.destinations.iter().find(|seen| seen.name == destination.name);
         let slots = console.parts.rates.of(&destination.name);
         let minute = last_minute(&slots);
         let (tone, word) = match causes::destination_state(destination, seen) {

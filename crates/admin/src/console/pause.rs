@@ -39,7 +39,7 @@ pub(super) async fn act(
     set_paused(parts.pauses.as_ref(), &parts.relay, &name, is_paused, &Caller(visitor.name)).await?;
     let is_seen = || {
         let state = (parts.state)();
-        let seen = state.driver.destinations.iter().find(|seen| seen.name == name);
+        let seen = state.dispatcher.destinations.iter().find(|seen| seen.name == name);
         seen.is_none_or(|seen| seen.pause.is_some() == is_paused)
     };
     let waiting = async {

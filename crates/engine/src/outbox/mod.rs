@@ -1,13 +1,13 @@
-//! The way out: outbox rows to destinations.
+//! Delivers outbox rows to their destinations.
 //!
-//! The [`scheduler`] decides, [`publish`] carries messages to their destination, and the [`dispatcher`] moves questions and answers between
-//! them and the database.
+//! The [`scheduler`] decides what to read, publish and write. The [`dispatcher`] runs its statements on the
+//! database, and hands its messages to [`publish`].
 
 mod availability;
 pub mod dispatcher;
-mod per_minute;
 mod publish;
 mod routing;
 mod scheduler;
+mod trail;
 
 pub use scheduler::{DestinationState, Startable};

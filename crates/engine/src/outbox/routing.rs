@@ -1,106 +1,56 @@
-//! Which way a row takes: the first route that matches its topic (contract 7.1), for a child the first that matches and names
-//! its destination (contract 7.2).
+//! Finds the route of a row: the first that matches its topic. The child of a fan-out takes the first that
+//! also names its destination (contract 7.1, 7.2).
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    sync::Arc,
-};
+use std::sync::Arc;
 
-use crate::config::{DestinationConfig, Route};
+use crate::config::RelayConfig;
 
-/// Position of a destination in the engine's tables.
-pub type DestinationIndex = usize;
-
-/// Where a row goes.
+/// Where a row goes. Destinations and routes are known by their index in the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
-    /// To one destination, by this route.
-    One {
-        /// Where to.
-        destination: DestinationIndex,
-        /// Whose transform and routing key apply.
-        route: usize,
-    },
-    /// To several destinations: one child row each.
-    Several {
-        /// Whose destinations.
-        route: usize,
-    },
-    /// No route takes it.
+    One { destination: usize, route: usize },
+    Several { route: usize },
     Nowhere,
 }
 
-/// The most topics whose route is remembered. Beyond it routes are looked up again, nothing else changes.
-const TOPICS_MAX: usize = 4096;
+/// Topics whose way is cached. Further ones are matched each time.
+const CACHED_MAX: usize = 4096;
 
-/// The routes of a Relay, with a memory for topics that were met.
 pub struct Routes {
-    routes: Vec<Route>,
-    destinations: Vec<Vec<DestinationIndex>>,
-    indexes: HashMap<Arc<str>, DestinationIndex>,
-    met: HashMap<Arc<str>, Way>,
+    config: Arc<RelayConfig>,
+    /// Some route has several destinations.
+    pub fans_out: bool,
+    cache: foldhash::HashMap<String, Way>,
 }
 
 impl Routes {
-    /// `names` are the destinations in the order of their index.
-    pub fn new(routes: Vec<Route>, configured: &BTreeMap<String, DestinationConfig>) -> Self {
-        let indexes: HashMap<Arc<str>, DestinationIndex> =
-            configured.keys().enumerate().map(|(index, name)| (Arc::from(name.as_str()), index)).collect();
-        let destinations = routes
-            .iter()
-            .map(|route| route.destinations.iter().filter_map(|name| indexes.get(name.as_str()).copied()).collect())
-            .collect();
-        Self { routes, destinations, indexes, met: HashMap::new() }
+    pub fn new(config: Arc<RelayConfig>) -> Self {
+        let fans_out = config.routes.iter().any(|route| route.destinations.len() > 1);
+        Self { config, fans_out, cache: foldhash::HashMap::default() }
     }
 
-    /// Does some route have several destinations?
-    pub fn fans_out(&self) -> bool {
-        self.destinations.iter().any(|destinations| destinations.len() > 1)
-    }
-
-    /// The way of a row. `child_of`: the destination that a child was made for.
+    /// `child_of`: the destination that a child was made for.
     pub fn way(&mut self, topic: &str, child_of: Option<&str>) -> Way {
-        match child_of {
-            Some(name) => self.child(topic, name),
-            None => self.plain(topic),
+        if let (None, Some(way)) = (child_of, self.cache.get(topic)) {
+            return *way;
         }
+        let way = self.find(topic, child_of).unwrap_or(Way::Nowhere);
+        if child_of.is_none() && self.cache.len() < CACHED_MAX {
+            self.cache.insert(topic.to_owned(), way);
+        }
+        way
     }
 
-    fn plain(&mut self, topic: &str) -> Way {
-        if let Some(target) = self.met.get(topic) {
-            return *target;
-        }
-        let target = self
-            .routes
-            .iter()
-            .position(|route| route.topics.iter().any(|pattern| pattern.matches(topic)))
-            .map_or(Way::Nowhere, |route| match self.destinations[route].as_slice() {
-                [] => Way::Nowhere,
-                [destination] => Way::One { destination: *destination, route },
-                _ => Way::Several { route },
-            });
-        if self.met.len() < TOPICS_MAX {
-            self.met.insert(Arc::from(topic), target);
-        }
-        target
-    }
-
-    fn child(&self, topic: &str, name: &str) -> Way {
-        let Some(destination) = self.indexes.get(name).copied() else {
-            return Way::Nowhere;
+    fn find(&self, topic: &str, child_of: Option<&str>) -> Option<Way> {
+        let route = self.config.routes.iter().position(|route| {
+            child_of.is_none_or(|name| route.destinations.iter().any(|known| known == name))
+                && route.topics.iter().any(|pattern| pattern.matches(topic))
+        })?;
+        let name = match (child_of, self.config.routes[route].destinations.as_slice()) {
+            (Some(name), _) => name,
+            (None, [_, _, ..]) => return Some(Way::Several { route }),
+            (None, names) => names.first()?,
         };
-        self.routes
-            .iter()
-            .enumerate()
-            .position(|(index, route)| {
-                self.destinations[index].contains(&destination)
-                    && route.topics.iter().any(|pattern| pattern.matches(topic))
-            })
-            .map_or(Way::Nowhere, |route| Way::One { destination, route })
-    }
-
-    /// The route at `index`.
-    pub fn route(&self, index: usize) -> &Route {
-        &self.routes[index]
+        Some(Way::One { destination: self.config.destinations.keys().position(|known| known == name)?, route })
     }
 }

@@ -3,7 +3,7 @@
 //! Invariants
 //! - The lease is renewed every third of its length, counted from before the renewal was sent, whatever else the database is asked;
 //!   when the local clock says that it has ended, everything stops, whatever the database may still think (contract 5.1.1).
-//! - A lane is given away only after the driver (outbox) or the forward (inbox) reported that nothing of it is in flight.
+//! - A lane is given away only after the dispatcher (outbox) or the forward (inbox) reported that nothing of it is in flight.
 //! - An ended registration never comes back: the worker registers again, under a new name and token.
 //!
 //! ```text
@@ -12,13 +12,15 @@
 //!        └──────────────────────┘                              live ──stop──► retired
 //! ```
 
+mod lanes;
+
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use queuebox_core::{
     Fault, Lane, LaneSet, Uuid,
     ports::{
         Fence, Scope, Store,
-        lanes::{LaneOwnership, Registration, Take},
+        lanes::{LaneOwnership, Registration},
         pauses::Pause,
     },
 };
@@ -28,12 +30,11 @@ use tokio::{
     time::Instant,
 };
 
-use super::lane_assignment::{self, Me};
 use crate::{
     config::RelayConfig,
     forward::InboxAssignment,
     metrics::Metrics,
-    outbox::dispatcher::{LocalLease, Order, Report},
+    outbox::dispatcher::{Command, Report},
 };
 
 /// Longest pause between two looks at who is there.
@@ -41,6 +42,22 @@ const SURVEY_MAX: Duration = Duration::from_millis(500);
 /// First and longest pause after the database failed.
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// How long the present lease holds by the local clock.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LocalLease {
+    /// Its end, counted from before the renewal was sent.
+    pub until: Instant,
+    /// Nothing starts from here on: the last third of an unrenewed lease (contract 5.1.6).
+    pub start_until: Instant,
+}
+
+impl LocalLease {
+    /// A lease of that length, whose renewal was sent at `sent_at`.
+    pub fn new(sent_at: Instant, length: Duration) -> Self {
+        Self { until: sent_at + length, start_until: sent_at + length - length / 3 }
+    }
+}
 
 /// What users see of the registration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -79,18 +96,18 @@ pub struct LaneOwner {
 }
 
 /// What a lease manager is built from.
-pub struct Parts {
+pub(super) struct Parts {
     /// The Relay.
     pub config: Arc<RelayConfig>,
     /// The database.
     pub store: Arc<dyn Store>,
     /// Counts.
     pub metrics: Arc<Metrics>,
-    /// To the driver.
-    pub orders: mpsc::UnboundedSender<Order>,
-    /// From the driver.
+    /// To the dispatcher.
+    pub commands: mpsc::UnboundedSender<Command>,
+    /// From the dispatcher.
     pub reports: mpsc::UnboundedReceiver<Report>,
-    /// To the driver.
+    /// To the dispatcher.
     pub lease: watch::Sender<Option<LocalLease>>,
     /// To the forward.
     pub holding: watch::Sender<Option<InboxAssignment>>,
@@ -122,7 +139,7 @@ struct Live {
 }
 
 /// See the module.
-pub struct LeaseManager {
+pub(super) struct LeaseManager {
     parts: Parts,
     rng: StdRng,
     /// Name and token of a registration whose reply was lost: the next try uses them again, or others would give lanes to a worker
@@ -167,7 +184,7 @@ impl LeaseManager {
         }
     }
 
-    /// Looks after the lanes until the worker is to stop, then lets the driver finish. Returns the lanes that their next owner must work
+    /// Looks after the lanes until the worker is to stop, then lets the dispatcher finish. Returns the lanes that their next owner must work
     /// in recovery, or why the registration is lost.
     async fn manage_lanes(&mut self) -> Result<LaneSet, Fault> {
         let mut pause = PAUSE_FIRST;
@@ -233,7 +250,7 @@ impl LeaseManager {
     fn lost(&mut self, why: &str) {
         if let Some(live) = self.live.take() {
             tracing::warn!(worker = live.fence.worker, "lease lost, registering again: {why}");
-            let _ = self.parts.orders.send(Order::Lost);
+            let _ = self.parts.commands.send(Command::LeaseLost);
             self.parts.lease.send_replace(None);
             self.parts.holding.send_replace(None);
             self.parts.state.send_modify(|state| {
@@ -256,8 +273,8 @@ impl LeaseManager {
             () = tokio::time::sleep_until(survey_at) => {}
             _ = self.parts.stop.changed() => {}
             Some(report) = self.parts.reports.recv() => match report {
-                Report::Rested(lanes) => return self.hand_over(lanes).await,
-                Report::Careful(lanes) => {
+                Report::Drained(lanes) => return self.hand_over(lanes).await,
+                Report::InRecovery(lanes) => {
                     if let Some(live) = &mut self.live {
                         live.leaving.retain(|lane, _| !lanes.contains(*lane));
                         live.in_recovery = lanes;
@@ -345,7 +362,7 @@ impl LeaseManager {
     async fn read_pauses(&mut self) -> Result<(), Fault> {
         let pauses = self.parts.store.pauses().await?;
         if pauses != self.pauses {
-            let _ = self.parts.orders.send(Order::Pauses(pauses.clone()));
+            let _ = self.parts.commands.send(Command::Pauses(pauses.clone()));
             self.pauses = pauses;
         }
         Ok(())
@@ -361,7 +378,7 @@ impl LeaseManager {
         let same = |config: &str| config.split('/').nth(1) == mine.split('/').nth(1);
         let may = number(mine) >= newest
             || live().filter(|worker| number(&worker.config) == newest).all(|worker| same(&worker.config));
-        let _ = self.parts.orders.send(Order::MayKillNoRoute(may));
+        let _ = self.parts.commands.send(Command::NewestConfig(may));
         let workers = live().count();
         self.parts.state.send_if_modified(|state| std::mem::replace(&mut state.workers, workers) != workers);
     }
@@ -386,151 +403,6 @@ impl LeaseManager {
             state.lane_owners = owners;
             is_news
         });
-    }
-
-    fn plan(&mut self, survey: &LaneOwnership, keep: LaneSet) -> lane_assignment::Plan {
-        let name = self.live.as_ref().map(|live| live.fence.worker.clone()).unwrap_or_default();
-        let me = Me {
-            worker: &name,
-            relay_uid: &self.parts.config.relay_uid,
-            lane_hash: self.parts.store.lane_hash(),
-            lane_count: self.parts.store.lane_count(),
-        };
-        lane_assignment::plan(survey, me, keep)
-    }
-
-    async fn outbox_lanes(&mut self, survey: &LaneOwnership) -> Result<(), Fault> {
-        self.adopt(survey);
-        let keep = self.live.as_mut().map(|live| std::mem::take(&mut live.in_recovery)).unwrap_or_default();
-        let plan = self.plan(survey, keep);
-        self.say_stand_by(plan.stand_by);
-        if !plan.take.is_empty() {
-            self.take_outbox(&plan.take).await?;
-        }
-        self.recover_taken().await?;
-        let Some(live) = &mut self.live else { return Ok(()) };
-        let fresh: LaneSet =
-            plan.give.iter().map(|(lane, _)| *lane).filter(|lane| !live.leaving.contains_key(lane)).collect();
-        for (lane, to) in plan.give {
-            live.leaving.entry(lane).or_insert(to);
-        }
-        if !fresh.is_empty() {
-            let _ = self.parts.orders.send(Order::Drain(fresh));
-        }
-        Ok(())
-    }
-
-    /// The survey is right about who owns what: replies to a take or a give may have been lost, and other workers give us lanes.
-    fn adopt(&mut self, survey: &LaneOwnership) {
-        let Some(live) = &mut self.live else { return };
-        let named = owned_by(&live.fence, survey);
-        let moved = live.outbox.minus(named);
-        if !moved.is_empty() {
-            live.outbox = named.intersect(live.outbox);
-            let _ = self.parts.orders.send(Order::Drain(moved));
-        }
-        let ours: LaneSet = named.minus(live.outbox).iter().filter(|lane| !live.leaving.contains_key(lane)).collect();
-        let given = ours.minus(live.unrecovered).minus(live.inherited);
-        live.unrecovered = live.unrecovered.union(ours.intersect(live.inherited));
-        if !given.is_empty() {
-            live.outbox = live.outbox.union(given);
-            let order = Order::Own { fence: live.fence.clone(), lanes: given, in_recovery: LaneSet::EMPTY };
-            let _ = self.parts.orders.send(order);
-        }
-    }
-
-    async fn take_outbox(&mut self, wanted: &[Take]) -> Result<(), Fault> {
-        let Some(live) = &mut self.live else { return Ok(()) };
-        // A lane whose owner's lease had ended: what was in flight there is unknown.
-        let inherited: LaneSet = wanted.iter().filter(|take| take.owner.is_some()).map(|take| take.lane).collect();
-        live.inherited = live.inherited.union(inherited);
-        let taken = self.parts.store.take(&live.fence, Scope::Outbox, wanted).await?;
-        live.inherited = live.inherited.minus(inherited.minus(taken));
-        live.unrecovered = live.unrecovered.union(taken);
-        if !taken.intersect(inherited).is_empty() {
-            tracing::info!(
-                lanes = taken.intersect(inherited).len(),
-                "took over lanes of a worker whose lease has expired"
-            );
-        }
-        Ok(())
-    }
-
-    /// Rows that the last owner of a lane left `processing` come first in their keys: they are put back before the lane is read.
-    async fn recover_taken(&mut self) -> Result<(), Fault> {
-        let Some(live) = &mut self.live else { return Ok(()) };
-        let lanes = live.unrecovered;
-        if lanes.is_empty() {
-            return Ok(());
-        }
-        let recovered = self.parts.store.recover(&live.fence, lanes, self.parts.config.outbox.max_crashes).await?;
-        self.parts.metrics.recovered(&recovered);
-        if !recovered.dead.is_empty() {
-            let _ = self.parts.orders.send(Order::DeadLetters(recovered.dead));
-        }
-        let waiting = recovered.waiting.intersect(lanes);
-        if !waiting.minus(live.waiting).is_empty() {
-            tracing::info!(
-                rows = recovered.unexpired,
-                lanes = waiting.len(),
-                "messages are claimed or locked by another process; their lanes wait for it"
-            );
-        }
-        live.waiting = waiting;
-        live.unrecovered = waiting;
-        let claimed = if waiting.is_empty() { 0 } else { recovered.unexpired };
-        self.parts.state.send_if_modified(|state| std::mem::replace(&mut state.claimed_elsewhere, claimed) != claimed);
-        let free = lanes.minus(waiting);
-        if free.is_empty() {
-            return Ok(());
-        }
-        let in_recovery = free.intersect(live.inherited);
-        live.inherited = live.inherited.minus(free);
-        live.outbox = live.outbox.union(free);
-        let _ = self.parts.orders.send(Order::Own { fence: live.fence.clone(), lanes: free, in_recovery });
-        Ok(())
-    }
-
-    async fn hand_over(&mut self, rested: LaneSet) -> Result<(), Fault> {
-        let Some(live) = &mut self.live else { return Ok(()) };
-        let mut by_heir: BTreeMap<String, LaneSet> = BTreeMap::new();
-        for lane in rested.iter() {
-            if let Some(heir) = live.leaving.remove(&lane) {
-                by_heir.entry(heir).or_default().insert(lane);
-            }
-        }
-        let mut result = Ok(());
-        for (heir, lanes) in by_heir {
-            // Whatever the answer is: only the next survey knows whether they are still ours, since a reply may be lost.
-            live.outbox = live.outbox.minus(lanes);
-            live.survey_at = Instant::now();
-            result =
-                result.and(self.parts.store.give(&live.fence, Scope::Outbox, lanes, Some(&heir)).await.map(|_| ()));
-        }
-        self.show();
-        result
-    }
-
-    async fn inbox_lanes(&mut self, survey: &LaneOwnership) -> Result<(), Fault> {
-        let plan = self.plan(survey, LaneSet::EMPTY);
-        let Some(live) = &mut self.live else { return Ok(()) };
-        live.inbox = owned_by(&live.fence, survey);
-        if !plan.take.is_empty() {
-            let taken = self.parts.store.take(&live.fence, Scope::Inbox, &plan.take).await?;
-            live.inbox = live.inbox.union(taken);
-        }
-        let mut by_heir: BTreeMap<String, LaneSet> = BTreeMap::new();
-        for (lane, heir) in plan.give {
-            by_heir.entry(heir).or_default().insert(lane);
-        }
-        for (heir, lanes) in by_heir {
-            // First the forward lets go of them, then, between two of its passes, they move.
-            live.inbox = live.inbox.minus(lanes);
-            self.parts.holding.send_replace(holding(live, *self.parts.lease.borrow()));
-            let _ = self.parts.inbox_in_use.wait_for(|in_use| in_use.intersect(lanes).is_empty()).await;
-            self.parts.store.give(&live.fence, Scope::Inbox, lanes, Some(&heir)).await?;
-        }
-        Ok(())
     }
 
     fn say_stand_by(&mut self, reason: Option<String>) {
@@ -558,12 +430,12 @@ impl LeaseManager {
 
     // ---- the end -----------------------------------------------------------------------------------------------------
 
-    /// Lets the driver end what is in flight. Returns the lanes that are in recovery for their next owner.
+    /// Lets the dispatcher end what is in flight. Returns the lanes that are in recovery for their next owner.
     async fn finish(&mut self, deadline: Instant) -> LaneSet {
         self.parts.holding.send_replace(None);
         let (done, finished) = oneshot::channel();
-        let _ = self.parts.orders.send(Order::Stop { deadline, done });
-        // A driver that is gone cannot say what was in flight.
+        let _ = self.parts.commands.send(Command::Stop { deadline, done });
+        // A dispatcher that is gone cannot say what was in flight.
         let in_recovery = finished.await.unwrap_or(LaneSet::first(self.parts.store.lane_count()));
         let at_rest = self.parts.inbox_in_use.wait_for(|in_use| in_use.is_empty());
         let _ = tokio::time::timeout_at(deadline, at_rest).await;
@@ -594,10 +466,6 @@ impl LeaseManager {
 /// What the forward may work on: no pass begins in the last third of an unrenewed lease.
 fn holding(live: &Live, lease: Option<LocalLease>) -> Option<InboxAssignment> {
     lease.map(|lease| InboxAssignment { fence: live.fence.clone(), lanes: live.inbox, lease_until: lease.start_until })
-}
-
-fn owned_by(fence: &Fence, survey: &LaneOwnership) -> LaneSet {
-    survey.lanes.iter().filter(|row| row.worker.as_ref() == Some(&fence.worker)).map(|row| row.lane).collect()
 }
 
 fn millis(duration: Duration) -> u64 {

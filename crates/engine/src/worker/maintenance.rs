@@ -15,7 +15,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::lease_manager::LeaseState;
-use crate::{config::RelayConfig, metrics::Metrics, outbox::dispatcher::Order};
+use crate::{config::RelayConfig, metrics::Metrics, outbox::dispatcher::Command};
 
 /// Rows of a gauge are counted up to this; beyond it "many" is enough.
 pub const COUNT_BOUND: u64 = 100_000;
@@ -32,7 +32,7 @@ pub struct Backlog {
 }
 
 /// See the module. Run it with [`run`](Self::run).
-pub struct Maintenance {
+pub(super) struct Maintenance {
     /// The Relay.
     pub relay: Arc<RelayConfig>,
     /// How often the gauges of the inbox are counted.
@@ -43,8 +43,8 @@ pub struct Maintenance {
     pub metrics: Arc<Metrics>,
     /// Whose lanes are ours.
     pub lease: watch::Receiver<LeaseState>,
-    /// To the driver.
-    pub orders: mpsc::UnboundedSender<Order>,
+    /// To the dispatcher.
+    pub commands: mpsc::UnboundedSender<Command>,
     /// For status.
     pub backlog: watch::Sender<Backlog>,
     /// Somebody wants to know the backlog as it is now.
@@ -100,10 +100,10 @@ impl Maintenance {
             Ok(recovered) => {
                 self.metrics.recovered(&recovered);
                 if !recovered.dead.is_empty() {
-                    let _ = self.orders.send(Order::DeadLetters(recovered.dead));
+                    let _ = self.commands.send(Command::DeadLetters(recovered.dead));
                 }
                 if recovered.pending > 0 {
-                    let _ = self.orders.send(Order::Recovered);
+                    let _ = self.commands.send(Command::Recovered);
                 }
             }
             Err(fault) if fault.is_fenced() => {}

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!             ┌ lease manager ─────┐  registration, lease, lanes
-//!             │ holding          orders│
-//!   intakes ──┴─► forward ──nudge─► dispatcher ──► publishers ──► destinations
+//!             │ holding    commands│
+//!   intakes ──┴─► forward ──wake──► dispatcher ──► publishers ──► destinations
 //!      │             │                  │
 //!      └─────────────┴── the database ──┘        recovery, retention, gauges in the background
 //! ```
@@ -24,6 +24,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::lease_manager::LocalLease;
 use self::lease_manager::{LeaseManager, LeaseState};
 use crate::{
     config::RelayConfig,
@@ -60,7 +61,7 @@ pub struct WorkerState {
     /// Registration and lanes.
     pub lease: LeaseState,
     /// Destinations.
-    pub driver: DispatcherState,
+    pub dispatcher: DispatcherState,
     /// Why received messages are not stored.
     pub storing: Option<StoreProblem>,
     /// The forward, when it is on.
@@ -77,7 +78,7 @@ pub use maintenance::{Backlog, COUNT_BOUND};
 #[derive(Clone)]
 pub struct WorkerView {
     lease: watch::Receiver<LeaseState>,
-    driver: watch::Receiver<DispatcherState>,
+    dispatcher: watch::Receiver<DispatcherState>,
     storing: Storing,
     forward: Option<watch::Receiver<forward::RelayHealth>>,
     backlog: watch::Receiver<maintenance::Backlog>,
@@ -104,7 +105,7 @@ impl WorkerView {
     pub fn state(&self) -> WorkerState {
         WorkerState {
             lease: self.lease.borrow().clone(),
-            driver: self.driver.borrow().clone(),
+            dispatcher: self.dispatcher.borrow().clone(),
             storing: self.storing.problem(),
             forward: self.forward.as_ref().map(|forward| forward.borrow().clone()),
             backlog: self.backlog.borrow().clone(),
@@ -132,7 +133,7 @@ impl Worker {
     /// Starts every task. The schema was checked before. `seed` decides names, jitter and ids.
     pub fn start(config: WorkerConfig, store: Arc<dyn Store>, metrics: Arc<Metrics>, seed: u64) -> Self {
         let ids = Arc::new(Ids::new(seed, jiff::Timestamp::now().as_microsecond()));
-        let nudge = Arc::new(Notify::new());
+        let wake = Arc::new(Notify::new());
         let stored = Arc::new(Notify::new());
         let stop_tasks = CancellationToken::new();
         let observer: Arc<dyn InboxObserver> = metrics.clone();
@@ -145,7 +146,7 @@ impl Worker {
                 inbox,
                 holding: held,
                 stored,
-                forwarded: nudge.clone(),
+                forwarded: wake.clone(),
                 ids: ids.clone(),
                 observer: observer.clone(),
                 tracer: config.tracer.clone(),
@@ -166,7 +167,7 @@ impl Worker {
             seed,
         };
         let (stop_at, stopping) = watch::channel(None);
-        let spine = wiring.spine(nudge, holding, in_use, stopping);
+        let spine = wiring.spine(wake, holding, in_use, stopping);
         let (backlog, backlog_seen) = watch::channel(maintenance::Backlog::default());
         let count_now = Arc::new(Notify::new());
         let maintenance = maintenance::Maintenance {
@@ -175,7 +176,7 @@ impl Worker {
             store: store.clone(),
             metrics: metrics.clone(),
             lease: spine.lease.clone(),
-            orders: spine.orders,
+            commands: spine.commands,
             backlog,
             count_now: count_now.clone(),
             stop: stop_tasks.clone(),
@@ -202,7 +203,7 @@ impl Worker {
             stop_tasks,
             view: WorkerView {
                 lease: spine.lease,
-                driver: spine.driver,
+                dispatcher: spine.dispatcher,
                 storing,
                 forward,
                 backlog: backlog_seen,
@@ -271,9 +272,9 @@ impl Worker {
 
 /// The lease manager and the dispatcher, tied together.
 struct Spine {
-    orders: mpsc::UnboundedSender<dispatcher::Order>,
+    commands: mpsc::UnboundedSender<dispatcher::Command>,
     lease: watch::Receiver<LeaseState>,
-    driver: watch::Receiver<DispatcherState>,
+    dispatcher: watch::Receiver<DispatcherState>,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -289,34 +290,34 @@ struct Wiring {
 impl Wiring {
     fn spine(
         self,
-        nudge: Arc<Notify>,
+        wake: Arc<Notify>,
         holding: watch::Sender<Option<forward::InboxAssignment>>,
         inbox_in_use: watch::Receiver<queuebox_core::LaneSet>,
         stop: watch::Receiver<Option<Instant>>,
     ) -> Spine {
-        let (orders_out, orders) = mpsc::unbounded_channel();
+        let (commands_out, commands) = mpsc::unbounded_channel();
         let (reports_out, reports) = mpsc::unbounded_channel();
         let (lease_out, lease) = watch::channel(None);
         let (lease_state_out, lease_state) = watch::channel(LeaseState::default());
-        let (driver_out, driver) = watch::channel(DispatcherState::default());
-        let driver_task = Dispatcher::new(dispatcher::Parts {
+        let (dispatcher_out, dispatcher) = watch::channel(DispatcherState::default());
+        let dispatcher_task = Dispatcher::new(dispatcher::Parts {
             config: self.relay.clone(),
             store: self.store.clone(),
             metrics: self.metrics.clone(),
             tail: self.tail,
             tracer: self.tracer,
-            orders,
+            commands,
             reports: reports_out,
             lease,
-            nudge,
-            state: driver_out,
+            wake,
+            state: dispatcher_out,
             seed: self.seed.wrapping_add(1),
         });
         let lease_task = LeaseManager::new(lease_manager::Parts {
             config: self.relay,
             store: self.store,
             metrics: self.metrics,
-            orders: orders_out.clone(),
+            commands: commands_out.clone(),
             reports,
             lease: lease_out,
             holding,
@@ -326,10 +327,10 @@ impl Wiring {
             seed: self.seed,
         });
         Spine {
-            orders: orders_out,
+            commands: commands_out,
             lease: lease_state,
-            driver,
-            tasks: vec![tokio::spawn(lease_task.run()), tokio::spawn(driver_task.run())],
+            dispatcher,
+            tasks: vec![tokio::spawn(lease_task.run()), tokio::spawn(dispatcher_task.run())],
         }
     }
 }

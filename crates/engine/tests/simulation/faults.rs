@@ -58,6 +58,8 @@ pub struct Weather {
     pub refused: u8,
     /// `south` is away until the end; the others must not wait for it.
     pub held: bool,
+    /// `south` takes three seconds for each message; the others must not wait for it.
+    pub slow: bool,
 }
 
 impl Weather {
@@ -78,6 +80,7 @@ impl Weather {
         poison_messages: 0,
         refused: 0,
         held: false,
+        slow: false,
     };
 
     /// Does no lease end while its owner works? Then one message of a key is in flight at a time, whichever worker sends it.

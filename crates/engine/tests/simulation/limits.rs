@@ -14,7 +14,7 @@ use crate::{
 const HELD: Weather = Weather { held: true, ..Weather::CALM };
 
 /// A message as an application inserts it.
-fn row(database: &Database, topic: String, key: Option<String>) -> Row {
+pub fn row(database: &Database, topic: String, key: Option<String>) -> Row {
     let sequence = database.draw_sequence();
     let now = database.now();
     Row {
@@ -54,6 +54,7 @@ fn deliver(
         fan_out,
         batch_size: 500,
         max_in_flight: 32,
+        payloads_in_memory: 10_000,
         bounds: Bounds::default(),
         max_crashes: 5,
         weather,

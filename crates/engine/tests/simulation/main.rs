@@ -13,6 +13,7 @@ mod world;
 
 use faults::{Sabotage, Weather};
 use queuebox_engine::config::Bounds;
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use world::{Plan, Summary};
 
 const LINES: Weather = Weather { lost_request: 0.05, lost_reply: 0.05, doubled: 0.05, stops: 2, ..Weather::CALM };
@@ -51,7 +52,7 @@ impl Kind {
     }
 }
 
-const KINDS: [Kind; 15] = [
+const KINDS: [Kind; 17] = [
     Kind::new("calm", Weather::CALM),
     Kind::new("fan-out", Weather::CALM).with_fan_out(),
     Kind::new("failing", Weather { publish_fails: 0.15, outages: 3, ..Weather::CALM }),
@@ -63,6 +64,8 @@ const KINDS: [Kind; 15] = [
     Kind::new("pauses", Weather { pauses: 8, kills: 2, publish_fails: 0.05, ..Weather::CALM }).with_fan_out(),
     Kind::new("held", Weather { held: true, kills: 1, ..Weather::CALM }),
     Kind::new("held-fan-out", Weather { held: true, stops: 2, publish_fails: 0.05, ..Weather::CALM }).with_fan_out(),
+    Kind::new("slow", Weather { slow: true, stops: 2, publish_fails: 0.05, ..Weather::CALM }),
+    Kind::new("slow-fan-out", Weather { slow: true, kills: 1, ..Weather::CALM }).with_fan_out(),
     Kind::new("refused", Weather { refused: 6, publish_fails: 0.05, ..Weather::CALM }).with_fan_out(),
     Kind::new("refused-rough", Weather { refused: 6, ..ROUGH }).with_fan_out(),
     Kind::new("rough", ROUGH),
@@ -70,29 +73,27 @@ const KINDS: [Kind; 15] = [
 ];
 
 fn plan(seed: u64, kind: Kind, sabotage: Sabotage) -> Plan {
-    let pick = |modulus: u64, salt: u64| (seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(17) ^ salt) % modulus;
+    let rng = &mut StdRng::seed_from_u64(seed);
+    // A quarter of the worlds has the defaults. In the others most bounds are reached all the time.
+    let small = if rng.random_bool(0.25) { 0.0 } else { 0.7 };
+    let mut bound = |default: u32| if rng.random_bool(small) { rng.random_range(1..=8) } else { default };
     Plan {
         seed,
-        workers: 1 + usize::try_from(pick(4, 1)).unwrap(),
-        messages: 60 + usize::try_from(pick(120, 2)).unwrap(),
-        keys: 1 + u32::try_from(pick(8, 3)).unwrap(),
-        lanes: if pick(5, 4) == 0 { 1 } else { 64 },
-        fan_out: kind.fan_out,
-        batch_size: [4, 16, 100, 500][usize::try_from(pick(4, 5)).unwrap()],
-        // Half of the worlds have bounds that are reached all the time.
-        max_in_flight: if pick(2, 7) == 0 { 32 } else { 1 + u32::try_from(pick(8, 8)).unwrap() },
-        bounds: if pick(2, 9) == 0 {
-            Bounds::default()
-        } else {
-            let small = |salt| 1 + usize::try_from(pick(8, salt)).unwrap();
-            Bounds {
-                batches: small(10),
-                queues: small(11),
-                scan: u32::try_from(small(12)).unwrap(),
-                routings: small(13),
-            }
+        batch_size: bound(500),
+        max_in_flight: bound(32),
+        payloads_in_memory: bound(10_000),
+        bounds: Bounds {
+            batches: bound(4096) as usize,
+            queues: bound(500) as usize,
+            scan: bound(1000),
+            routings: bound(1000) as usize,
         },
-        max_crashes: if kind.weather.poison_messages > 0 { 1 + i32::try_from(pick(4, 6)).unwrap() } else { 1_000 },
+        workers: rng.random_range(1..=4),
+        messages: rng.random_range(60..180),
+        keys: rng.random_range(1..=8),
+        lanes: if rng.random_bool(0.2) { 1 } else { 64 },
+        fan_out: kind.fan_out,
+        max_crashes: if kind.weather.poison_messages > 0 { rng.random_range(1..=4) } else { 1_000 },
         weather: kind.weather,
         sabotage,
     }

@@ -150,6 +150,7 @@ impl Outbox for Line {
     }
 
     async fn claim(&self, fence: &Fence, rows: &[(Position, RowVersion)]) -> Result<Vec<Uuid>, Fault> {
+        self.answers("claim").await;
         self.call(|database| {
             self.refused(rows.iter().map(|(position, _)| position.id))?;
             database.claim(fence, rows)

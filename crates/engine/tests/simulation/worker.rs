@@ -26,8 +26,9 @@ use queuebox_engine::{
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    database::{Database, Row},
+    database::{Database, PAYLOAD, Row},
     faults::{Sabotage, Weather},
+    limits::row,
     store::Line,
 };
 
@@ -70,7 +71,12 @@ fn start(store: Line, destination: Option<Arc<dyn Destination>>) -> Worker {
         relay_uid: "relay".to_owned(),
         config_version: "1/same".to_owned(),
         worker_name: "worker".to_owned(),
-        outbox: OutboxConfig { lease: LEASE, ..OutboxConfig::default() },
+        outbox: OutboxConfig {
+            lease: LEASE,
+            poll_interval: Duration::from_millis(500),
+            max_in_flight_bytes: 40 * PAYLOAD.len() as u64,
+            ..OutboxConfig::default()
+        },
         routes: destinations.keys().map(route).collect(),
         destinations,
         drain_timeout: Duration::from_secs(60),
@@ -150,7 +156,7 @@ async fn lane_that_moved_unnoticed_is_let_go() {
     let half = LaneSet::first(32);
     assert_eq!(database.give(&fence, Scope::Outbox, half, Some("other")).unwrap(), half);
     sleep(Duration::from_secs(2)).await;
-    assert_eq!(worker.state().driver.lanes, 32);
+    assert_eq!(worker.state().dispatcher.lanes, 32);
     worker.abort();
 }
 
@@ -184,24 +190,7 @@ impl Destination for Endless {
 #[tokio::test(start_paused = true)]
 async fn publish_ends_with_the_lease_during_a_stop() {
     let database = database();
-    let created_at = database.now();
-    database.commit(vec![Row {
-        id: Uuid::from_u128(1),
-        sequence: database.draw_sequence(),
-        topic: "a.x".to_owned(),
-        key: None,
-        destination: None,
-        parent_id: None,
-        state: State::Pending,
-        attempt: 0,
-        max_attempts: None,
-        crashes: 0,
-        scheduled_at: created_at,
-        created_at,
-        token: None,
-        lease: None,
-        error: None,
-    }]);
+    database.commit(vec![row(&database, "a.x".to_owned(), None)]);
     let line = line(&database, Weather::CALM);
     let stuck = line.stuck.clone();
     let given_up = Arc::default();
@@ -212,4 +201,134 @@ async fn publish_ends_with_the_lease_during_a_stop() {
     worker.stop(10 * LEASE).await;
     let given_up = given_up.lock().unwrap().expect("the message was published");
     assert!(given_up >= asked_at && given_up <= asked_at + LEASE, "{:?}", given_up - asked_at);
+}
+
+/// Takes a second for each message. Panics on the topic `panic` and at its first probe, and is not connected for the
+/// topic `away` before that probe.
+#[derive(Default)]
+struct Receiver {
+    was_probed: AtomicBool,
+}
+
+#[async_trait]
+impl Destination for Receiver {
+    fn kind(&self) -> &'static str {
+        "memory"
+    }
+
+    async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
+        sleep(Duration::from_secs(1)).await;
+        match delivery.topic.as_str() {
+            "panic" => panic!("a bug"),
+            "away" if !self.was_probed.load(Ordering::SeqCst) => Err(Fault::not_connected("away", "away")),
+            _ => Ok(()),
+        }
+    }
+
+    async fn probe(&self) -> Result<(), Fault> {
+        assert!(self.was_probed.swap(true, Ordering::SeqCst), "a bug");
+        Ok(())
+    }
+}
+
+fn receiver() -> Option<Arc<dyn Destination>> {
+    Some(Arc::new(Receiver::default()))
+}
+
+fn states(database: &Database) -> Vec<State> {
+    database.lock().rows.values().map(|row| row.state).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn panicking_publish_fails_alone() {
+    let database = database();
+    database
+        .commit(["panic", "away", "good"].map(|topic| row(&database, topic.to_owned(), Some("k".to_owned()))).into());
+    let worker = start(line(&database, Weather::CALM), receiver());
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!(states(&database), [State::Dead, State::Sent, State::Sent]);
+    assert!(database.lock().rows.values().any(|row| row.error.as_ref().is_some_and(|why| why.contains("panicked"))));
+    worker.abort();
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_destination_keeps_no_more_payloads_than_fit_into_memory() {
+    let database = database();
+    database.commit((0..400).map(|key| row(&database, "a.x".to_owned(), Some(key.to_string()))).collect());
+    let worker = start(line(&database, Weather::CALM), receiver());
+    for _ in 0..60 {
+        sleep(Duration::from_secs(1)).await;
+        let east = &worker.state().dispatcher.destinations[0];
+        assert!(east.queued + east.in_flight as usize <= 40, "{east:?}");
+    }
+    assert_eq!(states(&database), [State::Sent; 400]);
+    worker.abort();
+}
+
+#[tokio::test(start_paused = true)]
+async fn row_that_is_claimed_during_a_stop_is_released() {
+    let database = database();
+    database.commit(vec![Row { crashes: 1, ..row(&database, "a.x".to_owned(), None) }]);
+    let line = line(&database, Weather::CALM);
+    let stuck = line.stuck.clone();
+    stuck.lock().unwrap().insert("claim");
+    let worker = start(line, receiver());
+    sleep(Duration::from_secs(1)).await;
+    tokio::join!(worker.stop(LEASE), async {
+        sleep(Duration::from_secs(1)).await;
+        stuck.lock().unwrap().clear();
+    });
+    assert_eq!(states(&database), [State::Pending]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn outcome_that_is_refused_during_a_stop_does_not_delay_it() {
+    let database = database();
+    database.commit(vec![row(&database, "a.x".to_owned(), None)]);
+    let worker = start(line(&database, Weather { refused: 100, ..Weather::CALM }), receiver());
+    sleep(Duration::from_millis(500)).await;
+    let asked_at = Instant::now();
+    worker.stop(10 * LEASE).await;
+    assert!(asked_at.elapsed() < LEASE, "{:?}", asked_at.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_refused_rows_are_reported_and_stop_no_later_ones() {
+    let database = database();
+    let with_id = |id| Row { id: Uuid::from_u128(id), ..row(&database, "a.x".to_owned(), None) };
+    // The trigger refuses each id that is a multiple of 100.
+    database.commit((1..=100).map(|number| with_id(number * 100)).collect());
+    let worker = start(line(&database, Weather { refused: 1, ..Weather::CALM }), receiver());
+    sleep(Duration::from_secs(120)).await;
+    database.commit(vec![with_id(1)]);
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(states(&database).last(), Some(&State::Sent));
+    assert!(worker.state().dispatcher.failing.is_some_and(|why| why.contains("a trigger refuses")));
+    worker.abort();
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_without_a_route_are_counted_for_a_minute() {
+    let database = database();
+    let worker = start(line(&database, Weather::CALM), None);
+    for (new, counted) in [(2, 2), (1, 3), (0, 1), (0, 0)] {
+        database.commit((0..new).map(|_| row(&database, "a.x".to_owned(), None)).collect());
+        sleep(Duration::from_secs(25)).await;
+        assert_eq!(worker.state().dispatcher.no_route_per_minute, counted);
+    }
+    worker.abort();
+}
+
+/// Neither the scan for new rows nor the one for late commits reaches back this far.
+#[tokio::test(start_paused = true)]
+async fn idle_worker_finds_the_row_of_a_long_transaction() {
+    let database = database();
+    let [slow, quick] = [(); 2].map(|()| row(&database, "a.x".to_owned(), None));
+    database.commit(vec![quick]);
+    let worker = start(line(&database, Weather::CALM), receiver());
+    sleep(Duration::from_secs(60)).await;
+    database.commit(vec![slow]);
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(states(&database), [State::Sent; 2]);
+    worker.abort();
 }

@@ -1,4 +1,7 @@
-//! A world: producers, workers, receivers and trouble, all from one seed; and the oracle that judges what came of it.
+//! A world: producers, workers, receivers and trouble, all from one seed.
+
+mod oracle;
+mod receiver;
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -9,14 +12,7 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
-use queuebox_core::{
-    Fault, Uuid,
-    message::State,
-    pattern::Pattern,
-    ports::{Delivery, Destination, Store},
-    retry::RetrySchedule,
-};
+use queuebox_core::{Uuid, message::State, pattern::Pattern, ports::Store, retry::RetrySchedule};
 use queuebox_engine::{
     config::{Bounds, BreakerConfig, DestinationConfig, OutboxConfig, RelayConfig, Route},
     intake::AdmissionLimits,
@@ -26,8 +22,9 @@ use queuebox_engine::{
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::{sync::mpsc, time::Instant};
 
+use self::{oracle::judge, receiver::Receiver};
 use crate::{
-    database::{Database, Row},
+    database::{Database, PAYLOAD, Row},
     faults::{Sabotage, Weather},
     store::{Ahead, Line},
 };
@@ -49,6 +46,8 @@ pub struct Plan {
     pub fan_out: bool,
     pub batch_size: u32,
     pub max_in_flight: u32,
+    /// `maxInFlightBytes`, in payloads.
+    pub payloads_in_memory: u32,
     pub bounds: Bounds,
     pub max_crashes: i32,
     pub weather: Weather,
@@ -103,143 +102,6 @@ impl World {
 
     fn is_calm(&self) -> bool {
         self.calm.load(Ordering::SeqCst)
-    }
-}
-
-struct Receiver {
-    name: &'static str,
-    worker: usize,
-    world: Arc<World>,
-    rng: Mutex<StdRng>,
-    dead: Arc<AtomicBool>,
-    ahead: Ahead,
-}
-
-/// Takes a key out of the table of publishes under way, also when the publish is dropped.
-struct Flight<'a> {
-    world: &'a World,
-    key: (String, &'static str),
-    worker: usize,
-}
-
-impl Drop for Flight<'_> {
-    fn drop(&mut self) {
-        if let Some(workers) = self.world.log.lock().unwrap().in_flight.get_mut(&self.key)
-            && let Some(place) = workers.iter().position(|worker| *worker == self.worker)
-        {
-            workers.swap_remove(place);
-        }
-    }
-}
-
-#[async_trait]
-impl Destination for Receiver {
-    fn kind(&self) -> &'static str {
-        "memory"
-    }
-
-    async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
-        let _flight = self.takes_off(&delivery);
-        self.expects_no_pause(&delivery);
-        let (roll, before, after) = {
-            let mut rng = self.rng.lock().unwrap();
-            (rng.random_range(0.0..1.0_f64), rng.random_range(200..6_000), rng.random_range(200..6_000))
-        };
-        if self.world.away.lock().unwrap().get(self.name).is_some_and(|until| Instant::now() < *until) {
-            return Err(Fault::not_connected("away", "the broker is away"));
-        }
-        let weather = if self.world.is_calm() { Weather::CALM } else { self.world.plan.weather };
-        *self.world.log.lock().unwrap().requests.entry(delivery.id).or_default() += 1;
-        if self.world.plan.sabotage == Sabotage::MarkBeforeSend && roll < 0.2 {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_micros(before)).await;
-        if roll < weather.publish_fails {
-            return Err(Fault::transient("refused", "connection refused").tripping());
-        }
-        if self.world.poison_messages.lock().unwrap().contains(&delivery.id) && !self.dead.swap(true, Ordering::SeqCst)
-        {
-            self.world.trace(|| format!("{} kills worker {}", short(delivery.id), self.worker));
-            let _ = self.world.victims.send(self.worker);
-        }
-        if self.dead.load(Ordering::SeqCst) {
-            std::future::pending::<()>().await;
-        }
-        self.arrives(&delivery);
-        tokio::time::sleep(Duration::from_micros(after)).await;
-        let roll = roll - weather.publish_fails;
-        if roll < weather.answer_lost {
-            return Err(Fault::ambiguous("lost", "the answer was lost").tripping());
-        }
-        if roll - weather.answer_lost < weather.publish_hangs {
-            tokio::time::sleep(Duration::from_secs(8)).await;
-            return Err(Fault::ambiguous("timeout", "no answer in time").tripping());
-        }
-        Ok(())
-    }
-
-    async fn probe(&self) -> Result<(), Fault> {
-        tokio::time::sleep(Duration::from_millis(2)).await;
-        match self.world.away.lock().unwrap().get(self.name) {
-            Some(until) if Instant::now() < *until => Err(Fault::not_connected("away", "the broker is away")),
-            _ => Ok(()),
-        }
-    }
-}
-
-impl Receiver {
-    fn expects_no_pause(&self, delivery: &Delivery) {
-        let pauses = self.world.database.pauses.lock().unwrap();
-        let Some((since, until)) = pauses.get(self.name) else { return };
-        let now = Instant::now();
-        if *since + PAUSED_WITHIN < now && now < *until {
-            let text = format!("PAUSED: {} leaves for {} from worker {}", short(delivery.id), self.name, self.worker);
-            self.world.log.lock().unwrap().overlaps.push(text);
-        }
-    }
-
-    fn takes_off(&self, delivery: &Delivery) -> Option<Flight<'_>> {
-        let key = (delivery.key.clone()?, self.name);
-        let mut log = self.world.log.lock().unwrap();
-        let workers = log.in_flight.entry(key.clone()).or_default();
-        let keeps_leases = self.world.plan.weather.keeps_leases();
-        let other = workers.iter().copied().find(|worker| keeps_leases || *worker == self.worker);
-        workers.push(self.worker);
-        if let Some(other) = other.filter(|_| !self.dead.load(Ordering::SeqCst)) {
-            let text = format!(
-                "OVERLAP: {} of key {} leaves for {} from worker {}, while another one is on its way from worker {other} ({:?})",
-                short(delivery.id),
-                key.0,
-                key.1,
-                self.worker,
-                self.world.began.elapsed()
-            );
-            log.overlaps.push(text);
-        }
-        Some(Flight { world: &self.world, key, worker: self.worker })
-    }
-
-    fn arrives(&self, delivery: &Delivery) {
-        let arrival = Arrival {
-            id: delivery.id,
-            destination: self.name,
-            key: delivery.key.clone(),
-            at: self.world.began.elapsed(),
-        };
-        self.world.trace(|| format!("{} arrives at {} from worker {}", short(delivery.id), self.name, self.worker));
-        let ahead = self.ahead.lock().unwrap().get(&delivery.id).cloned().unwrap_or_default();
-        let mut log = self.world.log.lock().unwrap();
-        if let Some(missing) = ahead.iter().find(|id| !log.arrivals.iter().any(|arrival| arrival.id == **id)) {
-            let text = format!(
-                "QUEUE: {} arrived at {} ({:?}), but {} stood before it in its queue",
-                short(delivery.id),
-                self.name,
-                arrival.at,
-                short(*missing)
-            );
-            log.overlaps.push(text);
-        }
-        log.arrivals.push(arrival);
     }
 }
 
@@ -302,6 +164,7 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
         outbox: OutboxConfig {
             batch_size: world.plan.batch_size,
             max_in_flight: world.plan.max_in_flight,
+            max_in_flight_bytes: u64::from(world.plan.payloads_in_memory) * PAYLOAD.len() as u64,
             bounds: world.plan.bounds,
             lease: LEASE,
             max_crashes: world.plan.max_crashes,
@@ -591,10 +454,11 @@ pub async fn run(plan: Plan) -> Result<Summary, String> {
         task.await.map_err(|error| format!("the world itself failed: {error}"))?;
     }
     let mut wrong = Vec::new();
-    if plan.weather.held && !flows_past_held(&world).await {
+    let is_south_late = plan.weather.held || plan.weather.slow;
+    if is_south_late && !flows_past_held(&world).await {
         wrong.push("a message waited for a destination that is not its own".to_owned());
     }
-    if plan.weather.held && plan.fan_out && !all_of_east_arrives(&world).await {
+    if is_south_late && plan.fan_out && !all_of_east_arrives(&world).await {
         wrong.push("a key waited at one destination for another one".to_owned());
     }
     world.calm.store(true, Ordering::SeqCst);
@@ -670,95 +534,4 @@ async fn settle_down(world: &World) -> bool {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     false
-}
-
-fn judge(world: &World) -> Vec<String> {
-    let tables = world.database.lock();
-    let mut wrong = tables.breaches.clone();
-    let log = world.log.lock().unwrap();
-    let replayed = world.replayed.lock().unwrap();
-    let mut count: HashMap<(Uuid, &str), u32> = HashMap::new();
-    for arrival in &log.arrivals {
-        *count.entry((arrival.id, arrival.destination)).or_default() += 1;
-    }
-    for row in tables.rows.values() {
-        let is_parent = row.topic == "both.x" && row.destination.is_none();
-        let expected = match (&row.destination, row.topic.as_str()) {
-            (Some(name), _) => name.as_str(),
-            (None, "b.x") => "south",
-            _ => "east",
-        };
-        let arrived = count.get(&(row.id, expected)).copied().unwrap_or(0);
-        match row.state {
-            State::Sent if is_parent => {
-                let children = tables.rows.values().filter(|child| child.parent_id == Some(row.id)).count();
-                if children != 2 {
-                    wrong.push(format!("parent {} has {children} children", short(row.id)));
-                }
-            }
-            State::Sent if arrived == 0 => wrong.push(format!("LOST: {} is sent but never arrived", short(row.id))),
-            State::Sent => {}
-            State::Dead
-                if world.poison_messages.lock().unwrap().contains(&row.id)
-                    && row.error.as_ref().is_some_and(|error| error.starts_with("crashes:")) => {}
-            State::Dead
-                if row.topic == NO_ROUTE && row.error.as_ref().is_some_and(|error| error.starts_with("no_route:")) => {}
-            State::Dead => wrong.push(format!("{} is dead: {:?}", short(row.id), row.error)),
-            other => wrong.push(format!("{} is still {other:?}: {row:?}", short(row.id))),
-        }
-        if arrived > 1 && !world.plan.weather.allows_duplicates() && !replayed.contains(&row.id) {
-            wrong.push(format!("DUPLICATE: {} arrived {arrived} times without a cause", short(row.id)));
-        }
-    }
-    for arrival in &log.arrivals {
-        if world.rolled_back.lock().unwrap().contains(&arrival.id) {
-            wrong.push(format!("INVENTED: {} was rolled back and arrived", short(arrival.id)));
-        }
-    }
-    let deleted = world.deleted.lock().unwrap();
-    let rows: Vec<Row> = tables.rows.values().chain(deleted.iter()).cloned().collect();
-    let scheduled = world.scheduled.lock().unwrap();
-    let is_scheduled =
-        |row: &Row| scheduled.contains(&row.id) || row.parent_id.is_some_and(|id| scheduled.contains(&id));
-    let free = rows.iter().filter(|row| is_scheduled(row)).map(|row| row.sequence).collect();
-    judge_order(&rows, &free, &log.arrivals, &mut wrong);
-    for id in replayed.iter().filter(|id| !deleted.iter().any(|row| row.id == **id)) {
-        if log.arrivals.iter().filter(|arrival| arrival.id == *id).count() < 2 {
-            wrong.push(format!("the replay of {} did nothing", short(*id)));
-        }
-    }
-    wrong.extend(log.overlaps.iter().cloned());
-    wrong
-}
-
-/// When a message of a key arrives at a destination, each earlier message of that key for it has arrived before. `free`: those that
-/// joined their queue later.
-fn judge_order(rows: &[Row], free: &HashSet<i64>, arrivals: &[Arrival], wrong: &mut Vec<String>) {
-    let sequences: HashMap<Uuid, i64> = rows.iter().map(|row| (row.id, row.sequence)).collect();
-    let mut by_key: HashMap<(String, &str), Vec<&Arrival>> = HashMap::new();
-    for arrival in arrivals {
-        if let Some(key) = &arrival.key {
-            by_key.entry((key.clone(), arrival.destination)).or_default().push(arrival);
-        }
-    }
-    for ((key, destination), arrivals) in by_key {
-        let mut seen: HashSet<i64> = HashSet::new();
-        let mut all: Vec<i64> =
-            arrivals.iter().map(|arrival| sequences.get(&arrival.id).copied().unwrap_or(0)).collect();
-        all.sort_unstable();
-        all.dedup();
-        for arrival in arrivals {
-            let sequence = sequences.get(&arrival.id).copied().unwrap_or(0);
-            let missing =
-                all.iter().find(|earlier| **earlier < sequence && !seen.contains(*earlier) && !free.contains(*earlier));
-            if let Some(earlier) = missing {
-                wrong.push(format!(
-                    "ORDER: {}#{sequence} of key {key} arrived at {destination} before #{earlier} ({:?})",
-                    short(arrival.id),
-                    arrival.at
-                ));
-            }
-            seen.insert(sequence);
-        }
-    }
 }

@@ -1,417 +1,263 @@
-//! The loop of one worker's outbox: asks the [scheduler](super::scheduler) what to do, does it, and tells it what came of it.
+//! The loop of one worker's outbox: asks the [scheduler](super::scheduler) what to do, does it, and hands back
+//! the result.
 //!
 //! ```text
-//!   publishers ◄─ start ── scheduler ── polls, claims, routings ─► database
-//!        └──── results ───────► ▲ ◄──────────── answers ─────────────┘
+//!   destinations ◄── publishes, probes ── scheduler ── polls, claims, routings ──► database
+//!        └────────────── results ──────────► ▲ ◄────────── responses ─────────────────┘
 //! ```
 
 mod database;
+mod pace;
 mod report;
-mod responses;
 
 use std::{sync::Arc, time::Duration};
 
 use queuebox_core::{
-    LaneSet,
+    Fault, LaneSet, Uuid,
     ports::{Fence, Store, outbox::DeadLetter, pauses::Pause},
 };
 use tokio::{
-    sync::{mpsc, oneshot, watch},
+    sync::{Notify, mpsc, oneshot, watch},
+    task::JoinSet,
     time::Instant,
 };
 
+pub use self::report::DispatcherState;
 use self::{
-    database::{BatchSize, Operation, PAUSE_FIRST, answer},
-    responses::Responses,
+    database::{Call, response},
+    pace::Pace,
 };
 use super::{
-    publish::{Command, Event, Job, Publisher},
-    scheduler::{DestinationState, Published, Scheduler, Start, Startable},
+    publish::Publisher,
+    scheduler::{Failure, Loaded, Scheduler},
+    trail::Trail,
 };
-use crate::{config::RelayConfig, metrics::Metrics, spans::Tracer, tail::Tail};
+use crate::{config::RelayConfig, metrics::Metrics, spans::Tracer, tail::Tail, worker::LocalLease};
 
-/// What the lease manager tells the dispatcher.
-pub enum Order {
+/// What the rest of the worker tells the dispatcher.
+pub(crate) enum Command {
     /// A registration with its lanes, or more lanes under the same one.
-    Own {
-        /// Under which fence.
-        fence: Fence,
-        /// These lanes.
-        lanes: LaneSet,
-        /// Of which these are in recovery.
-        in_recovery: LaneSet,
-    },
-    /// Let these lanes come to rest; reported by [`Report::Rested`], or by [`Report::Careful`].
+    Own { fence: Fence, lanes: LaneSet, in_recovery: LaneSet },
+    /// Answered by [`Report::Drained`] or [`Report::InRecovery`].
     Drain(LaneSet),
-    /// The registration is lost: stop everything, write nothing.
-    Lost,
-    /// Come to an end by then: finish what is in flight, settle it.
-    Stop {
-        /// What is still open then is cut off.
-        deadline: Instant,
-        /// Lanes that are in recovery for their next owner.
-        done: oneshot::Sender<LaneSet>,
-    },
-    /// Rows were recovered after a crash: look at everything.
+    /// Stop everything, write nothing.
+    LeaseLost,
+    /// Finish what is in flight until the deadline. `done` gets the lanes that their next owner must recover.
+    Stop { deadline: Instant, done: oneshot::Sender<LaneSet> },
+    /// Rows of a crashed worker are pending again.
     Recovered,
-    /// Rows were found dead of crashes: those who follow are told.
+    /// Rows that crashed too many workers, for `queuebox tail`.
     DeadLetters(Vec<DeadLetter>),
-    /// Whether this configuration may declare rows without a route dead.
-    MayKillNoRoute(bool),
+    /// Whether no live worker has a newer configuration.
+    NewestConfig(bool),
     /// What users paused. Comes before the first lanes, so that nothing of it is sent after a restart.
     Pauses(Vec<Pause>),
 }
 
 /// What the dispatcher tells the lease manager.
-#[derive(Debug, Clone, Copy)]
-pub enum Report {
-    /// Lanes that came to rest and are not the dispatcher's any more.
-    Rested(LaneSet),
-    /// Lanes that were to come to rest and go on: they are in recovery, and the next owner would not know (contract 5.4).
-    Careful(LaneSet),
-    /// The database refused the registration. It must not be used again, even if the database thought better of it: its clock may
-    /// have jumped there and back.
+pub(crate) enum Report {
+    /// These lanes can be given away.
+    Drained(LaneSet),
+    /// These lanes are not drained: their next owner would not know that they are in recovery.
+    InRecovery(LaneSet),
+    /// The database rejected the registration. It must not be used again, even if its clock jumps back.
     Fenced,
 }
 
-/// How long the present lease holds by the local clock. `None` = no registration.
-#[derive(Debug, Clone, Copy)]
-pub struct LocalLease {
-    /// Its end, counted from before the renewal was sent.
-    pub until: Instant,
-    /// Nothing starts from here on: the last third of an unrenewed lease (contract 5.1.6).
-    pub start_until: Instant,
-}
-
-impl LocalLease {
-    /// A lease of that length, whose renewal was sent at `sent_at`.
-    pub fn new(sent_at: Instant, length: Duration) -> Self {
-        Self { until: sent_at + length, start_until: sent_at + length - length / 3 }
-    }
-}
-
-/// What users see of a dispatcher.
-#[derive(Debug, Clone, Default)]
-pub struct DispatcherState {
-    /// State of each destination.
-    pub destinations: Vec<DestinationState>,
-    /// Lanes owned.
-    pub lanes: u32,
-    /// How much there is to do.
-    pub startable: Startable,
-    /// Rows of the last minute that no route took.
-    pub no_route_per_minute: u64,
-    /// Why the last operation of the database failed, while it fails.
-    pub failing: Option<String>,
-}
-
-/// What a dispatcher is built from.
-pub struct Parts {
-    /// The Relay.
+pub(crate) struct Parts {
     pub config: Arc<RelayConfig>,
-    /// The database.
     pub store: Arc<dyn Store>,
-    /// Counts.
     pub metrics: Arc<Metrics>,
-    /// Told of outcomes.
     pub tail: Tail,
-    /// Where spans go.
     pub tracer: Tracer,
-    /// From the lease manager.
-    pub orders: mpsc::UnboundedReceiver<Order>,
-    /// To the lease manager.
+    pub commands: mpsc::UnboundedReceiver<Command>,
     pub reports: mpsc::UnboundedSender<Report>,
-    /// From the lease manager.
     pub lease: watch::Receiver<Option<LocalLease>>,
-    /// Wakes the dispatcher: the forward put rows into the outbox.
-    pub nudge: Arc<tokio::sync::Notify>,
-    /// For status and readiness.
+    /// Notified when rows were put into the outbox.
+    pub wake: Arc<Notify>,
     pub state: watch::Sender<DispatcherState>,
-    /// Seed of the jitter.
     pub seed: u64,
 }
 
-/// See the module.
-pub struct Dispatcher {
+/// Id and `max_attempts` of a row, and the result of its publish.
+type Published = (Uuid, Option<i32>, Result<(), Failure>);
+
+pub(crate) struct Dispatcher {
     parts: Parts,
     scheduler: Scheduler,
-    publishers: Vec<mpsc::UnboundedSender<Command>>,
-    /// How each destination responds.
-    responses: Vec<Responses>,
-    events: mpsc::UnboundedReceiver<Event>,
-    /// Keeps `events` open in a Relay without destinations: a closed channel is always ready, and the loop would never rest.
-    _events_open: mpsc::UnboundedSender<Event>,
+    publishers: Vec<Arc<Publisher>>,
+    publishes: JoinSet<Published>,
+    probes: JoinSet<(usize, Result<(), Fault>)>,
     fence: Option<Fence>,
-    /// Counts the registrations.
-    epoch: u64,
-    /// Lanes in recovery that have been drained already.
-    drained_in_recovery: LaneSet,
-    operation: Option<Operation>,
-    /// Deliveries that are settled while a poll runs.
-    parallel: Option<Operation>,
-    /// When to look for new rows.
-    read_at: Instant,
-    pause: Duration,
-    failure_pause: Duration,
-    count_startable_at: Instant,
-    settles_repeated: bool,
-    settle_batch: BatchSize,
-    claim_batch: BatchSize,
-    routing_batch: BatchSize,
-    busy_polls: u32,
-    idle_written: bool,
-    idle_wanted: bool,
+    call: Option<Call>,
+    parallel_call: Option<Call>,
+    pace: Pace,
     stopping: Option<(Instant, oneshot::Sender<LaneSet>)>,
-    last_state: Instant,
+    /// Dead letters without a route: all so far, and their number a minute ago.
+    no_route: (u64, Trail<u64>),
+    show_state_at: Instant,
 }
 
 impl Dispatcher {
-    /// Starts the publishers; the loop starts with [`run`](Self::run).
     pub fn new(parts: Parts) -> Self {
         let now = Instant::now();
-        let scheduler = Scheduler::new(&parts.config, parts.store.lane_count(), parts.seed, now);
-        let (events_out, events) = mpsc::unbounded_channel();
-        let destinations = parts.config.destinations.iter().enumerate();
-        let publishers = destinations.map(|(index, (name, destination))| {
-            let (commands, inbox) = mpsc::unbounded_channel();
-            let publisher = Publisher {
-                index,
-                name: name.clone(),
-                port: destination.port.clone(),
-                transform: destination.transform.clone(),
-                metrics: parts.metrics.clone(),
-                tracer: parts.tracer.clone(),
-                tail: parts.tail.clone(),
-            };
-            tokio::spawn(publisher.run(inbox, events_out.clone()));
-            commands
+        let publishers = parts.config.destinations.iter().map(|(name, destination)| Publisher {
+            name: name.clone(),
+            destination: destination.clone(),
+            relay: parts.config.clone(),
+            metrics: parts.metrics.clone(),
+            tracer: parts.tracer.clone(),
         });
-        let publishers: Vec<_> = publishers.collect();
         Self {
-            scheduler,
-            responses: vec![Responses::default(); publishers.len()],
-            publishers,
-            events,
-            _events_open: events_out,
+            scheduler: Scheduler::new(parts.config.clone(), parts.store.lane_count(), parts.seed, now),
+            publishers: publishers.map(Arc::new).collect(),
+            publishes: JoinSet::new(),
+            probes: JoinSet::new(),
             fence: None,
-            epoch: 0,
-            drained_in_recovery: LaneSet::EMPTY,
-            operation: None,
-            parallel: None,
-            read_at: now,
-            pause: PAUSE_FIRST,
-            failure_pause: Duration::ZERO,
-            count_startable_at: now,
-            settles_repeated: false,
-            settle_batch: BatchSize::WHOLE,
-            claim_batch: BatchSize::WHOLE,
-            routing_batch: BatchSize::WHOLE,
-            busy_polls: 0,
-            idle_written: false,
-            idle_wanted: false,
+            call: None,
+            parallel_call: None,
+            pace: Pace::new(parts.config.outbox.poll_interval, now),
             stopping: None,
-            last_state: now,
+            no_route: (0, Trail::new(0, Duration::from_secs(60), now)),
+            show_state_at: now,
             parts,
         }
     }
 
-    /// Runs until it was told to stop and has come to rest.
+    /// Runs until it was told to stop and its lanes are drained.
     pub async fn run(mut self) {
         let store = self.parts.store.clone();
-        let nudge = self.parts.nudge.clone();
-        let mut events = Vec::with_capacity(256);
-        let woken = async move {
-            loop {
-                store.woken().await;
-                nudge.notify_one();
-            }
-        };
-        let nudge = self.parts.nudge.clone();
-        tokio::pin!(woken);
-        self.publish_state(Instant::now());
+        let mut woken = store.woken();
         loop {
             let now = Instant::now();
             self.advance(now);
-            if self.is_over(now) {
-                return self.end();
+            let lanes = &self.scheduler.lanes;
+            let is_drained = lanes.draining.is_empty() && self.call.is_none();
+            if let Some((_, done)) = self.stopping.take_if(|(deadline, _)| is_drained || now >= *deadline) {
+                self.publishes.abort_all();
+                let _ = done.send(lanes.in_recovery.union(lanes.draining));
+                return self.show_state(now);
             }
             let wake_at = self.wake_at(now);
             tokio::select! {
                 biased;
-                order = self.parts.orders.recv() => match order {
-                    Some(order) => self.on_order(order, Instant::now()),
+                command = self.parts.commands.recv() => match command {
+                    Some(command) => self.on_command(command, Instant::now()),
                     None => return,
                 },
-                done = answer(&mut self.operation) => self.answered(done, Instant::now()),
-                done = answer(&mut self.parallel) => self.answered(done, Instant::now()),
-                _ = self.events.recv_many(&mut events, 256) => {
+                response = response(&mut self.call) => self.on_response(response, Instant::now()),
+                response = response(&mut self.parallel_call) => self.on_response(response, Instant::now()),
+                Some(Ok((destination, result))) = self.probes.join_next() => {
+                    let was_up = self.is_up(destination);
+                    self.scheduler.destinations[destination].availability.probed(result, Instant::now());
+                    self.report_availability(destination, was_up, Instant::now());
+                }
+                Some(Ok(published)) = self.publishes.join_next() => {
                     let now = Instant::now();
-                    for event in events.drain(..) {
-                        self.on_event(event, now);
+                    self.on_published(published, now);
+                    while let Some(Ok(published)) = self.publishes.try_join_next() {
+                        self.on_published(published, now);
                     }
                 }
-                () = nudge.notified() => self.look_now(Instant::now()),
-                () = &mut woken => {}
+                () = self.parts.wake.notified() => self.pace.look_now(Instant::now()),
+                () = &mut woken => {
+                    woken = store.woken();
+                    self.pace.look_now(Instant::now());
+                }
                 _ = self.parts.lease.changed() => {}
                 () = tokio::time::sleep_until(wake_at) => {}
             }
         }
     }
 
-    /// Everything that can be done without waiting.
+    /// Does everything that needs no waiting.
     fn advance(&mut self, now: Instant) {
-        let in_recovery = self.scheduler.lanes_in_recovery();
         let drained = self.scheduler.take_drained();
-        self.drained_in_recovery = self.drained_in_recovery.union(in_recovery.intersect(drained));
         if !drained.is_empty() {
-            let _ = self.parts.reports.send(Report::Rested(drained));
+            let _ = self.parts.reports.send(Report::Drained(drained));
         }
-        for destination in self.scheduler.take_probes(now) {
-            let _ = self.publishers[destination].send(Command::Probe);
+        let may_start = self.parts.lease.borrow().is_some_and(|lease| now < lease.start_until);
+        if may_start {
+            self.scheduler.start(now);
         }
-        self.scheduler.tick(now);
-        if self.may_start(now) {
-            let starts = self.scheduler.start(now);
-            self.launch(starts);
+        self.call_database(may_start, now);
+        for Loaded { row, destination, route, .. } in self.scheduler.to_publish.drain(..) {
+            let publisher = self.publishers[destination].clone();
+            self.publishes.spawn(async move { (row.id, row.max_attempts, publisher.publish(row, route).await) });
         }
-        if self.operation.is_none() {
-            self.operation = self.next_operation(now);
-        }
-        if self.parallel.is_none() {
-            self.parallel = self.parallel_settle();
+        for (index, destination) in self.scheduler.destinations.iter_mut().enumerate() {
+            let Some(pause) = destination.availability.next_probe(&mut self.scheduler.rng) else { continue };
+            let publisher = self.publishers[index].clone();
+            self.probes.spawn(async move {
+                tokio::time::sleep(pause).await;
+                (index, publisher.probe().await)
+            });
         }
         self.report(now);
     }
 
-    fn may_start(&self, now: Instant) -> bool {
-        self.fence.is_some() && self.parts.lease.borrow().is_some_and(|lease| now < lease.start_until)
+    fn wake_at(&self, now: Instant) -> Instant {
+        let look_at = (self.call.is_none() && self.fence.is_some()).then_some(self.pace.look_at);
+        let deadline = self.stopping.as_ref().map(|(deadline, _)| *deadline);
+        let timers = [look_at, deadline, self.scheduler.next_timer(now)].into_iter().flatten();
+        timers.fold(now + Duration::from_secs(1), Instant::min)
     }
 
-    fn launch(&mut self, starts: Vec<Start>) {
-        let now = Instant::now();
-        for start in starts {
-            self.responses[start.destination].started(now);
-            let route = self.scheduler.route(start.route);
-            let job = Job {
-                row: start.row,
-                route_transform: route.transform.clone(),
-                routing_key: route.routing_key.clone(),
-                epoch: self.epoch,
-            };
-            let _ = self.publishers[start.destination].send(Command::Publish(Box::new(job)));
-        }
-    }
-
-    fn on_order(&mut self, order: Order, now: Instant) {
-        match order {
-            Order::Own { fence, lanes, in_recovery } => {
-                if self.fence.as_ref() != Some(&fence) {
-                    self.idle_written = false;
-                    self.fence = Some(fence);
-                }
-                if self.stopping.is_none() {
-                    self.scheduler.own(lanes, in_recovery, now);
-                    self.look_now(now);
-                }
+    fn on_command(&mut self, command: Command, now: Instant) {
+        match command {
+            Command::Own { fence, lanes, in_recovery } => {
+                self.fence = Some(fence);
+                self.scheduler.own(lanes, in_recovery, now);
+                self.pace.look_now(now);
             }
-            Order::Drain(lanes) => {
-                let in_recovery = self.scheduler.lanes_in_recovery().intersect(lanes);
+            Command::Drain(lanes) => {
+                let in_recovery = self.scheduler.lanes.in_recovery.intersect(lanes);
                 self.scheduler.drain(lanes.minus(in_recovery), now);
                 if !in_recovery.is_empty() {
-                    let _ = self.parts.reports.send(Report::Careful(in_recovery));
+                    let _ = self.parts.reports.send(Report::InRecovery(in_recovery));
                 }
             }
-            Order::Lost => self.lost(),
-            Order::Recovered => self.look_now(now),
-            Order::DeadLetters(rows) => self.report_dead_letters(rows),
-            Order::MayKillNoRoute(may) => self.scheduler.set_may_dead_letter_no_route(may),
-            Order::Pauses(pauses) => self.take_pauses(&pauses, now),
-            Order::Stop { deadline, done } => {
+            Command::LeaseLost => self.on_lease_lost(now),
+            Command::Recovered => self.pace.look_now(now),
+            Command::DeadLetters(rows) => self.report_dead_letters(rows),
+            Command::NewestConfig(is_newest) => self.scheduler.set_newest_config(is_newest),
+            Command::Pauses(pauses) => self.on_pauses(&pauses, now),
+            Command::Stop { deadline, done } => {
                 self.stopping = Some((deadline, done));
-                self.scheduler.drain(self.scheduler.active_lanes(), now);
+                self.scheduler.drain(self.scheduler.lanes.active, now);
             }
         }
     }
 
-    fn on_event(&mut self, event: Event, now: Instant) {
-        match event {
-            Event::Published { epoch, .. } if epoch != self.epoch => {}
-            Event::Published { destination, id, result, told, .. } => {
-                self.responses[destination].ended(&result, now);
-                let Some(read_at) = self.scheduler.read_at(id) else { return };
-                let metrics = &self.parts.metrics;
-                metrics.processing.observe((now - read_at).as_secs_f64());
-                let outcome = if matches!(result, Published::Done) { "success" } else { "failure" };
-                metrics.destination_messages.with_label_values(&[self.scheduler.name(destination), outcome]).inc();
-                self.scheduler.published(id, result, told.map(|told| *told), now);
-                self.pause = PAUSE_FIRST;
-            }
-            Event::Probed { destination, result } => {
-                self.scheduler.probed(destination, result, now);
-                self.look_now(now);
-            }
-        }
+    fn on_published(&mut self, (id, max_attempts, result): Published, now: Instant) {
+        let Some(message) = self.scheduler.started.get(&id) else { return };
+        self.report_publish(message, result.is_ok(), now);
+        let (destination, was_up) = (message.destination, self.is_up(message.destination));
+        self.scheduler.published(id, max_attempts, result, now);
+        self.report_availability(destination, was_up, now);
     }
 
-    fn look_now(&mut self, now: Instant) {
-        if self.failure_pause.is_zero() {
-            self.pause = PAUSE_FIRST;
-            self.read_at = now;
+    fn on_pauses(&mut self, pauses: &[Pause], now: Instant) {
+        for destination in &mut self.scheduler.destinations {
+            let known = pauses.iter().find(|pause| *pause.destination == *destination.name);
+            if let Some(pause) = known.filter(|pause| pause.is_paused != destination.availability.pause.is_some()) {
+                let what = if pause.is_paused { "paused" } else { "resumed" };
+                tracing::info!(destination = pause.destination, changed_by = pause.changed_by, "destination {what}");
+            }
+            destination.availability.pause = known.filter(|pause| pause.is_paused).cloned();
         }
+        self.pace.look_now(now);
+        self.show_state(now);
     }
 
-    /// The registration is gone: nothing that was started under it may be written.
-    fn lost(&mut self) {
-        if self.fence.take().is_none() {
-            return;
-        }
-        for publisher in &self.publishers {
-            let _ = publisher.send(Command::Abort);
-        }
-        for (id, published) in self.scheduler.forget_all() {
+    /// Cancels everything that was started under the lease, so no result of it can arrive later.
+    fn on_lease_lost(&mut self, now: Instant) {
+        (self.fence, self.call, self.parallel_call, self.publishes) = (None, None, None, JoinSet::new());
+        self.pace = Pace::new(self.parts.config.outbox.poll_interval, now);
+        for message in self.scheduler.reset(now) {
             self.parts.metrics.claims_lost.with_label_values(&["outbox"]).inc();
-            let when = if published { "after" } else { "during" };
+            let (id, when) = (message.row.position.id, if message.may_have_arrived { "after" } else { "during" });
             tracing::warn!(message_id = %id, "the lease was lost {when} the publish; the message may be delivered twice");
-        }
-        self.responses.iter_mut().for_each(Responses::aborted);
-        // Outcomes of dropped publishes that are on their way already mean nothing any more.
-        self.epoch += 1;
-        self.failure_pause = Duration::ZERO;
-        self.settles_repeated = false;
-        self.idle_written = false;
-    }
-
-    fn wake_at(&self, now: Instant) -> Instant {
-        let interval = self.parts.config.outbox.poll_interval.max(Duration::from_millis(1));
-        let mut at = now + Duration::from_secs(1);
-        if self.operation.is_none() && self.fence.is_some() {
-            at = at.min(self.read_at.max(now + Duration::from_micros(200)));
-        }
-        if let Some(timer) = self.scheduler.next_timer(now) {
-            // A timer that has come but cannot act yet must not spin.
-            at = at.min(if timer > now { timer } else { now + interval.min(Duration::from_millis(5)) });
-        }
-        if let Some((deadline, _)) = &self.stopping {
-            at = at.min(*deadline);
-        }
-        at
-    }
-
-    fn is_over(&self, now: Instant) -> bool {
-        let Some((deadline, _)) = &self.stopping else { return false };
-        now >= *deadline
-            || self.fence.is_none()
-            || (self.operation.is_none() && self.parallel.is_none() && self.scheduler.is_quiet())
-    }
-
-    fn end(mut self) {
-        let unfinished = self.scheduler.unfinished_lanes();
-        for publisher in &self.publishers {
-            let _ = publisher.send(Command::Abort);
-        }
-        self.publish_state(Instant::now());
-        if let Some((_, done)) = self.stopping.take() {
-            let _ = done.send(self.scheduler.lanes_in_recovery().union(self.drained_in_recovery).union(unfinished));
         }
     }
 }

@@ -1,130 +1,153 @@
-//! What the dispatcher reports: metrics, the log, and followers of messages.
+//! What the dispatcher reports: its state, metrics, the log, and `queuebox tail`.
 
 use std::time::Duration;
 
-use queuebox_core::ports::{outbox::DeadLetter, pauses::Pause};
+use queuebox_core::ports::outbox::{DeadLetter, Destinations, Outcome};
 use tokio::time::Instant;
 
 use super::Dispatcher;
 use crate::{
-    outbox::scheduler::{MessageNote, Note, What},
-    tail::{Outcome, Status},
+    outbox::{
+        routing::Way,
+        scheduler::{DestinationState, Message, Note, Refusal, Stage, Startable},
+    },
+    tail::{self, Status},
 };
+
+/// What users see of a dispatcher.
+#[derive(Debug, Clone, Default)]
+pub struct DispatcherState {
+    /// State of each destination.
+    pub destinations: Vec<DestinationState>,
+    /// Lanes owned.
+    pub lanes: u32,
+    /// How much there is to do.
+    pub startable: Startable,
+    /// Rows of the last minute that no route took.
+    pub no_route_per_minute: u64,
+    /// Why the last operation of the database failed, while it fails.
+    pub failing: Option<String>,
+    /// A row that the database refuses to write, and why.
+    pub refused: Option<String>,
+}
 
 impl Dispatcher {
     pub(super) fn report(&mut self, now: Instant) {
-        let notes = self.scheduler.take_notes();
-        if !notes.is_empty() {
-            let wall_us = jiff::Timestamp::now().as_microsecond();
-            for note in notes {
-                self.report_note(note, wall_us, now);
+        for note in std::mem::take(&mut self.scheduler.notes) {
+            match note {
+                Note::Written(message) => self.report_written(&message),
+                Note::Lost(Message { row, may_have_arrived: arrived, .. }) => {
+                    self.parts.metrics.claims_lost.with_label_values(&["outbox"]).inc();
+                    let when = if arrived { "after it was published; it may be delivered twice" } else { "meanwhile" };
+                    tracing::warn!(message_id = %row.position.id, "another process changed the message {when}");
+                }
+                Note::Refused(Refusal { id, action, fault, pause }) => {
+                    self.parts.metrics.process_errors.inc();
+                    tracing::warn!(
+                        message_id = %id,
+                        code = %fault.code,
+                        retry_in_ms = pause.as_millis(),
+                        "the database rejects the row of this message: cannot {action}: {fault}"
+                    );
+                }
             }
         }
-        if now >= self.last_state + Duration::from_millis(200) {
-            self.last_state = now;
-            self.publish_state(now);
-        }
-    }
-
-    fn report_note(&mut self, note: Note, wall_us: i64, now: Instant) {
-        let metrics = &self.parts.metrics;
-        match note {
-            Note::Message(note) => self.report_message(note, wall_us),
-            Note::GateClosed { destination, reason } => {
-                let name = self.scheduler.name(destination);
-                metrics.destination_up.with_label_values(&[name]).set(0);
-                tracing::warn!(destination = name, "pausing destination: {reason}");
-                self.publish_state(now);
-            }
-            Note::GateOpened { destination } => {
-                let name = self.scheduler.name(destination);
-                metrics.destination_up.with_label_values(&[name]).set(1);
-                tracing::info!(destination = name, "resuming destination");
-                self.look_now(now);
-                self.publish_state(now);
-            }
-            Note::Lost { id, published } => {
-                metrics.claims_lost.with_label_values(&["outbox"]).inc();
-                let text = if published { "after it was published; it may be delivered twice" } else { "meanwhile" };
-                tracing::warn!(message_id = %id, "another process changed the message {text}");
-            }
-            Note::LaneRecovered { lane } => tracing::debug!(lane, "lane recovered"),
+        if now >= self.show_state_at {
+            self.show_state(now);
         }
     }
 
-    pub(super) fn take_pauses(&mut self, pauses: &[Pause], now: Instant) {
-        for pause in self.scheduler.set_pauses(pauses) {
-            let Pause { destination, changed_by, .. } = &pause;
-            let what = if pause.is_paused { "destination paused" } else { "destination resumed" };
-            tracing::info!(destination, changed_by, "{what}");
-        }
-        self.look_now(now);
-        self.publish_state(now);
+    /// Empty for the router.
+    fn name(&self, destination: usize) -> &str {
+        self.publishers.get(destination).map_or("", |publisher| &publisher.name)
     }
 
-    fn report_message(&mut self, note: MessageNote, wall_us: i64) {
-        let metrics = &self.parts.metrics;
-        let name = note.destination.map_or("", |destination| self.scheduler.name(destination));
-        let id = note.id;
-        let (word, status) = match &note.what {
-            What::Sent => {
-                // The wall clock may differ from the database's; a latency is a figure for users, not a decision.
-                #[allow(clippy::cast_precision_loss)]
-                let latency = (wall_us - note.created_at_us.unwrap_or(wall_us)).max(0) as f64 / 1e6;
-                metrics.latency.with_label_values(&[name]).observe(latency);
-                metrics.destination_up.with_label_values(&[name]).set(1);
-                tracing::debug!(message_id = %id, destination = name, "delivered");
-                ("sent", Status::Sent)
+    pub(super) fn is_up(&self, destination: usize) -> bool {
+        self.scheduler.destinations[destination].availability.is_up()
+    }
+
+    pub(super) fn report_availability(&mut self, index: usize, was_up: bool, now: Instant) {
+        if self.is_up(index) == was_up {
+            return;
+        }
+        let destination = self.name(index);
+        self.parts.metrics.destination_up.with_label_values(&[destination]).set((!was_up).into());
+        match &self.scheduler.destinations[index].availability.last_failure {
+            Some((reason, _)) if was_up => tracing::warn!(destination, "pausing destination: {reason}"),
+            _ => tracing::info!(destination, "resuming destination"),
+        }
+        self.pace.look_now(now);
+        self.show_state(now);
+    }
+
+    pub(super) fn report_publish(&self, message: &Message, is_sent: bool, now: Instant) {
+        let (metrics, destination) = (&self.parts.metrics, self.name(message.destination));
+        let outcome = if is_sent { "success" } else { "failure" };
+        metrics.processing.observe((now - message.read_at).as_secs_f64());
+        metrics.destination_messages.with_label_values(&[destination, outcome]).inc();
+        if is_sent {
+            // Our clock may differ from the database's. That is good enough for a metric.
+            let age_us = message.created_at_us.map_or(0, |created| jiff::Timestamp::now().as_microsecond() - created);
+            metrics.latency.with_label_values(&[destination]).observe(age_us.max(0) as f64 / 1e6);
+            metrics.destination_up.with_label_values(&[destination]).set(1);
+            tracing::debug!(message_id = %message.row.position.id, destination, "delivered");
+            self.count(message, Status::Sent, None);
+        }
+    }
+
+    fn report_written(&mut self, message: &Message) {
+        let (id, destination) = (message.row.position.id, self.name(message.destination));
+        match &message.stage {
+            Stage::Settle(Outcome::Retry { error, .. }) => {
+                self.parts.metrics.destination_up.with_label_values(&[destination]).set(0);
+                let failed_attempts = message.row.version.attempt.saturating_add(1);
+                tracing::info!(message_id = %id, destination, failed_attempts, "delivery failed, retrying: {error}");
+                self.count(message, Status::Failed, Some(error));
             }
-            What::Failed { error } => {
-                metrics.destination_up.with_label_values(&[name]).set(0);
-                let failed_attempts = note.attempt.saturating_add(1);
-                tracing::info!(message_id = %id, destination = name, failed_attempts, "delivery failed, retrying: {error}");
-                ("failed", Status::Failed)
+            Stage::Settle(Outcome::Dead { error, .. }) => {
+                tracing::warn!(message_id = %id, destination, "message is a dead letter: {error}");
+                self.count(message, Status::Dead, Some(error));
+                self.no_route.0 += u64::from(message.destination == self.scheduler.router());
             }
-            What::Dead { error } => {
-                tracing::warn!(message_id = %id, destination = name, "message is a dead letter: {error}");
-                ("dead", Status::Dead)
+            Stage::Route(Destinations::Each(children)) => {
+                tracing::debug!(message_id = %id, children = children.len(), "created one message per destination");
+                self.count(message, Status::Expanded, None);
             }
-            What::Expanded { children } => {
-                tracing::debug!(message_id = %id, children, "created one message per destination");
-                ("expanded", Status::Expanded)
-            }
-        };
-        metrics.outbox_messages.with_label_values(&[word]).inc();
+            _ => {}
+        }
+    }
+
+    fn count(&self, message: &Message, status: Status, error: Option<&String>) {
+        self.parts.metrics.outbox_messages.with_label_values(&[status.as_str()]).inc();
         if self.parts.tail.is_watched() {
-            self.parts.tail.tell(Outcome {
-                at_us: wall_us,
+            self.parts.tail.tell(tail::Outcome {
+                at_us: jiff::Timestamp::now().as_microsecond(),
                 status,
-                message_id: id,
-                topic: note.topic,
-                key: note.key,
-                destination: Some(name.to_owned()).filter(|name| !name.is_empty()),
-                attempt: note.attempt,
-                created_at_us: note.created_at_us,
-                error: match note.what {
-                    What::Failed { error } | What::Dead { error } => Some(error),
-                    What::Sent | What::Expanded { .. } => None,
-                },
+                message_id: message.row.position.id,
+                topic: Some(message.row.topic.clone()),
+                key: message.row.key.clone(),
+                destination: self.publishers.get(message.destination).map(|publisher| publisher.name.clone()),
+                attempt: message.row.version.attempt,
+                created_at_us: message.created_at_us,
+                error: error.cloned(),
             });
         }
     }
 
     /// Messages that are dead because of crashes were never in memory here.
     pub(super) fn report_dead_letters(&mut self, rows: Vec<DeadLetter>) {
-        if !self.parts.tail.is_watched() {
-            return;
-        }
-        let at_us = jiff::Timestamp::now().as_microsecond();
         for row in rows {
-            let destination = self.scheduler.destination_of(&row.topic, row.destination.as_deref());
-            self.parts.tail.tell(Outcome {
-                at_us,
+            let destination = match self.scheduler.routes.way(&row.topic, row.destination.as_deref()) {
+                Way::One { destination, .. } => Some(self.name(destination).to_owned()),
+                _ => row.destination,
+            };
+            self.parts.tail.tell(tail::Outcome {
+                at_us: jiff::Timestamp::now().as_microsecond(),
                 status: Status::Dead,
                 message_id: row.id,
                 topic: Some(row.topic),
                 key: row.key,
-                destination: destination.or(row.destination),
+                destination,
                 attempt: row.attempt,
                 created_at_us: Some(row.created_at_us),
                 error: Some(row.error),
@@ -132,34 +155,26 @@ impl Dispatcher {
         }
     }
 
-    pub(super) fn publish_state(&mut self, now: Instant) {
-        let metrics = &self.parts.metrics;
-        let mut destinations = self.scheduler.destinations();
-        for (destination, responses) in destinations.iter_mut().zip(&self.responses) {
-            destination.last_failure.clone_from(&responses.last_failure);
-            destination.silent_since = responses.silent_since();
+    pub(super) fn show_state(&mut self, now: Instant) {
+        self.show_state_at = now + Duration::from_millis(200);
+        let (metrics, scheduler, (no_route, trail)) = (&self.parts.metrics, &self.scheduler, &mut self.no_route);
+        let (destinations, startable) = scheduler.status(now);
+        for destination in &destinations {
             let label = &[destination.name.as_str()];
             metrics.queue_depth.with_label_values(label).set(i64::try_from(destination.queued).unwrap_or(i64::MAX));
             metrics.paused.with_label_values(label).set(destination.is_paused.into());
             metrics.breaker.with_label_values(label).set(destination.breaker);
         }
-        metrics.scan_age.set(now.saturating_duration_since(self.scheduler.everything_began()).as_secs_f64());
-        let works = self.failure_pause.is_zero();
-        let lanes = self.scheduler.active_lanes().len();
-        let no_route = self.scheduler.no_route_per_minute(now);
-        // It looks at everything in memory: once a second is often enough to decide about the number of workers.
-        let startable = (now >= self.count_startable_at).then(|| self.scheduler.startable());
-        if startable.is_some() {
-            self.count_startable_at = now + Duration::from_secs(1);
-        }
-        self.parts.state.send_modify(|state| {
-            state.destinations = destinations;
-            state.lanes = lanes;
-            state.startable = startable.unwrap_or(state.startable);
-            state.no_route_per_minute = no_route;
-            if works {
-                state.failing = None;
-            }
+        metrics.scan_age.set((now - scheduler.sweep_began()).as_secs_f64());
+        trail.record(*no_route, now);
+        let (failing, refused) = (self.pace.failing.clone().map(|(why, _)| why), scheduler.refusal());
+        self.parts.state.send_replace(DispatcherState {
+            destinations,
+            lanes: scheduler.lanes.active.len(),
+            startable,
+            no_route_per_minute: *no_route - trail.earlier(),
+            failing: failing.or_else(|| refused.clone().filter(|_| scheduler.refuses_many())),
+            refused,
         });
     }
 }

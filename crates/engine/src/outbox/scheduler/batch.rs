@@ -4,202 +4,162 @@ use std::collections::VecDeque;
 
 use queuebox_core::{
     Lane, Uuid,
-    message::{OutboxRow, Payload, Position, RowVersion},
-    ports::outbox::KeyQueue,
+    message::{OutboxRow, Position},
+    ports::outbox::{Destinations, FoundRow, KeyQueue, Outcome},
 };
 use tokio::time::Instant;
 
-use super::Scheduler;
+use super::{Scheduler, retries::Refusal};
 
-/// Added to the size of each message, so that many small ones are bounded as well.
-const MESSAGE_OVERHEAD: u64 = 256;
-
-/// Numbers are never used twice, so a stale one finds nothing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct BatchId(u64);
-
-/// What a batch was read from.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum QueueId {
-    /// The queue of a key.
+/// What a batch is read from.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum QueueId {
     Key(KeyQueue),
-    /// A message without a key.
+    /// A message without a key, or one in the router.
     Single(Uuid),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum BatchStage {
-    /// To be read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum BatchStage {
     Wanted,
-    /// The running statement reads it.
     Reading,
-    /// In memory.
     Held,
 }
 
 /// While there is a batch, nothing else reads its queue.
-#[derive(Debug)]
-pub(super) struct Batch {
-    pub queue: QueueId,
-    /// Index of its destination.
-    pub slot: usize,
+pub struct Batch {
+    pub destination: usize,
     pub lane: Lane,
     pub stage: BatchStage,
-    /// Messages that have not started, in order.
-    pub waiting: VecDeque<Uuid>,
-    /// The one that was started.
+    /// A scan from here finds the queue again.
+    pub position: Position,
+    pub read_at: Instant,
+    /// Messages that were not published yet, in order.
+    pub waiting: VecDeque<Loaded>,
+    /// The started message that the others wait for.
     pub current: Option<Uuid>,
-    /// Messages whose outcome the database has not confirmed.
-    pub unsettled: u32,
+    /// Its messages in [`Scheduler::started`].
+    pub started: u32,
     /// The queue may hold more than was read.
     pub read_again: bool,
-    /// No unfinished row of the queue is known to stand before it.
-    pub position: Position,
+    /// A row of it that the database refuses to write.
+    pub refusal: Option<Box<Refusal>>,
 }
 
-impl Batch {
-    /// Nothing waits or is under way; what is left is to write outcomes.
-    pub fn is_done(&self) -> bool {
-        self.stage == BatchStage::Held && self.waiting.is_empty() && self.current.is_none()
-    }
-
-    pub fn is_ready(&self) -> bool {
-        self.stage == BatchStage::Held && self.current.is_none() && !self.waiting.is_empty()
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MessageStage {
-    Waiting,
-    Claiming,
-    Publishing,
-    Settling,
-}
-
-#[derive(Debug)]
-pub(super) struct Message {
+/// A row with its payload, and where it goes.
+pub struct Loaded {
     pub row: OutboxRow,
-    pub batch: BatchId,
-    /// Index of its route.
+    pub destination: usize,
     pub route: usize,
-    pub stage: MessageStage,
-    pub version: RowVersion,
     pub bytes: u64,
-    pub was_published: bool,
+}
+
+/// What a started message waits for.
+pub enum Stage {
+    Route(Destinations),
+    Claim,
+    Publish { bytes: u64 },
+    Settle(Outcome),
+}
+
+/// A message from its start until its outcome is written.
+pub struct Message {
+    pub row: FoundRow,
+    pub queue: QueueId,
+    pub destination: usize,
+    pub stage: Stage,
+    pub created_at_us: Option<i64>,
     pub read_at: Instant,
-}
-
-impl Message {
-    pub fn was_started(&self) -> bool {
-        matches!(self.stage, MessageStage::Publishing | MessageStage::Settling)
-    }
-}
-
-pub(super) fn size(row: &OutboxRow) -> u64 {
-    let payload = match &row.payload {
-        Payload::Loaded(bytes) => bytes.len() as u64,
-        Payload::TooLarge(_) => 0,
-    };
-    payload + row.headers.len() as u64 + MESSAGE_OVERHEAD
+    pub published_at: Option<Instant>,
+    pub may_have_arrived: bool,
 }
 
 impl Scheduler {
-    /// A queue that is to be read, for a destination that has capacity.
-    pub(super) fn want(&mut self, queue: QueueId, slot: usize, lane: Lane, position: Position) {
-        self.last_batch += 1;
-        let id = BatchId(self.last_batch);
-        self.destinations[slot].batches += 1;
-        self.lanes.add(lane);
-        self.by_queue.insert(queue.clone(), id);
+    /// Reserves the queue of a row, and its place in the capacity of a destination.
+    pub(super) fn add_batch(&mut self, queue: QueueId, destination: usize, row: &FoundRow, now: Instant) {
+        self.loads[destination].batches += 1;
         let batch = Batch {
-            queue,
-            slot,
-            lane,
-            stage: BatchStage::Wanted,
+            destination,
+            lane: row.lane,
+            stage: BatchStage::Held,
+            position: row.position,
+            read_at: now,
             waiting: VecDeque::new(),
             current: None,
-            unsettled: 0,
+            started: 0,
             read_again: false,
-            position,
+            refusal: None,
         };
-        self.batches.insert(id, batch);
-        self.wanted.push_back(id);
+        self.batches.insert(queue, batch);
     }
 
-    /// The queue is not held any more.
-    pub(super) fn remove_batch(&mut self, id: BatchId) {
-        let Some(batch) = self.batches.remove(&id) else { return };
-        self.destinations[batch.slot].batches -= 1;
-        self.lanes.remove(batch.lane);
-        self.by_queue.remove(&batch.queue);
+    pub(super) fn remove_batch(&mut self, queue: &QueueId) {
+        if let Some(batch) = self.batches.remove(queue) {
+            self.loads[batch.destination].batches -= 1;
+        }
     }
 
-    /// Takes a read message into its batch.
-    pub(super) fn add_message(&mut self, id: BatchId, row: OutboxRow, route: usize, now: Instant) {
-        let Some(batch) = self.batches.get_mut(&id) else { return };
-        let bytes = size(&row);
-        let destination = &mut self.destinations[batch.slot];
-        destination.waiting += 1;
-        destination.bytes += bytes;
-        self.bytes += bytes;
-        batch.waiting.push_back(row.id);
-        let version = row.version();
+    /// Drops the messages of a batch that were not published. Its queue is read once the others have ended.
+    pub(super) fn read_again(&mut self, queue: &QueueId) {
+        let Some(batch) = self.batches.get_mut(queue) else { return };
+        batch.read_again = true;
+        for dropped in batch.waiting.drain(..) {
+            self.loads[batch.destination].bytes -= dropped.bytes;
+            self.claims.stop_waiting(dropped.row.id);
+        }
+        self.end_if_done(queue);
+    }
+
+    pub(super) fn read_again_where(&mut self, matches: impl Fn(&Batch) -> bool) {
+        let queues = self.batches.iter().filter(|(_, batch)| matches(batch)).map(|(queue, _)| queue.clone());
+        for queue in queues.collect::<Vec<_>>() {
+            self.read_again(&queue);
+        }
+    }
+
+    fn end_if_done(&mut self, queue: &QueueId) {
+        match self.batches.get_mut(queue) {
+            Some(batch) if batch.started > 0 || !batch.waiting.is_empty() => {}
+            Some(batch) if batch.read_again && self.lanes.active.contains(batch.lane) => {
+                batch.stage = BatchStage::Wanted;
+                self.wanted.push_back(queue.clone());
+            }
+            _ => self.remove_batch(queue),
+        }
+    }
+
+    pub(super) fn add_message(&mut self, queue: QueueId, row: FoundRow, stage: Stage) {
+        let Some(batch) = self.batches.get_mut(&queue) else { return };
+        batch.current = Some(row.position.id);
+        batch.started += 1;
         let message = Message {
-            batch: id,
-            route,
-            stage: MessageStage::Waiting,
-            version,
-            bytes,
-            was_published: false,
-            read_at: now,
             row,
+            queue,
+            destination: batch.destination,
+            stage,
+            created_at_us: batch.waiting.front().map(|next| next.row.created_at_us),
+            read_at: batch.read_at,
+            published_at: None,
+            may_have_arrived: false,
         };
-        self.messages.insert(message.row.id, message);
+        self.started.insert(message.row.position.id, message);
     }
 
-    /// Removes a message from memory. Returns it with its batch.
+    /// Lets the next message of the batch start, if it waited for this one.
+    pub(super) fn unblock(&mut self, queue: &QueueId, id: Uuid) {
+        let Some(batch) = self.batches.get_mut(queue) else { return };
+        if batch.current.take_if(|current| *current == id).is_some() && !batch.waiting.is_empty() {
+            self.loads[batch.destination].ready.push_back(queue.clone());
+        }
+    }
+
     pub(super) fn remove_message(&mut self, id: Uuid) -> Option<Message> {
-        let message = self.messages.remove(&id)?;
-        self.claims.forget(id);
-        if let Some(batch) = self.batches.get(&message.batch) {
-            self.destinations[batch.slot].bytes -= message.bytes;
-        }
-        self.bytes -= message.bytes;
+        let message = self.started.remove(&id)?;
+        self.claims.release(id);
+        self.just_ended.insert(id);
+        self.batches.get_mut(&message.queue)?.started -= 1;
+        self.unblock(&message.queue, id);
+        self.end_if_done(&message.queue);
         Some(message)
-    }
-
-    /// Forgets the messages of a batch that have not started. Nothing is written. Returns the position of the first.
-    pub(super) fn drop_waiting(&mut self, id: BatchId) -> Option<Position> {
-        let batch = self.batches.get_mut(&id)?;
-        let dropped = std::mem::take(&mut batch.waiting);
-        batch.read_again |= !dropped.is_empty();
-        self.destinations[batch.slot].waiting -= dropped.len();
-        let mut first = None;
-        for message in dropped {
-            let position = self.remove_message(message).map(|message| message.row.position());
-            first = first.or(position);
-        }
-        first
-    }
-
-    /// A batch ends when nothing of it is left to do. If its queue may hold more, it is read again.
-    pub(super) fn end_if_done(&mut self, id: BatchId) {
-        let Some(batch) = self.batches.get_mut(&id).filter(|batch| batch.is_done() && batch.unsettled == 0) else {
-            return;
-        };
-        if batch.read_again && self.lanes.is_active(batch.lane) {
-            self.want_again(id);
-        } else {
-            self.remove_batch(id);
-        }
-    }
-
-    /// The queue keeps its place in the capacity of its destination.
-    pub(super) fn want_again(&mut self, id: BatchId) {
-        if let Some(batch) = self.batches.get_mut(&id) {
-            batch.stage = BatchStage::Wanted;
-            batch.read_again = false;
-            self.wanted.push_back(id);
-        }
     }
 }

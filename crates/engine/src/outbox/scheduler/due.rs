@@ -1,34 +1,26 @@
-//! Rows that come due by time: retries, scheduled and replayed rows.
+//! Finds rows that come due by time: retries, scheduled and replayed rows.
 //!
-//! They are found in the order of their time, from a place that moves on whether they could be taken or not. Having reached the present, it
-//! goes back a little, since a time may be written by a transaction that commits later.
+//! The scan goes by `scheduled_at`, and moves on whether rows could be taken or not. Having reached the present
+//! it goes back a little, because a time may be written by a transaction that commits later.
 
 use std::time::Duration;
 
 use queuebox_core::ports::outbox::{DuePlace, DueScan, FoundRow};
 use tokio::time::Instant;
 
-use super::scans::Trail;
+use super::scans::LATE;
+use crate::outbox::trail::Trail;
 
-/// See the module.
-#[derive(Debug)]
-pub(super) struct DueRows {
+pub struct DueRows {
     after: Option<DuePlace>,
     trail: Trail<Option<DuePlace>>,
     /// When the next row is due, as far as is known.
-    next: Option<Instant>,
-    /// How many rows the running scan brings at most, and when it began.
-    running: Option<(u32, Instant)>,
+    pub next: Option<Instant>,
 }
 
 impl DueRows {
     pub fn new(now: Instant) -> Self {
-        Self { after: None, trail: Trail::new(None, now), next: Some(now), running: None }
-    }
-
-    /// Nothing is known any more.
-    pub fn restart(&mut self, now: Instant) {
-        *self = Self::new(now);
+        Self { after: None, trail: Trail::new(None, LATE, now), next: Some(now) }
     }
 
     /// A row will be due.
@@ -37,43 +29,23 @@ impl DueRows {
         self.next = Some(self.next.map_or(at, |next| next.min(at)));
     }
 
-    /// When a row is due, if one is expected.
-    pub fn next(&self) -> Option<Instant> {
-        self.next
-    }
-
     pub fn next_scan(&mut self, in_any_case: bool, limit: u32, now: Instant) -> Option<DueScan> {
-        if !in_any_case && self.next.is_none_or(|next| now < next) {
-            return None;
-        }
-        self.running = Some((limit, now));
-        self.next = None;
-        Some(DueScan { after: self.after, limit })
+        let is_due = self.next.take_if(|next| *next <= now).is_some();
+        (is_due || in_any_case).then_some(DueScan { after: self.after, limit })
     }
 
-    /// The answer. Says whether there is more behind it.
-    pub fn scanned(&mut self, rows: &[FoundRow], next_in_us: Option<i64>, now: Instant) -> bool {
-        let Some((limit, _)) = self.running.take() else { return false };
+    /// Returns whether there are more due rows.
+    pub fn scanned(&mut self, scan: DueScan, rows: &[FoundRow], next_in_us: Option<i64>, now: Instant) -> bool {
         let last = rows.last().map(|row| DuePlace { scheduled_at: row.version.scheduled_at, id: row.position.id });
-        let place = last.or(self.after);
-        let has_more = rows.len() >= limit as usize;
-        if has_more {
-            self.after = place;
-            self.next = Some(now);
-        } else {
-            self.trail.mark(place, now);
-            self.after = self.trail.earlier().flatten();
+        let has_more = rows.len() >= scan.limit as usize;
+        self.after = last.or(self.after);
+        if !has_more {
+            self.trail.record(self.after, now);
+            self.after = self.trail.earlier();
         }
-        if let Some(in_us) = next_in_us {
+        if let Some(in_us) = if has_more { Some(0) } else { next_in_us } {
             self.expect(in_us, now);
         }
         has_more
-    }
-
-    /// It was not carried out.
-    pub fn failed(&mut self) {
-        if let Some((_, began)) = self.running.take() {
-            self.next = Some(began);
-        }
     }
 }

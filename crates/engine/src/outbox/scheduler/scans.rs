@@ -7,62 +7,36 @@
 //! - *Late*: rows commit in another order than that of their numbers, so some appear before `front`. They are looked for from where it
 //!   stood ten seconds ago.
 //! - *Gained*: all rows of lanes that were taken over or given to us.
-//! - *Everything*: slowly, for longer transactions, manual edits and our own mistakes.
+//! - *Sweep*: all rows, slowly, for longer transactions, manual edits and our own mistakes.
 //!
 //! A scan does not know what it is for: each position that it passes moves on.
 
-use std::{collections::VecDeque, time::Duration};
+use std::time::Duration;
 
 use queuebox_core::{LaneSet, Uuid, message::Position, ports::outbox::Scan};
 use tokio::time::Instant;
 
+use crate::outbox::trail::Trail;
+
 /// Before every row.
 const START: Position = Position { sequence: i64::MIN, id: Uuid::nil() };
-/// Transactions that stay open for longer are found by the scan over everything.
-const LATE: Duration = Duration::from_secs(10);
-/// From the end of a scan over everything to the next one.
-const EVERYTHING_EVERY: Duration = Duration::from_secs(5);
+/// Transactions that stay open for longer are found by the sweep.
+pub const LATE: Duration = Duration::from_secs(10);
+/// From the end of a sweep to the next one.
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
 /// After a step that looks for rows that should not be there, it rests this many times what the step took.
 const REST: u32 = 20;
 const REST_MIN: Duration = Duration::from_millis(2);
 const REST_MAX: Duration = Duration::from_secs(2);
 
-/// A place that moves on with time, and where it stood a while ago.
-#[derive(Debug)]
-pub(super) struct Trail<T> {
-    places: VecDeque<(Instant, T)>,
-}
-
-impl<T: Copy> Trail<T> {
-    pub fn new(place: T, now: Instant) -> Self {
-        Self { places: VecDeque::from([(now, place)]) }
-    }
-
-    /// The place stands here now.
-    pub fn mark(&mut self, place: T, now: Instant) {
-        if self.places.back().is_none_or(|(at, _)| now >= *at + LATE / 10) {
-            self.places.push_back((now, place));
-        }
-        while self.places.get(1).is_some_and(|(at, _)| now >= *at + LATE) {
-            self.places.pop_front();
-        }
-    }
-
-    /// Where it stood ten seconds ago.
-    pub fn earlier(&self) -> Option<T> {
-        self.places.front().map(|(_, place)| *place)
-    }
-}
-
 /// A scan that comes again and again, step by step, and rests in between.
-#[derive(Debug)]
-struct Patrol {
+struct Rescan {
     /// `None` = it begins again.
     at: Option<Position>,
     next: Instant,
 }
 
-impl Patrol {
+impl Rescan {
     fn move_on(&mut self, moved: impl Fn(Position) -> Option<Position>, next_step: Instant, next_round: Instant) {
         let Some(at) = self.at else { return };
         self.at = moved(at);
@@ -72,17 +46,16 @@ impl Patrol {
     }
 }
 
-#[derive(Debug, Clone, Copy)]
 struct Running {
     scan: Scan,
     began: Instant,
     is_for_gained: bool,
-    is_patrol: bool,
+    is_rescan: bool,
+    /// The earliest position that a destination or a gained lane was waiting for.
+    first_wanted: Position,
 }
 
-/// See the module.
-#[derive(Debug)]
-pub(super) struct Scans {
+pub struct Scans {
     front: Position,
     /// The last scan reached the end of the table.
     at_end: bool,
@@ -90,33 +63,30 @@ pub(super) struct Scans {
     /// Per destination, and for the router: where to look again; `None` = nowhere before `front`.
     again: Vec<Option<Position>>,
     gained: Option<(LaneSet, Position)>,
-    late: Patrol,
-    everything: Patrol,
-    everything_began: Instant,
+    late: Rescan,
+    sweep: Rescan,
+    pub sweep_began: Instant,
     running: Option<Running>,
     turn: usize,
+    /// A rescan took the turn of an ordinary scan without doing its work. That one is due at once.
+    pub is_owed: bool,
 }
 
 impl Scans {
-    pub fn new(slots: usize, now: Instant) -> Self {
-        let patrol = || Patrol { at: None, next: now };
+    pub fn new(destinations: usize, now: Instant) -> Self {
         Self {
             front: START,
             at_end: false,
-            trail: Trail::new(START, now),
-            again: vec![None; slots],
+            trail: Trail::new(START, LATE, now),
+            again: vec![None; destinations],
             gained: None,
-            late: patrol(),
-            everything: Patrol { at: None, next: now + EVERYTHING_EVERY },
-            everything_began: now,
+            late: Rescan { at: None, next: now },
+            sweep: Rescan { at: None, next: now + SWEEP_EVERY },
+            sweep_began: now,
             running: None,
             turn: 0,
+            is_owed: false,
         }
-    }
-
-    /// Nothing is known any more.
-    pub fn restart(&mut self, now: Instant) {
-        *self = Self::new(self.again.len(), now);
     }
 
     /// All rows of these lanes are to be found; the other lanes go on.
@@ -126,51 +96,47 @@ impl Scans {
     }
 
     /// A row could not be taken: its destination (or the router) looks again from there on.
-    pub fn revisit(&mut self, slot: usize, row: Position) {
+    pub fn revisit(&mut self, destination: usize, row: Position) {
         // The place just before all rows of this number.
         let before = Position { sequence: row.sequence.saturating_sub(1), id: Uuid::max() };
-        self.again[slot] = Some(self.again[slot].map_or(before, |at| at.min(before)));
+        self.again[destination] = Some(self.again[destination].map_or(before, |at| at.min(before)));
     }
 
-    /// The next scan, if there is anything to look for. `hungry`: who can take rows.
-    pub fn next(&mut self, lanes: LaneSet, hungry: &[bool], limit: u32, now: Instant) -> Option<Scan> {
-        if !hungry.contains(&true) {
-            return None;
-        }
-        let patrol = self.next_patrol(now);
-        let (scan_lanes, after) = patrol.map_or_else(|| self.next_place(lanes, hungry), |at| (lanes, at));
-        let scan = Scan { lanes: scan_lanes, after, limit };
-        let is_for_gained = scan_lanes != lanes;
-        self.running = Some(Running { scan, began: now, is_for_gained, is_patrol: patrol.is_some() });
-        Some(scan)
-    }
-
-    fn next_patrol(&mut self, now: Instant) -> Option<Position> {
-        if now >= self.late.next {
-            return Some(*self.late.at.get_or_insert(self.trail.earlier().unwrap_or(START)));
-        }
-        if now < self.everything.next {
-            return None;
-        }
-        if self.everything.at.is_none() {
-            self.everything_began = now;
-        }
-        Some(*self.everything.at.get_or_insert(START))
-    }
-
-    fn next_place(&mut self, lanes: LaneSet, hungry: &[bool]) -> (LaneSet, Position) {
-        let slots = self.again.iter().zip(hungry).filter(|(_, hungry)| **hungry).map(|(at, _)| *at);
-        let mut places: Vec<_> = slots.map(|at| (lanes, at.unwrap_or(self.front))).collect();
+    /// `wants`: which destinations can take rows; at least one can.
+    pub fn next(&mut self, lanes: LaneSet, wants: &[bool], limit: u32, now: Instant) -> Scan {
+        let wanted = self.again.iter().zip(wants).filter(|(_, wants)| **wants);
+        let mut places: Vec<_> = wanted.map(|(at, _)| (lanes, at.unwrap_or(self.front))).collect();
         places.extend(self.gained.map(|(gained, at)| (gained.intersect(lanes), at)));
         places.sort_by_key(|(_, at)| *at);
         places.dedup();
-        self.turn += 1;
-        places[self.turn % places.len()]
+        let rescan = if std::mem::take(&mut self.is_owed) { None } else { self.next_rescan(now) };
+        self.turn += usize::from(rescan.is_none());
+        let (scan_lanes, after) = rescan.map_or(places[self.turn % places.len()], |at| (lanes, at));
+        let scan = Scan { lanes: scan_lanes, after, limit };
+        let (is_for_gained, is_rescan) = (scan_lanes != lanes, rescan.is_some());
+        self.running = Some(Running { scan, began: now, is_for_gained, is_rescan, first_wanted: places[0].1 });
+        scan
     }
 
-    /// The answer. Says whether there is more to find behind it.
+    /// The one that has been due for longer: on an idle worker the scan for late rows is due at every poll.
+    fn next_rescan(&mut self, now: Instant) -> Option<Position> {
+        if now < self.late.next.min(self.sweep.next) {
+            return None;
+        }
+        if self.late.next <= self.sweep.next {
+            return Some(*self.late.at.get_or_insert(self.trail.earlier()));
+        }
+        if self.sweep.at.is_none() {
+            self.sweep_began = now;
+        }
+        Some(*self.sweep.at.get_or_insert(START))
+    }
+
+    /// Returns whether there is more to find.
     pub fn scanned(&mut self, last: Option<Position>, is_end: bool, now: Instant) -> bool {
-        let Some(Running { scan, began, is_for_gained, is_patrol }) = self.running.take() else { return false };
+        let Some(Running { scan, began, is_for_gained, is_rescan, first_wanted }) = self.running.take() else {
+            return false;
+        };
         let last = last.unwrap_or(scan.after);
         let front = if is_for_gained { self.front } else { self.front.max(last) };
         // Where a place stands after this scan; `None` = there is nothing more for it before the front.
@@ -193,7 +159,7 @@ impl Scans {
         }
         let rest = ((now - began) * REST).clamp(REST_MIN, REST_MAX);
         self.late.move_on(moved, now + rest, now + rest);
-        self.everything.move_on(moved, now + rest, now + rest.max(EVERYTHING_EVERY));
+        self.sweep.move_on(moved, now + rest, now + rest.max(SWEEP_EVERY));
         for at in &mut self.again {
             *at = at.and_then(moved);
         }
@@ -201,8 +167,9 @@ impl Scans {
             self.at_end = is_end;
         }
         self.front = front;
-        self.trail.mark(front, now);
-        !is_end && !is_patrol
+        self.trail.record(front, now);
+        self.is_owed = is_rescan && (!is_end || first_wanted < scan.after);
+        !is_end && !is_rescan
     }
 
     /// Lanes that are not ours any more are not looked for.
@@ -211,23 +178,13 @@ impl Scans {
             self.gained.map(|(gained, at)| (gained.minus(lanes), at)).filter(|(gained, _)| !gained.is_empty());
     }
 
-    /// It was not carried out.
-    pub fn failed(&mut self) {
-        self.running = None;
-    }
-
     /// Every row that was there has been looked at.
     pub fn have_seen_all(&self) -> bool {
         self.at_end && self.gained.is_none()
     }
 
     /// Rows were found that an open destination had no capacity for?
-    pub fn has_left_rows(&self, open: impl Iterator<Item = bool>) -> bool {
+    pub fn has_skipped_rows(&self, open: impl Iterator<Item = bool>) -> bool {
         self.again.iter().zip(open).any(|(at, is_open)| is_open && at.is_some())
-    }
-
-    /// When the last scan over everything began.
-    pub fn everything_began(&self) -> Instant {
-        self.everything_began
     }
 }

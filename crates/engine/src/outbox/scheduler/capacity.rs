@@ -1,0 +1,68 @@
+//! How much each destination may hold in memory and have in flight.
+
+use std::collections::VecDeque;
+
+use tokio::time::Instant;
+
+use super::{QueueId, Scheduler};
+
+/// What the worker holds for one destination.
+#[derive(Clone, Default)]
+pub struct Load {
+    /// Those that are still to be read included.
+    pub batches: usize,
+    pub bytes: u64,
+    pub in_flight: usize,
+    /// Batches whose next message can start. An entry may be out of date.
+    pub ready: VecDeque<QueueId>,
+    /// The same, where that message waits for its turn to be claimed.
+    pub ready_to_claim: VecDeque<QueueId>,
+}
+
+impl Scheduler {
+    /// The destination's `maxInFlight` is for the whole Relay. A worker has the share of its lanes, at least 1.
+    fn max_in_flight(&self, destination: usize) -> usize {
+        let limit = self.destinations[destination].config.max_in_flight as usize;
+        (limit * self.lanes.active.len() as usize / usize::from(self.lanes.count)).max(1)
+    }
+
+    /// The outbox's `maxInFlight` bounds all destinations together, but each may always use its share of it.
+    pub(super) fn may_start(&self, destination: usize, now: Instant) -> bool {
+        let (in_flight, limit) = (self.loads[destination].in_flight, self.config.outbox.max_in_flight as usize);
+        in_flight < self.max_in_flight(destination)
+            && (in_flight < (limit / self.destinations.len()).max(1)
+                || self.loads.iter().map(|load| load.in_flight).sum::<usize>() < limit)
+            && self.destinations[destination].availability.may_start(now)
+    }
+
+    /// Twice what may be in flight and at least one read, so that a destination never waits for the database.
+    fn max_batches(&self, destination: usize) -> usize {
+        let outbox = &self.config.outbox;
+        (self.max_in_flight(destination) * 2).max(outbox.batch_size.min(512) as usize).min(outbox.bounds.batches)
+    }
+
+    /// Each destination has an equal share of `maxInFlightBytes`.
+    pub(super) fn free_bytes(&self, destination: usize) -> u64 {
+        let share = self.config.outbox.max_in_flight_bytes / self.destinations.len() as u64;
+        share.max(1).saturating_sub(self.loads[destination].bytes)
+    }
+
+    /// One read may take a destination beyond its share, so it leaves half of what is free to the others.
+    pub(super) fn bytes_per_read(&self) -> u64 {
+        let used = self.loads.iter().map(|load| load.bytes).sum();
+        (self.config.outbox.max_in_flight_bytes.saturating_sub(used) / 2).max(1)
+    }
+
+    pub(super) fn may_read(&self, destination: usize, now: Instant) -> bool {
+        self.destinations[destination].availability.is_open(now) && self.free_bytes(destination) > 0
+    }
+
+    pub(super) fn has_room(&self, destination: usize, now: Instant) -> bool {
+        self.may_read(destination, now) && self.loads[destination].batches < self.max_batches(destination)
+    }
+
+    /// Only with half of its capacity free, or each message would cost a scan.
+    pub(super) fn wants_scan(&self, destination: usize, now: Instant) -> bool {
+        self.may_read(destination, now) && self.loads[destination].batches * 2 <= self.max_batches(destination)
+    }
+}

@@ -1,0 +1,112 @@
+//! Repeats statements that failed.
+//!
+//! If the database refuses a row (a trigger raises an error, or a value does not fit), the statement is halved
+//! until that row is alone. It is retried with growing pauses, and holds only its own key (contract 5.1.9).
+
+use std::time::Duration;
+
+use queuebox_core::{Fault, Uuid};
+use tokio::time::Instant;
+
+use super::{Message, Note, Request, Scheduler, Stage, Statement};
+
+/// With this many refusals the fault is not in single rows, and statements are not halved any more.
+const REFUSED_MAX: usize = 64;
+const PAUSE_FIRST: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// Messages to be written again in one statement.
+pub struct Retry {
+    pub at: Instant,
+    ids: Vec<Uuid>,
+    is_refused: bool,
+}
+
+/// Why the row of a message is not written, and the pause until the next try.
+#[derive(Clone)]
+pub struct Refusal {
+    pub id: Uuid,
+    pub action: &'static str,
+    pub fault: Fault,
+    pub pause: Duration,
+}
+
+impl Scheduler {
+    /// Returns whether the database as a whole is failing.
+    pub fn failed(&mut self, Statement { request, mut ids, .. }: Statement, fault: &Fault, now: Instant) -> bool {
+        if let Request::Poll(_, Some(_)) = request {
+            self.read_failed(now);
+        }
+        let at_once = |ids| Retry { at: now, ids, is_refused: false };
+        // Routing may fail for a reason that concerns only inserts. Outcomes must be written meanwhile.
+        if ids.is_empty() || !(fault.is_of_one_row() || matches!(request, Request::Route(_))) {
+            self.retries.extend((!ids.is_empty()).then(|| at_once(ids)));
+            return true;
+        }
+        if ids.len() > 1 && fault.is_of_one_row() && !self.refuses_many() {
+            self.retries.extend([at_once(ids.split_off(ids.len() / 2)), at_once(ids)]);
+        } else {
+            self.postpone(&request, ids, fault, now);
+        }
+        false
+    }
+
+    fn postpone(&mut self, request: &Request, ids: Vec<Uuid>, fault: &Fault, now: Instant) {
+        let action = match request {
+            Request::Claim(_) => "claim it",
+            Request::Route(_) => "write its destinations",
+            Request::Poll(..) => "write its outcome",
+        };
+        if let Request::Claim(_) = request {
+            for id in &ids {
+                self.end_flight(*id);
+                self.claims.release(*id);
+            }
+        }
+        let Some(batch) = self.started.get(&ids[0]).and_then(|at| self.batches.get_mut(&at.queue)) else { return };
+        let pause = batch.refusal.as_ref().map_or(PAUSE_FIRST, |last| (last.pause * 2).min(PAUSE_MAX));
+        let refusal = Refusal { id: ids[0], action, fault: fault.clone(), pause };
+        batch.refusal = Some(Box::new(refusal.clone()));
+        self.notes.push(Note::Refused(refusal));
+        self.retries.push(Retry { at: now + pause, ids, is_refused: true });
+    }
+
+    /// The newest that is due, so that a halved statement is followed down to its row.
+    pub(super) fn next_retry(&mut self, may_claim: bool, now: Instant) -> Option<Vec<Uuid>> {
+        let is_claim = |at: &Retry| self.started.get(&at.ids[0]).is_some_and(|at| matches!(at.stage, Stage::Claim));
+        let index = self.retries.iter().rposition(|retry| retry.at <= now && (may_claim || !is_claim(retry)))?;
+        let retry = self.retries.remove(index);
+        if !retry.is_refused || !is_claim(&retry) {
+            return Some(retry.ids);
+        }
+        // A refused claim gave up its turn, so the message starts again from its batch.
+        for id in retry.ids {
+            self.remove_message(id);
+        }
+        self.start(now);
+        self.next_retry(may_claim, now)
+    }
+
+    /// Leaves refused rows of draining lanes to their next owner. A claimed row keeps its lane here.
+    pub(super) fn abandon_refused(&mut self) {
+        let leaves = |at: &Message| self.lanes.draining.contains(at.row.lane) && !at.row.version.claimed;
+        let refused = self.retries.iter_mut().filter(|retry| retry.is_refused);
+        let ids = refused.flat_map(|retry| retry.ids.extract_if(.., |id| self.started.get(id).is_some_and(leaves)));
+        for id in ids.collect::<Vec<_>>() {
+            let published = self.remove_message(id).filter(|message| message.published_at.is_some());
+            self.notes.extend(published.map(Note::Lost));
+        }
+        self.retries.retain(|retry| !retry.ids.is_empty());
+    }
+
+    pub fn refuses_many(&self) -> bool {
+        self.retries.iter().filter(|retry| retry.is_refused).count() >= REFUSED_MAX
+    }
+
+    /// One row that the database refuses and why, for users.
+    pub fn refusal(&self) -> Option<String> {
+        let refusals = self.batches.values().filter_map(|batch| batch.refusal.as_deref());
+        let Refusal { id, action, fault, .. } = refusals.min_by_key(|refusal| refusal.id)?;
+        Some(format!("message {id}: cannot {action}: {fault}"))
+    }
+}

@@ -1,0 +1,131 @@
+//! The statements that the scheduler asks of the database, and what follows once their rows are written.
+//!
+//! One statement runs at a time while publishes go on. So outcomes batch by themselves under load, and a lone
+//! one is written at once. Only deliveries may be written by a second statement in parallel.
+
+use queuebox_core::{
+    Uuid,
+    message::{Position, RowVersion},
+    ports::outbox::{Outcome, Polled, Read, Routing, Settle},
+};
+use tokio::time::Instant;
+
+use super::{Look, Message, Note, Scheduler, Stage};
+
+/// Started messages whose [`Stage`] waits for its first statement.
+#[derive(Default)]
+pub struct Unwritten {
+    pub claims: Vec<Uuid>,
+    pub routings: Vec<Uuid>,
+    pub outcomes: Vec<Uuid>,
+}
+
+/// A call of the store.
+pub enum Request {
+    Claim(Vec<(Position, RowVersion)>),
+    Route(Vec<Routing>),
+    Poll(Vec<Settle>, Option<Read>),
+}
+
+/// To be handed back to [`Scheduler::succeeded`] or [`Scheduler::failed`].
+pub struct Statement {
+    pub request: Request,
+    /// The messages that it writes.
+    pub ids: Vec<Uuid>,
+    /// An earlier try may have written them, so a row that has changed is no news.
+    is_retry: bool,
+}
+
+impl Scheduler {
+    /// `may_claim`: the lease is long enough to start something.
+    pub fn next_statement(&mut self, may_claim: bool, look: Look, now: Instant) -> Option<Statement> {
+        if let Some(ids) = self.next_retry(may_claim, now) {
+            return Some(Statement { is_retry: true, ..self.statement(ids, None) });
+        }
+        let take = |ids: &mut Vec<Uuid>, max: usize| ids.drain(..max.min(ids.len())).collect::<Vec<_>>();
+        let batch_size = self.config.outbox.batch_size as usize;
+        let (ids, read) = if may_claim && !self.unwritten.claims.is_empty() {
+            (std::mem::take(&mut self.unwritten.claims), None)
+        } else if !self.unwritten.routings.is_empty() {
+            (take(&mut self.unwritten.routings, batch_size), None)
+        } else {
+            (take(&mut self.unwritten.outcomes, batch_size * 4), self.next_read(look, now))
+        };
+        (!ids.is_empty() || read.is_some()).then(|| self.statement(ids, read))
+    }
+
+    /// Deliveries to write next to a running statement, if there are at least `least`. Children are left out: with
+    /// `onSent: Delete` the last one deletes its parent, and two statements would each see a child of the other.
+    pub fn parallel_statement(&mut self, least: usize) -> Option<Statement> {
+        let fits = |at: &Message| matches!(at.stage, Stage::Settle(Outcome::Sent)) && at.row.parent_id.is_none();
+        let fits = |id: &Uuid| self.started.get(id).is_some_and(fits);
+        let outcomes = &mut self.unwritten.outcomes;
+        if outcomes.len() < least || outcomes.iter().filter(|id| fits(id)).count() < least {
+            return None;
+        }
+        let ids = outcomes.extract_if(.., |id| fits(id)).take(self.config.outbox.batch_size as usize * 4).collect();
+        Some(self.statement(ids, None))
+    }
+
+    /// The messages are all in the same stage.
+    fn statement(&self, ids: Vec<Uuid>, read: Option<Read>) -> Statement {
+        let (mut claims, mut routings, mut settles) = (Vec::new(), Vec::new(), Vec::new());
+        for message in ids.iter().filter_map(|id| self.started.get(id)) {
+            let (position, version) = (message.row.position, message.row.version);
+            match &message.stage {
+                Stage::Claim => claims.push((position, version)),
+                Stage::Route(to) => routings.push(Routing { position, version, to: to.clone() }),
+                Stage::Settle(outcome) => settles.push(Settle { position, version, outcome: outcome.clone() }),
+                Stage::Publish { .. } => {}
+            }
+        }
+        let request = match (claims.is_empty(), routings.is_empty()) {
+            (false, _) => Request::Claim(claims),
+            (_, false) => Request::Route(routings),
+            _ => Request::Poll(settles, read),
+        };
+        Statement { request, ids, is_retry: false }
+    }
+
+    /// All rows are written except [`Polled::lost`], which another process had changed. Returns whether it is
+    /// worth looking for rows at once.
+    pub fn succeeded(&mut self, statement: Statement, response: Polled, now: Instant) -> bool {
+        for id in statement.ids {
+            let is_lost = response.lost.contains(&id);
+            let Some(message) = self.started.get_mut(&id) else { continue };
+            if let Some(batch) = self.batches.get_mut(&message.queue) {
+                batch.refusal.take_if(|refusal| refusal.id == id);
+                batch.read_again |= is_lost && message.published_at.is_some();
+            }
+            match message.stage {
+                Stage::Claim if is_lost => self.finish(id, Outcome::Release),
+                Stage::Claim => {
+                    message.row.version.claimed = true;
+                    self.publish(id, now);
+                }
+                _ => self.written(id, is_lost, statement.is_retry, now),
+            }
+        }
+        match statement.request {
+            Request::Poll(_, Some(read)) => self.read_succeeded(read, response, now),
+            request => matches!(request, Request::Route(_)),
+        }
+    }
+
+    fn written(&mut self, id: Uuid, is_lost: bool, is_retry: bool, now: Instant) {
+        let Some(message) = self.remove_message(id) else { return };
+        self.lanes.count_outcome(message.row.lane);
+        if let Stage::Settle(Outcome::Retry { delay_us, .. }) = message.stage {
+            self.due.expect(delay_us, now);
+        }
+        if message.destination == self.router() {
+            // Later rows of its key may have waited for it at any destination.
+            (0..self.loads.len()).for_each(|destination| self.scans.revisit(destination, message.row.position));
+        }
+        if !is_lost {
+            self.notes.push(Note::Written(message));
+        } else if !is_retry && message.published_at.is_some() {
+            self.notes.push(Note::Lost(message));
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The tables of workers, lanes and pauses.
+
+use queuebox_core::{
+    Fault, LaneSet,
+    message::State,
+    ports::{
+        Fence, Scope,
+        lanes::{LaneOwnership, LaneRow, Registration, Take, WorkerRow},
+        pauses::Pause,
+    },
+};
+use tokio::time::Instant;
+
+use super::{Database, Worker};
+use crate::faults::Sabotage;
+
+impl Database {
+    pub fn register(&self, new: &Registration) {
+        let now = self.now();
+        let mut tables = self.lock();
+        let tables = &mut *tables;
+        let named = |name: &String| {
+            tables.lanes.values().chain(tables.inbox_lanes.values()).any(|(owner, _)| owner.as_ref() == Some(name))
+        };
+        tables.workers.retain(|name, worker| worker.lease > now || named(name));
+        let lease = now + i64::try_from(new.lease_ms * 1000).unwrap();
+        let worker =
+            Worker { token: new.fence.token, relay_uid: new.relay_uid.clone(), config: new.config.clone(), lease };
+        tables.workers.insert(new.fence.worker.clone(), worker);
+    }
+
+    pub fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {
+        let now = self.now();
+        let mut tables = self.lock();
+        self.fence(&tables, fence)?;
+        let lease = now + i64::try_from(lease_ms * 1000).unwrap();
+        if let Some(worker) = tables.workers.get_mut(&fence.worker) {
+            worker.lease = lease;
+        }
+        if self.sabotage != Sabotage::RowLeaseNotRenewed {
+            for row in tables.rows.values_mut().filter(|row| row.token == Some(fence.token)) {
+                row.lease = Some(lease);
+            }
+        }
+        Ok(())
+    }
+
+    /// The time by which a takeover judges leases. A renewal that it has not seen makes a lease look older than it is.
+    fn takeover_time(&self) -> i64 {
+        self.now() + if self.sabotage == Sabotage::TakeoverReadsEarly { 4_500_000 } else { 0 }
+    }
+
+    pub fn pauses(&self) -> Vec<Pause> {
+        let pauses = self.pauses.lock().unwrap();
+        let pause = |(name, (_, until)): (&&'static str, &(Instant, Instant))| Pause {
+            destination: (*name).to_owned(),
+            is_paused: Instant::now() < *until,
+            changed_by: "ada".to_owned(),
+            changed_at_us: 0,
+        };
+        pauses.iter().map(pause).collect()
+    }
+
+    pub fn survey(&self, scope: Scope) -> LaneOwnership {
+        let judged_at = self.takeover_time();
+        let tables = self.lock();
+        let lanes = tables.lanes_of(scope).iter().map(|(lane, (worker, term))| LaneRow {
+            lane: *lane,
+            worker: worker.clone(),
+            term: *term,
+        });
+        let workers = tables.workers.iter().map(|(name, worker)| WorkerRow {
+            worker: name.clone(),
+            relay_uid: worker.relay_uid.clone(),
+            config: worker.config.clone(),
+            lane_hash: "sim".to_owned(),
+            live: worker.lease > judged_at,
+            lease_left_ms: u64::try_from((worker.lease - judged_at) / 1_000).unwrap_or_default(),
+        });
+        LaneOwnership { workers: workers.collect(), lanes: lanes.collect() }
+    }
+
+    pub fn take(&self, fence: &Fence, scope: Scope, wanted: &[Take]) -> Result<LaneSet, Fault> {
+        let judged_at = self.takeover_time();
+        let mut tables = self.lock();
+        self.fence(&tables, fence)?;
+        let mut taken = LaneSet::EMPTY;
+        for take in wanted {
+            let known = tables.lanes_of(scope).get(&take.lane).cloned().unwrap_or((None, 0));
+            if known != (take.owner.clone(), take.term) {
+                continue;
+            }
+            let is_dead = take
+                .owner
+                .as_ref()
+                .is_none_or(|owner| tables.workers.get(owner).is_none_or(|worker| worker.lease <= judged_at));
+            if is_dead {
+                tables.lanes_of_mut(scope).insert(take.lane, (Some(fence.worker.clone()), take.term + 1));
+                taken.insert(take.lane);
+            }
+        }
+        Ok(taken)
+    }
+
+    pub fn give(&self, fence: &Fence, scope: Scope, lanes: LaneSet, to: Option<&str>) -> Result<LaneSet, Fault> {
+        let now = self.now();
+        let mut tables = self.lock();
+        self.fence(&tables, fence)?;
+        if let Some(to) = to
+            && tables.workers.get(to).is_none_or(|worker| worker.lease <= now)
+        {
+            return Ok(LaneSet::EMPTY);
+        }
+        let mut given = LaneSet::EMPTY;
+        for lane in lanes.iter() {
+            if let Some((owner, term)) = tables.lanes_of_mut(scope).get_mut(&lane)
+                && owner.as_deref() == Some(fence.worker.as_str())
+            {
+                *owner = to.map(str::to_owned);
+                *term += 1;
+                given.insert(lane);
+            }
+        }
+        Ok(given)
+    }
+
+    pub fn retire(&self, fence: &Fence, in_recovery: LaneSet) -> Result<(), Fault> {
+        let mut tables = self.lock();
+        self.fence(&tables, fence)?;
+        for row in tables.rows.values_mut().filter(|row| row.token == Some(fence.token)) {
+            row.state = State::Pending;
+            row.token = None;
+            row.lease = None;
+        }
+        for scope in [Scope::Outbox, Scope::Inbox] {
+            for (lane, (owner, term)) in tables.lanes_of_mut(scope).iter_mut() {
+                let keeps = scope == Scope::Outbox && in_recovery.contains(*lane);
+                if owner.as_deref() == Some(fence.worker.as_str()) && !keeps {
+                    *owner = None;
+                    *term += 1;
+                }
+            }
+        }
+        tables.workers.remove(&fence.worker);
+        Ok(())
+    }
+}

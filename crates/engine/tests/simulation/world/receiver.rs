@@ -1,0 +1,163 @@
+//! The destinations of a world: they fail as its weather says, and note what arrives.
+
+use std::{
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use queuebox_core::{
+    Fault,
+    ports::{Delivery, Destination},
+};
+use rand::{RngExt, rngs::StdRng};
+use tokio::time::Instant;
+
+use super::{Arrival, PAUSED_WITHIN, World, short};
+use crate::{
+    faults::{Sabotage, Weather},
+    store::Ahead,
+};
+
+pub struct Receiver {
+    pub name: &'static str,
+    pub worker: usize,
+    pub world: Arc<World>,
+    pub rng: Mutex<StdRng>,
+    pub dead: Arc<AtomicBool>,
+    pub ahead: Ahead,
+}
+
+/// Takes a key out of the table of publishes under way, also when the publish is dropped.
+struct Flight<'a> {
+    world: &'a World,
+    key: (String, &'static str),
+    worker: usize,
+}
+
+impl Drop for Flight<'_> {
+    fn drop(&mut self) {
+        if let Some(workers) = self.world.log.lock().unwrap().in_flight.get_mut(&self.key)
+            && let Some(place) = workers.iter().position(|worker| *worker == self.worker)
+        {
+            workers.swap_remove(place);
+        }
+    }
+}
+
+#[async_trait]
+impl Destination for Receiver {
+    fn kind(&self) -> &'static str {
+        "memory"
+    }
+
+    async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
+        let _flight = self.takes_off(&delivery);
+        self.expects_no_pause(&delivery);
+        let (roll, before, after) = {
+            let mut rng = self.rng.lock().unwrap();
+            (rng.random_range(0.0..1.0_f64), rng.random_range(200..6_000), rng.random_range(200..6_000))
+        };
+        if self.world.away.lock().unwrap().get(self.name).is_some_and(|until| Instant::now() < *until) {
+            return Err(Fault::not_connected("away", "the broker is away"));
+        }
+        let weather = if self.world.is_calm() { Weather::CALM } else { self.world.plan.weather };
+        *self.world.log.lock().unwrap().requests.entry(delivery.id).or_default() += 1;
+        if self.world.plan.sabotage == Sabotage::MarkBeforeSend && roll < 0.2 {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_micros(before)).await;
+        if weather.slow && self.name == "south" {
+            tokio::time::sleep(Duration::from_secs(3)).await;
+        }
+        if roll < weather.publish_fails {
+            return Err(Fault::transient("refused", "connection refused").tripping());
+        }
+        if self.world.poison_messages.lock().unwrap().contains(&delivery.id) && !self.dead.swap(true, Ordering::SeqCst)
+        {
+            self.world.trace(|| format!("{} kills worker {}", short(delivery.id), self.worker));
+            let _ = self.world.victims.send(self.worker);
+        }
+        if self.dead.load(Ordering::SeqCst) {
+            std::future::pending::<()>().await;
+        }
+        self.arrives(&delivery);
+        tokio::time::sleep(Duration::from_micros(after)).await;
+        let roll = roll - weather.publish_fails;
+        if roll < weather.answer_lost {
+            return Err(Fault::ambiguous("lost", "the answer was lost").tripping());
+        }
+        if roll - weather.answer_lost < weather.publish_hangs {
+            tokio::time::sleep(Duration::from_secs(8)).await;
+            return Err(Fault::ambiguous("timeout", "no answer in time").tripping());
+        }
+        Ok(())
+    }
+
+    async fn probe(&self) -> Result<(), Fault> {
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        match self.world.away.lock().unwrap().get(self.name) {
+            Some(until) if Instant::now() < *until => Err(Fault::not_connected("away", "the broker is away")),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Receiver {
+    fn expects_no_pause(&self, delivery: &Delivery) {
+        let pauses = self.world.database.pauses.lock().unwrap();
+        let Some((since, until)) = pauses.get(self.name) else { return };
+        let now = Instant::now();
+        if *since + PAUSED_WITHIN < now && now < *until {
+            let text = format!("PAUSED: {} leaves for {} from worker {}", short(delivery.id), self.name, self.worker);
+            self.world.log.lock().unwrap().overlaps.push(text);
+        }
+    }
+
+    fn takes_off(&self, delivery: &Delivery) -> Option<Flight<'_>> {
+        let key = (delivery.key.clone()?, self.name);
+        let mut log = self.world.log.lock().unwrap();
+        let workers = log.in_flight.entry(key.clone()).or_default();
+        let keeps_leases = self.world.plan.weather.keeps_leases();
+        let other = workers.iter().copied().find(|worker| keeps_leases || *worker == self.worker);
+        workers.push(self.worker);
+        if let Some(other) = other.filter(|_| !self.dead.load(Ordering::SeqCst)) {
+            let text = format!(
+                "OVERLAP: {} of key {} leaves for {} from worker {}, while another one is on its way from worker {other} ({:?})",
+                short(delivery.id),
+                key.0,
+                key.1,
+                self.worker,
+                self.world.began.elapsed()
+            );
+            log.overlaps.push(text);
+        }
+        Some(Flight { world: &self.world, key, worker: self.worker })
+    }
+
+    fn arrives(&self, delivery: &Delivery) {
+        let arrival = Arrival {
+            id: delivery.id,
+            destination: self.name,
+            key: delivery.key.clone(),
+            at: self.world.began.elapsed(),
+        };
+        self.world.trace(|| format!("{} arrives at {} from worker {}", short(delivery.id), self.name, self.worker));
+        let ahead = self.ahead.lock().unwrap().get(&delivery.id).cloned().unwrap_or_default();
+        let mut log = self.world.log.lock().unwrap();
+        if let Some(missing) = ahead.iter().find(|id| !log.arrivals.iter().any(|arrival| arrival.id == **id)) {
+            let text = format!(
+                "QUEUE: {} arrived at {} ({:?}), but {} stood before it in its queue",
+                short(delivery.id),
+                self.name,
+                arrival.at,
+                short(*missing)
+            );
+            log.overlaps.push(text);
+        }
+        log.arrivals.push(arrival);
+    }
+}
