@@ -197,18 +197,27 @@ pub fn crds() -> Vec<(String, String)> {
         .collect()
 }
 
+fn derived_schema(kind: Kind) -> Value {
+    crd(kind)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].take()
+}
+
+/// The schemas of the specs, one line of JSON for each of [`Kind::ALL`]. `cargo xtask gen` writes them into a file,
+/// because deriving them would be most of the time that the program needs to start.
+pub fn spec_schemas() -> String {
+    let line = |kind| {
+        let mut schema = derived_schema(kind);
+        without_descriptions(&mut schema);
+        format!("{schema}\n")
+    };
+    Kind::ALL.map(line).concat()
+}
+
 /// Schema of the spec of `kind`, for the local checks.
 pub(crate) fn spec_schema(kind: Kind) -> &'static Value {
-    static SCHEMAS: LazyLock<[Value; 3]> = LazyLock::new(|| {
-        Kind::ALL.map(|kind| {
-            crd(kind).pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec").cloned().unwrap_or_default()
-        })
+    static SCHEMAS: LazyLock<Vec<Value>> = LazyLock::new(|| {
+        include_str!("spec_schemas.jsonl").lines().map(|line| serde_json::from_str(line).unwrap_or_default()).collect()
     });
-    match kind {
-        Kind::Relay => &SCHEMAS[0],
-        Kind::Destination => &SCHEMAS[1],
-        Kind::Source => &SCHEMAS[2],
-    }
+    &SCHEMAS[kind as usize]
 }
 
 /// Makes a schema structural and bounded.
@@ -328,6 +337,12 @@ fn without_empty_lists(value: &mut Value) {
 mod tests {
     use super::*;
 
+    #[test]
+    fn the_local_checks_use_the_current_schemas() {
+        let used = Kind::ALL.map(|kind| format!("{}\n", spec_schema(kind))).concat();
+        assert!(used == spec_schemas(), "run `cargo xtask gen`");
+    }
+
     fn walk(schema: &Value, path: &str, visit: &mut impl FnMut(&str, &Map<String, Value>)) {
         let Some(object) = schema.as_object() else { return };
         visit(path, object);
@@ -360,7 +375,8 @@ mod tests {
     /// kube replaces the description of an optional field by that of its enumeration, unless that is empty.
     #[test]
     fn enumerations_are_described_by_their_fields() {
-        let of_field = spec_schema(Kind::Relay).pointer("/properties/database/properties/migrate/description");
+        let spec = derived_schema(Kind::Relay);
+        let of_field = spec.pointer("/properties/database/properties/migrate/description");
         assert!(of_field.and_then(Value::as_str).unwrap().ends_with("Default Auto."));
         let of_type = "How a Kafka client logs in.";
         assert!(crds().iter().all(|(_, yaml)| !yaml.contains(of_type)));
@@ -369,7 +385,7 @@ mod tests {
     #[test]
     fn every_schema_is_structural_and_bounded() {
         for kind in Kind::ALL {
-            walk(spec_schema(kind), "spec", &mut |path, schema| {
+            walk(&derived_schema(kind), "spec", &mut |path, schema| {
                 let has = |member: &str| schema.contains_key(member);
                 let is_open = has("x-kubernetes-preserve-unknown-fields");
                 assert!(!has("anyOf") && !has("oneOf") && !has("allOf") && !has("$ref") && !has("nullable"), "{path}");
@@ -390,7 +406,7 @@ mod tests {
     #[test]
     fn every_pattern_is_known_to_the_local_checks() {
         for kind in Kind::ALL {
-            walk(spec_schema(kind), "spec", &mut |path, schema| {
+            walk(&derived_schema(kind), "spec", &mut |path, schema| {
                 if let Some(pattern) = schema.get("pattern").and_then(Value::as_str) {
                     assert!(crate::check::structure::pattern(pattern).is_some(), "{kind} {path}: {pattern}");
                 }
@@ -409,7 +425,7 @@ mod tests {
 
     #[test]
     fn parts_of_pods_have_the_schema_of_kubernetes() {
-        let pod = &spec_schema(Kind::Relay)["properties"]["pod"]["properties"];
+        let pod = &derived_schema(Kind::Relay)["properties"]["pod"]["properties"];
         for at in [
             "/tolerations/items/properties/effect",
             "/env/items/properties/valueFrom/properties/secretKeyRef/properties/key",

@@ -10,8 +10,9 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::chart;
 
 /// A generated file and the arguments that make the binary print it; the CRDs first, which the chart is made from.
-const FILES: [(&str, &[&str]); 4] = [
+const FILES: [(&str, &[&str]); 5] = [
     ("crds/queuebox.yaml", &["generate", "crds"]),
+    ("crates/api/src/spec_schemas.jsonl", &["generate", "schemas"]),
     ("docs/reference/metrics.md", &["generate", "metrics"]),
     ("docs/reference/cli.md", &["generate", "cli"]),
     ("docs/reference/manifests.md", &["generate", "manifests"]),

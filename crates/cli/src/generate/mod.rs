@@ -19,6 +19,8 @@ pub enum Generate {
     Cli,
     /// The reference of manifests.
     Manifests,
+    /// The schemas that `queuebox check` uses.
+    Schemas,
 }
 
 /// Prints a file.
@@ -29,6 +31,7 @@ pub fn run(what: Generate, command: &mut Command) {
             out!("{}", documents.join("---\n"));
         }
         Generate::Metrics => out!("{}", metrics()),
+        Generate::Schemas => out!("{}", queuebox_api::crd::spec_schemas()),
         Generate::Cli => out!("{}", cli(command)),
         Generate::Manifests => out!("{}", manifests::page()),
     }
