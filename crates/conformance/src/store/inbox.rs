@@ -344,11 +344,8 @@ pub async fn long_values_are_refused_not_cut<H: StoreHarness>() {
 /// conformance 105: numbers keep all of their digits through inbox, forward and outbox.
 pub async fn inbox_payloads_keep_their_digits<H: StoreHarness>() {
     let w = World::<H>::start().await;
-    if !w.h.capabilities().keeps_digits {
-        return;
-    }
     let fence = w.owner().await;
-    let digits = "12345678901234567890123456789.123456789012345678";
+    let digits = w.h.capabilities().long_number();
     let payload = Bytes::from(format!(r#"{{"n": {digits}}}"#));
     let id = admit_one(&w, NewInboxRow { payload, ..message("s", "k") }).await;
     assert!(inbox(&w, id, "payload").await.unwrap().contains(digits));

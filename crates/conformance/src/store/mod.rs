@@ -44,6 +44,13 @@ pub struct Capabilities {
     pub keeps_blanks: bool,
 }
 
+impl Capabilities {
+    /// A number that a double would change and that this database must keep. All of them keep 64-bit integers.
+    fn long_number(&self) -> &'static str {
+        if self.keeps_digits { "12345678901234567890123456789.123456789012345678" } else { "1234567890123456789" }
+    }
+}
+
 /// How the database of one test is set up.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Setup {

@@ -298,11 +298,8 @@ pub async fn outbox_keys_never_merge<H: StoreHarness>() {
 /// Numbers keep all of their digits on the way out.
 pub async fn outbox_payloads_keep_their_digits<H: StoreHarness>() {
     let w = World::<H>::start().await;
-    if !w.h.capabilities().keeps_digits {
-        return;
-    }
     let fence = w.owner().await;
-    let digits = "12345678901234567890123456789.123456789012345678";
+    let digits = w.h.capabilities().long_number();
     let id = w.insert(Insert::default().payload(format!(r#"{{"n": {digits}}}"#))).await;
     match w.load(&fence, id).await.payload {
         Payload::Loaded(bytes) => assert!(String::from_utf8(bytes.to_vec()).unwrap().contains(digits)),

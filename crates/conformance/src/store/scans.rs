@@ -252,9 +252,6 @@ pub async fn nothing_is_skipped_under_load<H: StoreHarness>() {
 /// A lower sequence that commits after a higher one is found by a scan that begins at the start.
 pub async fn a_late_commit_is_found<H: StoreHarness>() {
     let w = World::<H>::start().await;
-    if !w.h.capabilities().concurrent_writers {
-        return;
-    }
     let fence = w.owner().await;
     let late = Insert::default();
     let id = late.id;

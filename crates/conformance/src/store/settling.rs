@@ -263,9 +263,6 @@ pub async fn every_write_is_dated<H: StoreHarness>() {
 /// An application's open transaction holds up no call of the worker.
 pub async fn an_open_insert_blocks_nobody<H: StoreHarness>() {
     let w = World::<H>::start().await;
-    if !w.h.capabilities().concurrent_writers {
-        return;
-    }
     let fence = w.owner().await;
     w.insert_all((0..5).map(|_| Insert::key("k"))).await;
     let mut open = w.h.begin().await;
