@@ -93,7 +93,7 @@ async fn install_twice_uninstall_and_again() {
     server.api("GET", "/apis/queuebox.io/v1alpha1/namespaces/default/relays/shop", None).await;
 }
 
-mod d38_crd_upgrade {
+mod crd_upgrade {
     use super::*;
 
     /// The chart of a release before the newest field of Relay (`spec.drainTimeout`, for the sake of this test).

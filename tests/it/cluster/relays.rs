@@ -78,7 +78,7 @@ async fn a_database_of_cloudnativepg_by_its_secret() {
     team.finish(prober, 0).await;
 }
 
-mod d36_secret_rotation {
+mod secret_rotation {
     use super::*;
 
     /// Everything that a rollout would change.

@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn d39_passwords_inside_urls() {
+    fn passwords_inside_urls() {
         let password = r#"p@s:s/w%o#r?d&[é]'" \`;=%41"#;
         let encoded = "p%40s%3As%2Fw%25o%23r%3Fd%26%5B%C3%A9%5D%27%22%20%5C%60%3B%3D%2541";
         let from_url = uri(&config(&format!("amqp://us%40er:{encoded}@h/v"))).expect("percent-encoded");

@@ -198,7 +198,7 @@ mod tests {
 
     /// Case D43: names with public and private addresses at the same time.
     #[tokio::test]
-    async fn d43_only_the_public_addresses_of_a_name_are_tried() {
+    async fn only_the_public_addresses_of_a_name_are_tried() {
         let allowed = opener(&["203.0.113.10:80", "127.0.0.1:80", "[::1]:80"]).allowed_addresses().await.unwrap();
         assert_eq!(allowed, ["203.0.113.10:80".parse().unwrap()]);
         let error = opener(&["127.0.0.1:80", "[::ffff:10.0.0.1]:80"]).allowed_addresses().await.unwrap_err();

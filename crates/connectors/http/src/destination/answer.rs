@@ -192,7 +192,7 @@ mod tests {
 
     /// The values of case D16.
     #[test]
-    fn d16_retry_after_values() {
+    fn retry_after_values() {
         let seconds = |n| Some(Duration::from_secs(n));
         assert_eq!(asked(&["5"]), seconds(5));
         assert_eq!(asked(&["Sun, 06 Nov 1994 08:49:42 GMT"]), seconds(5));

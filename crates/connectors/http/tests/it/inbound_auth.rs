@@ -189,7 +189,7 @@ fn stripe_any_v1_entry_and_exactly_one_time() {
 
 /// Case D20
 #[tokio::test]
-async fn d20_hmac_over_the_bytes_as_received() {
+async fn hmac_over_the_bytes_as_received() {
     let intake = Memory::new(|received| match serde_json::from_slice::<serde_json::Value>(&received.body) {
         Ok(_) => queuebox_core::ports::Admission::Stored(queuebox_core::Uuid::nil()),
         Err(_) => queuebox_core::ports::Admission::Refused {
@@ -223,7 +223,7 @@ async fn d20_hmac_over_the_bytes_as_received() {
 
 /// conformance 107, case D24
 #[test]
-fn d24_signature_time_window() {
+fn signature_time_window() {
     const NOW: i64 = 1_700_000_000;
     let body = br#"{"id":"t1"}"#;
     let sha512 = "a941f9ec38284007b121f8e237c11e7d3b6b44e2f5e6edccc6f90893a7b5d8255b61b1b164ae6c63da87bff68843766a2dd0b204f5aabb4946beb6affededc11";

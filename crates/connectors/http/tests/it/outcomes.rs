@@ -46,7 +46,7 @@ async fn only_2xx_completes() {
 
 /// conformance 52, case D17
 #[tokio::test]
-async fn d17_redirects_are_not_followed() {
+async fn redirects_are_not_followed() {
     let elsewhere = Receiver::start(vec![answer(200, &[], "")]).await;
     for status in [301, 302, 303, 307, 308] {
         let location = format!("http://user:canary-7731@{}/next?token=canary-7731", elsewhere.address);
@@ -160,7 +160,7 @@ async fn whole_attempt_has_a_deadline() {
 
 /// conformance 60, case D18: before there is a connection
 #[tokio::test]
-async fn d18_names_the_phases_before_the_connection() {
+async fn names_the_phases_before_the_connection() {
     let lost = destination("http://receiver.test/", |config| {
         config.timeout = Duration::from_millis(300);
         config.resolver = Arc::new(Names(|| None));
@@ -363,7 +363,7 @@ async fn private_addresses_are_refused() {
 
 /// Case D43: a name whose addresses change after the start.
 #[tokio::test]
-async fn d43_each_connection_is_checked() {
+async fn each_connection_is_checked() {
     let receiver = Receiver::start(vec![answer(200, &[("Connection", "close")], "")]).await;
     let answers = Arc::new(Mutex::new(vec![vec![], vec!["127.0.0.1:1".parse().unwrap()]]));
     let names = answers.clone();

@@ -222,7 +222,7 @@ async fn rate_limit_answers_429() {
 
 /// Case D22
 #[tokio::test]
-async fn d22_body_limit() {
+async fn body_limit() {
     let intake = Memory::storing();
     let config = DataPortConfig { body_timeout: Duration::from_millis(500), ..DataPortConfig::default() };
     let budget = config.budget.clone();

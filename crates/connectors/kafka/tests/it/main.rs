@@ -4,11 +4,11 @@
 mod support;
 
 mod contract;
-mod d12_too_large_record;
-mod d13_poll_interval_exceeded;
-mod d39_passwords;
 mod destination;
 mod outages;
+mod passwords;
+mod poll_interval_exceeded;
 mod rebalances;
 mod source;
 mod tls;
+mod too_large_record;

@@ -22,7 +22,7 @@ async fn lag_is(direct: &Direct, group: &str, topic: &str, lag: u64) {
 
 /// Case D11: record 4 of partition 0 cannot be stored for a while. Row 19 asks the same of one partition.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn d11_commit_past_a_failed_record() {
+async fn commit_past_a_failed_record() {
     let world = world().await;
     let direct = world.direct();
     let (topic, group) = (direct.new_topic(2, &[]).await, unique("qb-"));

@@ -4,8 +4,8 @@
 mod support;
 
 mod contract;
-mod d14_idle_pull_subscription;
-mod d15_max_payload;
-mod d39_passwords;
 mod delivery;
+mod idle_pull_subscription;
 mod login;
+mod max_payload;
+mod passwords;

@@ -71,7 +71,7 @@ impl World {
 }
 
 #[test]
-fn d06_returns_are_matched_to_their_own_message_under_multiple_confirms() {
+fn returns_are_matched_to_their_own_message_under_multiple_confirms() {
     for seed in 0..2_000 {
         let mut world = World {
             rng: StdRng::seed_from_u64(seed),

@@ -3,12 +3,12 @@
 
 mod support;
 
+mod cancelled_consumer;
 mod contract;
-mod d06_unroutable_is_confirmed;
-mod d07_futures_that_never_resolve;
-mod d08_cancelled_consumer;
-mod d09_redelivery_storm;
-mod d10_unbounded_prefetch;
-mod d39_passwords_inside_urls;
 mod delivery;
+mod futures_that_never_resolve;
 mod login;
+mod passwords_inside_urls;
+mod redelivery_storm;
+mod unbounded_prefetch;
+mod unroutable_is_confirmed;

@@ -30,7 +30,7 @@ async fn prune(store: &PostgresStore, rule: PruneRule) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn d31_a_pass_over_the_whole_table_is_shared() {
+async fn a_pass_over_the_whole_table_is_shared() {
     let h = PostgresHarness::start(Setup::default()).await;
     h.execute(FILL).await;
     let blocks = "SELECT (pg_relation_size('outbox') / 8192 > 2 * 1024)::text";

@@ -27,7 +27,7 @@ async fn insert(h: &PostgresHarness) -> Uuid {
     h.one("INSERT INTO outbox (topic, payload) VALUES ('t', '1') RETURNING id::text").await.parse().unwrap()
 }
 
-mod d27_read_only_after_failover {
+mod read_only_after_failover {
     use super::*;
 
     #[tokio::test]
@@ -178,7 +178,7 @@ mod capture_wakes {
     }
 }
 
-mod d28_pgbouncer_in_transaction_mode {
+mod pgbouncer_in_transaction_mode {
     use super::*;
 
     fn config(url: &str) -> PostgresConfig {

@@ -34,7 +34,7 @@ async fn run(connection: &mut SqliteConnection, sql: &str) {
 }
 
 /// Applications write and read for long, checkpoints run, the write lock is held: nothing is lost, doubled or counted.
-mod d30_sqlite_read_to_write_upgrade {
+mod sqlite_read_to_write_upgrade {
     use super::*;
 
     const ROWS: usize = 200;
