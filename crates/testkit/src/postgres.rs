@@ -15,6 +15,9 @@ use crate::shared::{Peer, Server, blocking, process_methods, process_wide};
 pub(crate) const USER: &str = "queuebox";
 /// Its password; a password, so that logins run as they do elsewhere, and one that the scan of a run finds wherever it is shown.
 pub(crate) const PASSWORD: &str = "canary-7731-postgres";
+/// [`PASSWORD`] as the server stores it, hashed once instead of 4,096 times: that is 150 ms of each login in a debug build.
+const HASHED_PASSWORD: &str = "SCRAM-SHA-256$1:cXVldWVib3gtdGVzdGtpdA==$\
+    hd1ZMqYXUBQOWpGP50NV57DvB01XV4ZOyMGaxpq1GHw=:NTSLkq3ZmTg4x9YU6UrRmBmCE07dDDquBdQcKa6OQpw=";
 
 /// A running PostgreSQL server. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -37,7 +40,7 @@ impl Peer for State {
         let data = folder.join("data");
         std::fs::create_dir_all(&data)?;
         let password = folder.join("password");
-        std::fs::write(&password, PASSWORD)?;
+        std::fs::write(&password, HASHED_PASSWORD)?;
         give_away(&data)?;
         init_database(&bin, &data, &password)?;
         let port = crate::free_port();
@@ -86,7 +89,8 @@ fn settings(port: u16) -> Vec<(&'static str, String)> {
         ("fsync", "off".into()),
         ("synchronous_commit", "on".into()),
         ("full_page_writes", "off".into()),
-        ("autovacuum_naptime", "10s".into()),
+        // Within this time it starts a process for each database, and tests leave hundreds behind.
+        ("autovacuum_naptime", "1h".into()),
         ("max_prepared_transactions", "20".into()),
         ("max_wal_size", "1GB".into()),
         ("log_min_duration_statement", "-1".into()),

@@ -7,6 +7,11 @@ use std::time::{Duration, Instant};
 /// Pause between two looks; short compared with any bound in a test, long compared with a look at a database.
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// A look that starts `kubectl` or `psql` must leave the processor to what it waits for.
+async fn rest(looked_at: Instant) {
+    tokio::time::sleep((looked_at.elapsed() * 4).clamp(PAUSE, Duration::from_millis(300))).await;
+}
+
 /// Looks again and again until `look` returns `Some`, and returns its value.
 ///
 /// Panics with `what` when `timeout` has passed. It is the one place where tests poll: use it for what only another
@@ -18,11 +23,12 @@ where
 {
     let started = Instant::now();
     loop {
+        let looked_at = Instant::now();
         if let Some(value) = look().await {
             return value;
         }
         assert!(started.elapsed() < timeout, "did not happen within {timeout:?}: {what}");
-        tokio::time::sleep(PAUSE).await;
+        rest(looked_at).await;
     }
 }
 
@@ -35,12 +41,13 @@ where
 {
     let started = Instant::now();
     loop {
+        let looked_at = Instant::now();
         match look().await {
             Ok(value) => return value,
             Err(error) if started.elapsed() >= timeout => {
                 panic!("did not happen within {timeout:?}: {what}: {error:#}")
             }
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(_) => rest(looked_at).await,
         }
     }
 }

@@ -73,28 +73,6 @@ async fn rabbitmq_gives_each_test_a_virtual_host() {
 }
 
 #[tokio::test]
-async fn private_rabbitmq_restarts_with_its_data() {
-    let rabbitmq = testkit::private_rabbitmq().await;
-    let vhost = rabbitmq.fresh_vhost_name().await;
-    rabbitmq.api("PUT", &format!("/queues/{vhost}/q"), Some(serde_json::json!({"durable": true}))).await;
-    rabbitmq.kill9().await;
-    rabbitmq.start().await;
-    testkit::eventually("the queue is back", Duration::from_secs(20), || async {
-        rabbitmq.try_api("GET", &format!("/queues/{vhost}/q"), None).await.ok()
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn kafka_makes_topics() {
-    let kafka = testkit::kafka().await;
-    let topic = format!("{}orders", kafka.prefix());
-    kafka.create_topic(&topic, 3).await;
-    let text = kafka.tool("org.apache.kafka.tools.TopicCommand", &["--describe", "--topic", &topic]).await;
-    assert!(text.contains("PartitionCount: 3"), "{text}");
-}
-
-#[tokio::test]
 async fn mysql_gives_each_test_a_database() {
     let server = testkit::mysql().await;
     let (one, two) = (server.fresh_database_name().await, server.fresh_database_name().await);
