@@ -23,7 +23,7 @@ jobs:
       - uses: actions/cache@v5
         with:
           path: ~/.cache/queuebox
-          key: peers-${{ hashFiles('dev', 'tests/cluster/go.sum', 'tests/cluster/main.go') }}
+          key: peers-${{ hashFiles('tests/packages', 'tests/cluster/go.sum', 'tests/cluster/main.go') }}
       - run: .ci/run
 
   # `.ci/run` tests the same store on MariaDB.

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::Authority;
 use crate::child::{Launch, Signal};
-use crate::packages::{on_path, run, workspace_root};
+use crate::packages::{kubernetes_programs, on_path, run};
 use crate::shared::{Peer, Server, blocking, process_methods, process_wide};
 
 /// What an operator's objects need: nothing runs, but owners, deployments and namespaces behave.
@@ -36,7 +36,7 @@ impl Peer for State {
     const NAME: &'static str = "kubernetes";
 
     fn prepare(folder: &Path) -> Result<(Launch, Self)> {
-        let bin = components()?;
+        let bin = kubernetes_programs()?;
         let etcd = on_path("etcd")?;
         let data = folder.join("data");
         std::fs::create_dir_all(&data)?;
@@ -70,16 +70,6 @@ impl State {
     fn file(&self, name: &str) -> String {
         self.folder.join(name).to_string_lossy().into_owned()
     }
-}
-
-/// The directory of the components that `tests/cluster/cluster build` made.
-fn components() -> Result<PathBuf> {
-    let script = workspace_root().join("tests/cluster/cluster");
-    let bin = PathBuf::from(run(&script.to_string_lossy(), &["bin"])?.trim());
-    let say = "the Kubernetes components are not built: run `tests/cluster/cluster packages && \
-        tests/cluster/cluster build` once (some minutes), or `./dev test operator`";
-    ensure!(bin.join("complete").exists(), say);
-    Ok(bin)
 }
 
 fn lay_down_credentials(state: &State) -> Result<()> {

@@ -44,7 +44,7 @@ pub use kafka::{Kafka, KafkaProxy, kafka, private_kafka, private_kafka_with, try
 pub use kubernetes::{Kubernetes, kubernetes, private_kubernetes, try_kubernetes};
 pub use mysql::{MySql, mysql, private_mysql, private_mysql_with, try_mysql};
 pub use nats::{Nats, nats, private_nats, private_nats_with, try_nats, try_private_nats_with};
-pub use packages::{cache_dir, installed, target_dir, workspace_root};
+pub use packages::{cache_dir, installed, kubernetes_programs, target_dir, workspace_root};
 pub use pgbouncer::{PgBouncer, PoolMode, pgbouncer, pgbouncer_with};
 pub use ports::free_port;
 pub use postgres::{

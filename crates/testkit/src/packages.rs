@@ -70,6 +70,13 @@ pub(crate) fn nats_server() -> Result<PathBuf> {
     })
 }
 
+/// The directory of the Kubernetes components, helm and kubectl. Under `./dev test` it waits until they are built.
+pub fn kubernetes_programs() -> Result<PathBuf> {
+    let script = workspace_root().join("tests/cluster/cluster");
+    let bin = PathBuf::from(run(&script.to_string_lossy(), &["bin"])?.trim());
+    installed("kubernetes", || bin.join("complete").exists().then(|| bin.clone()))
+}
+
 /// The directory of Kafka's jars.
 pub(crate) fn kafka_libs() -> Result<PathBuf> {
     let cache = cache_dir().join("kafka");

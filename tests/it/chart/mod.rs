@@ -21,14 +21,7 @@ pub fn chart() -> PathBuf {
 
 /// A tool that `tests/cluster/cluster build` made: helm, kubectl, glua.
 pub fn tool(name: &str) -> Command {
-    let cluster = testkit::workspace_root().join("tests/cluster/cluster");
-    let bin = Command::new(cluster).arg("bin").output().unwrap();
-    let path = Path::new(String::from_utf8(bin.stdout).unwrap().trim()).join(name);
-    assert!(
-        path.exists(),
-        "{name} is not built: run `tests/cluster/cluster packages && tests/cluster/cluster build` once"
-    );
-    let mut command = Command::new(path);
+    let mut command = Command::new(testkit::kubernetes_programs().unwrap().join(name));
     // Whatever this machine's user has set up for clusters of their own.
     command.env_remove("KUBECONFIG").env("HELM_CACHE_HOME", "/nonexistent").env("HELM_CONFIG_HOME", "/nonexistent");
     command
