@@ -1,5 +1,3 @@
-use std::time::Duration;
-
 use queuebox_testkit as testkit;
 
 #[tokio::test]
