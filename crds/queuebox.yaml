@@ -1860,7 +1860,7 @@ spec:
                         type: string
                         pattern: ^0{0,8}[1-9][0-9]{0,8}(ms|s|m|h|d)$
                   batchSize:
-                    description: Messages per read. Default 500.
+                    description: Messages per read. Default 1000.
                     type: integer
                     maximum: 10000
                     minimum: 1

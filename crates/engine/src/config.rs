@@ -76,7 +76,7 @@ impl Default for OutboxConfig {
     fn default() -> Self {
         Self {
             poll_interval: Duration::from_millis(100),
-            batch_size: 500,
+            batch_size: 1000,
             max_in_flight: 512,
             max_in_flight_bytes: 64 << 20,
             max_payload_bytes: 16 << 20,

@@ -576,7 +576,7 @@ fn outbox(case: &Case<'_>, spec: Option<&OutboxSpec>) -> Outbox {
     let outbox = Outbox {
         on_sent: spec.on_sent.unwrap_or_default(),
         poll_interval: duration(spec.poll_interval, Duration::from_millis(100)),
-        batch_size: spec.batch_size.unwrap_or(500),
+        batch_size: spec.batch_size.unwrap_or(1_000),
         max_in_flight: spec.max_in_flight.unwrap_or(512),
         max_in_flight_bytes: spec.max_in_flight_bytes.map_or(64 << 20, |size| size.0),
         has_max_in_flight_bytes: spec.max_in_flight_bytes.is_some(),

@@ -515,7 +515,7 @@ pub struct OutboxSpec {
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub poll_interval: Option<DurationText>,
-    /// Messages per read. Default 500.
+    /// Messages per read. Default 1000.
     #[schemars(range(min = 1, max = 10_000))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch_size: Option<u32>,

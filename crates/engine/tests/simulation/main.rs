@@ -79,7 +79,7 @@ fn plan(seed: u64, kind: Kind, sabotage: Sabotage) -> Plan {
     let mut bound = |default: u32| if rng.random_bool(small) { rng.random_range(1..=8) } else { default };
     Plan {
         seed,
-        batch_size: bound(500),
+        batch_size: bound(1000),
         max_in_flight: bound(32),
         payloads_in_memory: bound(10_000),
         bounds: Bounds {

@@ -12,6 +12,8 @@ use crate::outbox::routing::Way;
 
 /// Added to the size of each message, so that many small ones are bounded as well.
 const MESSAGE_OVERHEAD: u64 = 256;
+/// Rows that a read allows for each key at least. Finding the front of a queue costs as much as three more rows.
+const ROWS_PER_KEY: usize = 4;
 
 /// How much a poll looks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,9 +29,10 @@ pub enum Look {
 impl Scheduler {
     pub(super) fn next_read(&mut self, look: Look, now: Instant) -> Option<Read> {
         self.just_ended.clear();
-        let bounds = self.config.outbox.bounds;
+        let (bounds, batch_size) = (self.config.outbox.bounds, self.config.outbox.batch_size as usize);
         let mut read = Read { lanes: self.lanes.active, ..Read::default() };
         while read.queues.len() + read.rows.len() < bounds.queues
+            && read.queues.len() * ROWS_PER_KEY + read.rows.len() < batch_size
             && let Some(queue) = self.wanted.pop_front()
         {
             self.add_to_read(queue, &mut read, now);
@@ -44,11 +47,11 @@ impl Scheduler {
                 read.due = self.due.next_scan(look == Look::Everything, bounds.scan, now);
             }
         }
-        let queues = u32::try_from(read.queues.len()).unwrap_or(u32::MAX);
-        read.queue_limit = (self.config.outbox.batch_size / queues.max(1)).max(1);
+        let per_key = (batch_size - read.rows.len()) / read.queues.len().max(1);
+        read.queue_limit = u32::try_from(per_key).unwrap_or(u32::MAX);
         read.bytes_max = self.bytes_per_read();
         read.payload_max = self.config.outbox.max_payload_bytes;
-        (queues > 0 || !read.rows.is_empty() || read.scan.is_some()).then_some(read)
+        (!read.queues.is_empty() || !read.rows.is_empty() || read.scan.is_some()).then_some(read)
     }
 
     fn add_to_read(&mut self, queue: QueueId, read: &mut Read, now: Instant) {

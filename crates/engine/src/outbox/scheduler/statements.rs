@@ -49,7 +49,7 @@ impl Scheduler {
         } else if !self.unwritten.routings.is_empty() {
             (take(&mut self.unwritten.routings, batch_size), None)
         } else {
-            (take(&mut self.unwritten.outcomes, batch_size * 4), self.next_read(look, now))
+            (take(&mut self.unwritten.outcomes, batch_size * 2), self.next_read(look, now))
         };
         (!ids.is_empty() || read.is_some()).then(|| self.statement(ids, read))
     }
@@ -63,7 +63,7 @@ impl Scheduler {
         if outcomes.len() < least || outcomes.iter().filter(|id| fits(id)).count() < least {
             return None;
         }
-        let ids = outcomes.extract_if(.., |id| fits(id)).take(self.config.outbox.batch_size as usize * 4).collect();
+        let ids = outcomes.extract_if(.., |id| fits(id)).take(self.config.outbox.batch_size as usize * 2).collect();
         Some(self.statement(ids, None))
     }
 
