@@ -159,6 +159,28 @@ mod nats_negative_acknowledges_a_failed_store {
         world.finish().await;
     }
 
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn messages_on_their_way_do_not_wait_for_ack_wait() {
+        let (broker, way) = Broker::shared(BrokerKind::Nats).await.behind_a_proxy().await;
+        let line = broker.line().await;
+        let world = quiet(Kind::Postgres, &line)
+            .await
+            .source("events", json!({ "nats": { "ackWait": "10m" } }))
+            .relay(json!({ "inbox": { "storeRetryWindow": "0s" } }));
+        let worker = world.start().await;
+        worker.wait_component(component(BrokerKind::Nats), "up").await;
+        world.db.execute(REFUSE).await;
+        // The server sends these before it learns of the failure.
+        way.set(queuebox_testkit::ProxyMode::Delay(std::time::Duration::from_millis(500)));
+        line.publish(&Message::numbered(0..1)).await;
+        worker.process.wait_output("cannot store a message", PATIENCE).await;
+        line.publish(&Message::numbered(1..3)).await;
+        way.set(queuebox_testkit::ProxyMode::Pass);
+        world.db.execute(ALLOW).await;
+        world.db.wait_states("inbox", &[("pending", 3)]).await;
+        world.finish().await;
+    }
+
     #[tokio::test]
     async fn core_nats_is_no_source() {
         for (block, field) in [

@@ -32,7 +32,7 @@ use queuebox_core::{
     redact::redact,
     retry::Backoff,
 };
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -163,16 +163,13 @@ impl NatsSource {
             if is_storing {
                 self.say(SourceHealth::Up);
             }
-            let fault = loop {
+            loop {
                 let arrived = tokio::select! {
-                    () = stop.cancelled() => {
-                        pull.give_back().await;
-                        return End::Stopped;
-                    }
+                    () = stop.cancelled() => return pull.stop().await,
                     arrived = pull.next_batch() => arrived,
                 };
                 let batch = match arrived {
-                    Ok(batch) if batch.is_empty() => break None,
+                    Ok(batch) if batch.is_empty() => break,
                     Ok(batch) => batch,
                     Err(reason) => return self.failed(reason),
                 };
@@ -184,22 +181,34 @@ impl NatsSource {
                         is_storing = true;
                         self.say(SourceHealth::Up);
                     }
-                    Ok(Some(fault)) => break Some(fault),
+                    Ok(Some(fault)) => {
+                        is_storing = false;
+                        tokio::select! {
+                            () = stop.cancelled() => return pull.stop().await,
+                            () = self.pause(&mut pull, pauses.pause(), &fault) => {}
+                        }
+                    }
                     Err(end) => return end,
                 }
-            };
-            let Some(fault) = fault else { continue };
-            pull.give_back().await;
-            drop(pull);
-            let pause = pauses.pause();
-            is_storing = false;
-            self.down(&format!("cannot store a message, retrying in {}s: {}", pause.as_secs(), fault.detail));
-            tracing::warn!(stream = %self.config.stream, ?pause, error = %redact(&fault.detail), "cannot store a message, retrying");
-            tokio::select! {
-                () = stop.cancelled() => return End::Stopped,
-                () = sleep(pause) => {}
             }
         }
+    }
+
+    /// Waits after a failed store. The pull is not dropped: the server sends returned messages into it at once, and
+    /// they would be gone until `ackWait` is over.
+    async fn pause(&self, pull: &mut Pull, pause: Duration, fault: &Fault) {
+        self.down(&format!("cannot store a message, retrying in {}s: {}", pause.as_secs(), fault.detail));
+        tracing::warn!(stream = %self.config.stream, ?pause, error = %redact(&fault.detail), "cannot store a message, retrying");
+        let until = Instant::now() + pause;
+        pull.give_back(None).await;
+        while pull.end.is_none() {
+            if timeout_at(until, pull.await_one()).await.is_err() {
+                return;
+            }
+        }
+        // Other workers may be able to store them meanwhile.
+        pull.give_back(None).await;
+        sleep_until(until).await;
     }
 
     /// Passes one batch to the intake, and acknowledges or returns each message. `Ok` contains the fault if some were
@@ -354,11 +363,17 @@ impl Pull {
         Ok(())
     }
 
+    /// With a delay, so that the messages do not come back into this pull before its connection is closed.
+    async fn stop(&mut self) -> End {
+        self.give_back(Some(Duration::from_secs(1))).await;
+        End::Stopped
+    }
+
     /// Returns everything that has arrived but was not passed to the intake.
-    async fn give_back(&mut self) {
+    async fn give_back(&mut self, delay: Option<Duration>) {
         self.gather();
         for message in self.held.drain(..) {
-            if message.ack_with(AckKind::Nak(None)).await.is_err() {
+            if message.ack_with(AckKind::Nak(delay)).await.is_err() {
                 return;
             }
         }
