@@ -186,17 +186,20 @@ impl Db {
     async fn acquire(&self, mode: Mode, reason_after: Option<Duration>) -> Result<PoolConnection<Postgres>, Error> {
         let reason = async {
             tokio::time::sleep(reason_after?).await;
-            self.reason(mode).await
+            Box::pin(self.reason(mode)).await
         };
         let acquired = tokio::select! {
             biased;
-            acquired = self.pool.acquire() => acquired,
+            // Boxed: the future of every statement would have room for a whole login, and so would its stack.
+            acquired = Box::pin(self.pool.acquire()) => acquired,
             // Without a reason the server is there, and all connections are in use.
             Some(error) = reason => return Err(error),
         };
         match acquired {
             Ok(conn) => Ok(conn),
-            Err(error @ sqlx::Error::PoolTimedOut) => Err(self.reason(mode).await.unwrap_or(Error::Sql(error))),
+            Err(error @ sqlx::Error::PoolTimedOut) => {
+                Err(Box::pin(self.reason(mode)).await.unwrap_or(Error::Sql(error)))
+            }
             Err(error @ sqlx::Error::PoolClosed) => Err(error.into()),
             Err(error) => Err(self.unconnected(error)),
         }
