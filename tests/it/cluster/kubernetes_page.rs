@@ -104,7 +104,9 @@ async fn the_kubernetes_page_word_by_word() {
     let request = &receiver.requests()[0];
     assert_eq!(request.json(), serde_json::json!({"order": 7}));
     assert!(!request.header("webhook-signature").is_empty(), "{:?}", request.headers);
-    assert!(seen.contains("relay.queuebox.io/shop") && seen.contains("Nothing is blocking messages"), "{seen}");
+    // The message has arrived, but its outcome may not be written yet.
+    let is_fine = seen.contains("Nothing is blocking messages") || seen.contains("Messages are being delivered");
+    assert!(seen.contains("relay.queuebox.io/shop") && is_fine, "{seen}");
     note("docs/guide/kubernetes.md, word by word", begun, "1 message");
     node.kubectl(&["delete", "namespace", &namespace, "--wait=false"]).await;
 }

@@ -75,7 +75,9 @@ async fn destination_is_paused_in_the_console() {
     browser.sees("by console, no login").await;
     world.db.insert(OutboxRow::new("order.created", 1)).await;
     browser.press("Resume").await;
-    browser.sees("Nothing is blocking messages").await;
+    // Without scripts the page shows one moment, before or after the delivery.
+    let is_fine = "/Nothing is blocking messages|Messages are being delivered/.test(document.body.innerText)";
+    browser.wait("a page without a cause", is_fine).await;
     world.receiver.wait_for(1, PATIENCE).await;
     world.finish().await;
 }
