@@ -99,6 +99,7 @@ impl Scheduler {
                 self.found(row, now);
             }
         }
+        self.scans.rows_handled();
         self.end_idle_recoveries(now);
         has_more
     }

@@ -62,6 +62,11 @@ pub struct Scans {
     trail: Trail<Position>,
     /// Per destination, and for the router: where to look again; `None` = nowhere before `front`.
     again: Vec<Option<Position>>,
+    /// Where the following pass of `again` begins. Rescans find the same blocked rows over and over. If these moved
+    /// a pass back, it would never reach the rows behind them.
+    next_pass: Vec<Option<Position>>,
+    /// While the rows of a rescan are taken in: `again` as it was before.
+    passes: Vec<Option<Position>>,
     gained: Option<(LaneSet, Position)>,
     late: Rescan,
     sweep: Rescan,
@@ -79,6 +84,8 @@ impl Scans {
             at_end: false,
             trail: Trail::new(START, LATE, now),
             again: vec![None; destinations],
+            next_pass: vec![None; destinations],
+            passes: Vec::new(),
             gained: None,
             late: Rescan { at: None, next: now },
             sweep: Rescan { at: None, next: now + SWEEP_EVERY },
@@ -99,7 +106,17 @@ impl Scans {
     pub fn revisit(&mut self, destination: usize, row: Position) {
         // The place just before all rows of this number.
         let before = Position { sequence: row.sequence.saturating_sub(1), id: Uuid::max() };
-        self.again[destination] = Some(self.again[destination].map_or(before, |at| at.min(before)));
+        let is_passed = self.passes.get(destination).is_some_and(|pass| Some(row) <= *pass);
+        let at = if is_passed { &mut self.next_pass[destination] } else { &mut self.again[destination] };
+        *at = Some(at.map_or(before, |at| at.min(before)));
+    }
+
+    /// Each row of the last scan was taken or is to be revisited.
+    pub fn rows_handled(&mut self) {
+        self.passes.clear();
+        for (at, next) in self.again.iter_mut().zip(&mut self.next_pass) {
+            *at = at.or_else(|| next.take());
+        }
     }
 
     /// `wants`: which destinations can take rows; at least one can.
@@ -160,6 +177,9 @@ impl Scans {
         let rest = ((now - began) * REST).clamp(REST_MIN, REST_MAX);
         self.late.move_on(moved, now + rest, now + rest);
         self.sweep.move_on(moved, now + rest, now + rest.max(SWEEP_EVERY));
+        if is_rescan {
+            self.passes.clone_from(&self.again);
+        }
         for at in &mut self.again {
             *at = at.and_then(moved);
         }
