@@ -26,6 +26,16 @@ jobs:
           key: peers-${{ hashFiles('tests/packages', 'tests/cluster/go.sum', 'tests/cluster/main.go') }}
       - run: .ci/run
 
+  rustdoc:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    env:
+      RUSTDOCFLAGS: -D warnings -A rustdoc::private_intra_doc_links
+    steps:
+      - uses: actions/checkout@v6
+      - run: rustup toolchain install 1.95 --profile minimal
+      - run: cargo +1.95 doc --workspace --no-deps --locked
+
   # `.ci/run` tests the same store on MariaDB.
   mysql:
     runs-on: ubuntu-24.04
