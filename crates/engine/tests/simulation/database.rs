@@ -236,9 +236,15 @@ impl Database {
         let is_free = |row: &&Row| {
             row.state == State::Pending && read.lanes.contains(self.lane(row)) && !settled.contains(&row.id)
         };
+        let mut by_key: BTreeMap<&str, Vec<&Row>> = read.queues.iter().map(|queue| (&*queue.key, Vec::new())).collect();
+        for row in tables.rows.values().take_while(|_| !read.queues.is_empty()) {
+            if let Some(rows) = row.key.as_deref().and_then(|key| by_key.get_mut(key)) {
+                rows.push(row);
+            }
+        }
         for queue in &read.queues {
             let seen = tables.seen.get(&*queue.key).filter(|_| self.sabotage == Sabotage::QueueReadFromItsPlace);
-            let rows = tables.rows.values().filter(is_free).filter(|row| is_in_queue(row, queue, now));
+            let rows = by_key[&*queue.key].iter().copied().filter(is_free).filter(|row| is_in_queue(row, queue, now));
             let rows = rows.filter(|row| seen.is_none_or(|seen| row.position() > *seen));
             let rows: Vec<_> = rows.take(read.queue_limit as usize).map(|row| self.out(row, now)).collect();
             if let Some(last) = rows.last() {

@@ -1,6 +1,6 @@
 //! Tables that once brought a worker to its limits: many messages that may not go, beside some that may.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{cell::Cell, sync::atomic::Ordering, time::Duration};
 
 use queuebox_core::{Uuid, message::State};
 use queuebox_engine::config::Bounds;
@@ -36,8 +36,9 @@ pub fn row(database: &Database, topic: String, key: Option<String>) -> Row {
     }
 }
 
-/// Lets a worker run on a table with these rows for half a minute, then adds `then`. Says how long it took, on the simulated clock, until all
-/// `expected` rows were sent, and how often the worker had polled; or how many are not sent after ten minutes.
+/// Lets a worker run on a table with these rows for half a minute, then adds `then`. Returns the simulated time until
+/// all `expected` rows were sent, and the polls in the busiest of the ten seconds before `then`. The error is the
+/// number of rows that are not sent after ten minutes.
 fn deliver(
     weather: Weather,
     fan_out: bool,
@@ -65,7 +66,13 @@ fn deliver(
         let (world, _victims) = World::new(plan);
         world.database.commit(rows(&world.database));
         let worker = start(&world, 0, 0);
-        tokio::time::sleep(Duration::from_secs(30)).await;
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        let mut polls = 0;
+        for _ in 0..10 {
+            world.database.polls.store(0, Ordering::SeqCst);
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            polls = polls.max(world.database.polls.load(Ordering::SeqCst));
+        }
         world.database.commit(then(&world.database));
         let began = tokio::time::Instant::now();
         let open = || {
@@ -76,7 +83,7 @@ fn deliver(
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         worker.worker.abort();
-        if open() > 0 { Err(open()) } else { Ok((began.elapsed(), world.database.polls.load(Ordering::SeqCst))) }
+        if open() > 0 { Err(open()) } else { Ok((began.elapsed(), polls)) }
     })
 }
 
@@ -106,6 +113,39 @@ fn messages_for_a_destination_that_is_away_stop_nothing() {
     assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(1)), "{sent:?}");
 }
 
+/// 2,000 keys wait for a retry, each with ten more messages. That is more keys than a destination has room for.
+fn blocked_keys(database: &Database) -> Vec<Row> {
+    let mut rows: Vec<_> =
+        (0..22_000).map(|n| row(database, "a.x".to_owned(), Some(format!("{}", n % 2_000)))).collect();
+    for first in &mut rows[..2_000] {
+        (first.attempt, first.scheduled_at) = (1, first.created_at + 86_400_000_000);
+    }
+    rows
+}
+
+#[test]
+fn blocked_keys_do_not_keep_the_database_busy() {
+    let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
+    let sent = deliver(Weather::CALM, false, blocked_keys, free, |row| row.topic == "a.free");
+    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls < 100), "{sent:?}");
+}
+
+/// The sweep finds the first of them. The others do not wait for its rests.
+#[test]
+fn large_transaction_that_commits_late_is_delivered_at_full_speed() {
+    let transaction = |database: &Database| -> Vec<_> {
+        (0..20_000).map(|n| row(database, "a.x".to_owned(), Some(format!("{n}")))).collect()
+    };
+    let (in_order, _) = deliver(Weather::CALM, false, |_| Vec::new(), transaction, |_| true).unwrap();
+    let uncommitted = Cell::new(Vec::new());
+    let overtaking = |database: &Database| {
+        uncommitted.set(transaction(database));
+        vec![row(database, "a.x".to_owned(), None)]
+    };
+    let (late, _) = deliver(Weather::CALM, false, overtaking, |_| uncommitted.take(), |_| true).unwrap();
+    assert!(late < in_order + Duration::from_secs(6), "{late:?} instead of {in_order:?}");
+}
+
 #[test]
 fn any_number_of_topics_is_delivered() {
     let topics = |database: &Database| {
@@ -125,5 +165,5 @@ fn a_key_goes_on_at_the_destinations_that_are_there() {
     };
     let goes_east = |row: &Row| row.destination.as_deref() == Some("east");
     let sent = deliver(HELD, true, both(600), both(2), goes_east);
-    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls < 3_000), "{sent:?}");
+    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls < 100), "{sent:?}");
 }

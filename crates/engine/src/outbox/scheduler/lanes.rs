@@ -35,7 +35,7 @@ impl Scheduler {
     /// Lanes that are ours from now on. `in_recovery`: their last owner crashed, and what it was doing is unknown.
     pub fn own(&mut self, lanes: LaneSet, in_recovery: LaneSet, now: Instant) {
         if self.lanes.active.is_empty() {
-            self.scans = Scans::new(self.loads.len(), now);
+            self.scans = Scans::new(self.router() + 1, now);
         } else {
             self.scans.gain(lanes);
         }

@@ -18,7 +18,8 @@
 //!   nothing per message or key, so a million held or scheduled messages cost no memory.
 //! - [`reading`] turns each key that was found into a [`batch`]: the first rows of its queue. A message without
 //!   a key is a batch of its own.
-//! - Each destination has its own [`capacity`], so a slow one takes nothing from the others.
+//! - Each destination has its own [`capacity`], so a slow one takes nothing from the others. Keys that are
+//!   probably blocked are read outside of it, as [`rechecks`].
 //! - [`publishing`] starts the next message of a batch once the one before was delivered. After any other
 //!   outcome it drops the rest, which is read again when that outcome is written.
 //! - [`statements`] write the outcomes, and [`retries`] repeats those that fail.
@@ -36,6 +37,7 @@ mod due;
 mod lanes;
 mod publishing;
 mod reading;
+mod rechecks;
 mod retries;
 mod router;
 mod scans;
@@ -77,7 +79,7 @@ pub struct Scheduler {
     config: Arc<RelayConfig>,
     pub routes: Routes,
     pub destinations: Vec<Destination>,
-    /// One for each destination, and a last one for the router.
+    /// One for each destination, then one for the router and one for rechecks.
     loads: Vec<capacity::Load>,
     pub lanes: lanes::Lanes,
     scans: scans::Scans,
@@ -110,7 +112,7 @@ impl Scheduler {
         });
         Self {
             routes: Routes::new(config.clone()),
-            loads: vec![Default::default(); destinations.len() + 1],
+            loads: vec![Default::default(); destinations.len() + 2],
             scans: scans::Scans::new(destinations.len() + 1, now),
             destinations: destinations.collect(),
             lanes: lanes::Lanes::new(lane_count),

@@ -43,7 +43,7 @@ impl Scheduler {
             let any_open = self.destinations.iter().any(|destination| destination.availability.is_open(now));
             wants.push(self.router_has_room() && (!any_open || wants.contains(&true)));
             if wants.contains(&true) {
-                read.scan = Some(self.scans.next(read.lanes, &wants, bounds.scan, now));
+                read.scan = Some(self.scans.next(read.lanes, &wants, !self.is_rechecking(), bounds.scan, now));
                 read.due = self.due.next_scan(look == Look::Everything, bounds.scan, now);
             }
         }
@@ -56,7 +56,7 @@ impl Scheduler {
 
     fn add_to_read(&mut self, queue: QueueId, read: &mut Read, now: Instant) {
         let Some(batch) = self.batches.get(&queue).filter(|batch| batch.stage == BatchStage::Wanted) else { return };
-        if !self.may_read(batch.destination, now) {
+        if batch.destination != self.rechecks() && !self.may_read(batch.destination, now) {
             self.scans.revisit(batch.destination, batch.position);
             return self.remove_batch(&queue);
         }
@@ -75,7 +75,10 @@ impl Scheduler {
     }
 
     /// Returns whether it is worth looking again at once.
-    pub(super) fn read_succeeded(&mut self, read: Read, polled: Polled, now: Instant) -> bool {
+    pub(super) fn read_succeeded(&mut self, read: Read, mut polled: Polled, now: Instant) -> bool {
+        if self.is_rechecking() {
+            self.scans.extend_rest(now);
+        }
         let mut has_more = false;
         let mut queues = polled.queues.into_iter();
         for queue in read.queues {
@@ -89,17 +92,19 @@ impl Scheduler {
             let is_cut = polled.is_cut && row.is_none();
             has_more |= self.fill_batch(QueueId::Single(id), row.into_iter().collect(), is_cut, now);
         }
-        // First the positions move on, then the rows that cannot be taken move them back.
-        if read.scan.is_some() {
-            has_more |= self.scans.scanned(polled.scanned.last().map(|row| row.position), polled.scan_ended, now);
-        }
         has_more |= read.due.is_some_and(|scan| self.due.scanned(scan, &polled.due, polled.next_due_in_us, now));
-        for row in polled.scanned.into_iter().chain(polled.due) {
-            if self.lanes.active.contains(row.lane) && !self.just_ended.contains(&row.position.id) {
-                self.found(row, now);
-            }
+        let last = polled.scanned.last().map(|row| row.position);
+        for rows in [&mut polled.scanned, &mut polled.due] {
+            rows.retain(|row| self.lanes.active.contains(row.lane) && !self.just_ended.contains(&row.position.id));
         }
-        self.scans.rows_handled();
+        if self.scans.is_rescanning() {
+            self.recheck(&polled.scanned, now);
+        }
+        // First the positions move on, then the rows that cannot be taken move them back.
+        has_more |= read.scan.is_some() && self.scans.scanned(last, polled.scan_ended, now);
+        for row in polled.scanned.into_iter().chain(polled.due) {
+            self.found(row, now);
+        }
         self.end_idle_recoveries(now);
         has_more
     }
@@ -152,12 +157,7 @@ impl Scheduler {
         if row.joins_later() || self.started.contains_key(&row.position.id) {
             return;
         }
-        let target = self.target(&row.topic, row.key.is_some(), row.destination.as_deref(), row.parent_id);
-        let Some((destination, _)) = target else { return self.route(row, now) };
-        let queue = row.key.as_deref().map_or(QueueId::Single(row.position.id), |key| {
-            let destination = self.routes.fans_out.then(|| self.destinations[destination].name.clone());
-            QueueId::Key(KeyQueue { key: key.into(), destination })
-        });
+        let Some((destination, queue)) = self.queue_of(&row) else { return self.route(row, now) };
         if let Some(batch) = self.batches.get_mut(&queue) {
             match batch.waiting.binary_search_by_key(&row.position.sequence, |next| next.row.sequence) {
                 Ok(_) => {}
@@ -171,6 +171,16 @@ impl Scheduler {
         } else if row.due_in_us <= 0 {
             self.scans.revisit(destination, row.position);
         }
+    }
+
+    /// Destination and queue of a row; `None` = it needs the router first.
+    pub(super) fn queue_of(&mut self, row: &FoundRow) -> Option<(usize, QueueId)> {
+        let (destination, _) = self.target(&row.topic, row.key.is_some(), row.destination.as_deref(), row.parent_id)?;
+        let queue = row.key.as_deref().map_or(QueueId::Single(row.position.id), |key| {
+            let destination = self.routes.fans_out.then(|| self.destinations[destination].name.clone());
+            QueueId::Key(KeyQueue { key: key.into(), destination })
+        });
+        Some((destination, queue))
     }
 
     /// The route of a row, if it is due and goes to this destination.

@@ -1,15 +1,19 @@
 //! Where the worker has looked for rows, and where it looks next.
 //!
-//! A scan only finds rows. What it misses or finds twice costs time, never order, so a position may always be too far back.
+//! A scan only finds rows. What it misses or finds twice costs time, never order, so a position may always be
+//! too far back. Each position that a scan passes moves on, whichever of them the scan was for.
 //!
-//! - *New* rows stand behind `front`, which only moves forward.
-//! - *Again*: where a row was found whose destination was closed or full, once that destination can take messages.
-//! - *Late*: rows commit in another order than that of their numbers, so some appear before `front`. They are looked for from where it
-//!   stood ten seconds ago.
-//! - *Gained*: all rows of lanes that were taken over or given to us.
-//! - *Sweep*: all rows, slowly, for longer transactions, manual edits and our own mistakes.
+//! Ordinary scans run at full speed and take turns:
 //!
-//! A scan does not know what it is for: each position that it passes moves on.
+//! - *Front*: new rows. This position only moves forward.
+//! - *Catch-up*: from the first row that a closed or full destination skipped, once it has room.
+//! - *Gained*: all rows of lanes that were taken over or given to this worker.
+//!
+//! Rescans look for rows that those have missed. They rest after each step and its [rechecks](super::rechecks).
+//! An ordinary scan that had to wait for a step follows it at once.
+//!
+//! - *Late*: rows do not commit in the order of their numbers. Starts where the front was ten seconds ago.
+//! - *Sweep*: all rows, for longer transactions and manual edits.
 
 use std::time::Duration;
 
@@ -26,6 +30,8 @@ pub const LATE: Duration = Duration::from_secs(10);
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 /// After a step that looks for rows that should not be there, it rests this many times what the step took.
 const REST: u32 = 20;
+/// Lower, because rechecks take far longer than their step, and a rescan must keep up with inserts.
+const REST_AFTER_RECHECKS: u32 = 5;
 const REST_MIN: Duration = Duration::from_millis(2);
 const REST_MAX: Duration = Duration::from_secs(2);
 
@@ -33,10 +39,16 @@ const REST_MAX: Duration = Duration::from_secs(2);
 struct Rescan {
     /// `None` = it begins again.
     at: Option<Position>,
+    step_began: Instant,
     next: Instant,
 }
 
 impl Rescan {
+    fn begin_step(&mut self, start: Position, now: Instant) -> Position {
+        self.step_began = now;
+        *self.at.get_or_insert(start)
+    }
+
     fn move_on(&mut self, moved: impl Fn(Position) -> Option<Position>, next_step: Instant, next_round: Instant) {
         let Some(at) = self.at else { return };
         self.at = moved(at);
@@ -60,13 +72,8 @@ pub struct Scans {
     /// The last scan reached the end of the table.
     at_end: bool,
     trail: Trail<Position>,
-    /// Per destination, and for the router: where to look again; `None` = nowhere before `front`.
-    again: Vec<Option<Position>>,
-    /// Where the following pass of `again` begins. Rescans find the same blocked rows over and over. If these moved
-    /// a pass back, it would never reach the rows behind them.
-    next_pass: Vec<Option<Position>>,
-    /// While the rows of a rescan are taken in: `again` as it was before.
-    passes: Vec<Option<Position>>,
+    /// Per destination, and for the router; `None` = it has caught up with the front.
+    catch_up: Vec<Option<Position>>,
     gained: Option<(LaneSet, Position)>,
     late: Rescan,
     sweep: Rescan,
@@ -83,12 +90,10 @@ impl Scans {
             front: START,
             at_end: false,
             trail: Trail::new(START, LATE, now),
-            again: vec![None; destinations],
-            next_pass: vec![None; destinations],
-            passes: Vec::new(),
+            catch_up: vec![None; destinations],
             gained: None,
-            late: Rescan { at: None, next: now },
-            sweep: Rescan { at: None, next: now + SWEEP_EVERY },
+            late: Rescan { at: None, step_began: now, next: now },
+            sweep: Rescan { at: None, step_began: now, next: now + SWEEP_EVERY },
             sweep_began: now,
             running: None,
             turn: 0,
@@ -106,27 +111,33 @@ impl Scans {
     pub fn revisit(&mut self, destination: usize, row: Position) {
         // The place just before all rows of this number.
         let before = Position { sequence: row.sequence.saturating_sub(1), id: Uuid::max() };
-        let is_passed = self.passes.get(destination).is_some_and(|pass| Some(row) <= *pass);
-        let at = if is_passed { &mut self.next_pass[destination] } else { &mut self.again[destination] };
+        let at = &mut self.catch_up[destination];
         *at = Some(at.map_or(before, |at| at.min(before)));
     }
 
-    /// Each row of the last scan was taken or is to be revisited.
-    pub fn rows_handled(&mut self) {
-        self.passes.clear();
-        for (at, next) in self.again.iter_mut().zip(&mut self.next_pass) {
-            *at = at.or_else(|| next.take());
-        }
+    pub fn is_rescanning(&self) -> bool {
+        self.running.as_ref().is_some_and(|running| running.is_rescan)
+    }
+
+    /// No ordinary scan will come to this row for this destination.
+    pub fn have_passed(&self, destination: usize, row: Position) -> bool {
+        row <= self.catch_up[destination].unwrap_or(self.front)
+    }
+
+    /// The last step of a rescan has caused work until now.
+    pub fn extend_rest(&mut self, now: Instant) {
+        let rescan = if self.late.step_began > self.sweep.step_began { &mut self.late } else { &mut self.sweep };
+        rescan.next = rescan.next.max(now + ((now - rescan.step_began) * REST_AFTER_RECHECKS).min(REST_MAX));
     }
 
     /// `wants`: which destinations can take rows; at least one can.
-    pub fn next(&mut self, lanes: LaneSet, wants: &[bool], limit: u32, now: Instant) -> Scan {
-        let wanted = self.again.iter().zip(wants).filter(|(_, wants)| **wants);
+    pub fn next(&mut self, lanes: LaneSet, wants: &[bool], may_rescan: bool, limit: u32, now: Instant) -> Scan {
+        let wanted = self.catch_up.iter().zip(wants).filter(|(_, wants)| **wants);
         let mut places: Vec<_> = wanted.map(|(at, _)| (lanes, at.unwrap_or(self.front))).collect();
         places.extend(self.gained.map(|(gained, at)| (gained.intersect(lanes), at)));
         places.sort_by_key(|(_, at)| *at);
         places.dedup();
-        let rescan = if std::mem::take(&mut self.is_owed) { None } else { self.next_rescan(now) };
+        let rescan = if std::mem::take(&mut self.is_owed) || !may_rescan { None } else { self.next_rescan(now) };
         self.turn += usize::from(rescan.is_none());
         let (scan_lanes, after) = rescan.map_or(places[self.turn % places.len()], |at| (lanes, at));
         let scan = Scan { lanes: scan_lanes, after, limit };
@@ -141,12 +152,12 @@ impl Scans {
             return None;
         }
         if self.late.next <= self.sweep.next {
-            return Some(*self.late.at.get_or_insert(self.trail.earlier()));
+            return Some(self.late.begin_step(self.trail.earlier(), now));
         }
         if self.sweep.at.is_none() {
             self.sweep_began = now;
         }
-        Some(*self.sweep.at.get_or_insert(START))
+        Some(self.sweep.begin_step(START, now))
     }
 
     /// Returns whether there is more to find.
@@ -177,10 +188,7 @@ impl Scans {
         let rest = ((now - began) * REST).clamp(REST_MIN, REST_MAX);
         self.late.move_on(moved, now + rest, now + rest);
         self.sweep.move_on(moved, now + rest, now + rest.max(SWEEP_EVERY));
-        if is_rescan {
-            self.passes.clone_from(&self.again);
-        }
-        for at in &mut self.again {
+        for at in &mut self.catch_up {
             *at = at.and_then(moved);
         }
         if is_end || last >= self.front {
@@ -205,6 +213,6 @@ impl Scans {
 
     /// Rows were found that an open destination had no capacity for?
     pub fn has_skipped_rows(&self, open: impl Iterator<Item = bool>) -> bool {
-        self.again.iter().zip(open).any(|(at, is_open)| is_open && at.is_some())
+        self.catch_up.iter().zip(open).any(|(at, is_open)| is_open && at.is_some())
     }
 }

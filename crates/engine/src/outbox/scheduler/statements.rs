@@ -120,7 +120,7 @@ impl Scheduler {
         }
         if message.destination == self.router() {
             // Later rows of its key may have waited for it at any destination.
-            (0..self.loads.len()).for_each(|destination| self.scans.revisit(destination, message.row.position));
+            (0..=self.router()).for_each(|destination| self.scans.revisit(destination, message.row.position));
         }
         if !is_lost {
             self.notes.push(Note::Written(message));
