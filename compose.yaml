@@ -9,7 +9,8 @@
 #
 # Tests reach the servers at 127.0.0.1 only. crates/testkit/README.md says what they expect of each server.
 #
-# SQL Server starts only with `docker compose --profile sqlserver up`, which accepts the licence of its vendor:
+# SQL Server starts only with `docker compose --profile sqlserver up`, which accepts the licence of its vendor.
+# Its image is in Microsoft's registry: set SQLSERVER_IMAGE to the full name of mssql/server:2022-latest there.
 #
 #   export QUEUEBOX_TEST_SQLSERVER_URL=sqlserver://sa:Canary-7731-mssql@127.0.0.1:1433
 name: queuebox-tests
@@ -44,7 +45,7 @@ services:
 
   sqlserver:
     profiles: [sqlserver]
-    image: mcr.microsoft.com/mssql/server:2022-latest
+    image: ${SQLSERVER_IMAGE:-mssql/server:2022-latest}
     environment:
       ACCEPT_EULA: "Y"
       MSSQL_SA_PASSWORD: Canary-7731-mssql

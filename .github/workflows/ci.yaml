@@ -54,7 +54,10 @@ jobs:
     timeout-minutes: 60
     env:
       QUEUEBOX_TEST_SQLSERVER_URL: sqlserver://sa:Canary-7731-mssql@127.0.0.1:1433
+      SQLSERVER_IMAGE: ${{ vars.SQLSERVER_IMAGE }}
     steps:
+      - if: env.SQLSERVER_IMAGE == ''
+        run: echo "::error::set the repository variable SQLSERVER_IMAGE, see compose.yaml" && exit 1
       - uses: actions/checkout@v6
       - run: docker compose --profile sqlserver up --detach --wait sqlserver
       - run: rustup toolchain install 1.95 --profile minimal

@@ -143,11 +143,14 @@ impl Node {
     /// Installs the chart as a release publishes it: packaged, with the image by its digest.
     pub async fn published_release(&self) {
         let _one_at_a_time = self.lock();
-        let image = "docker.io/queuebox/queuebox";
-        let name = format!("{image}:{}", self.tag);
+        let short_name = format!("/queuebox/queuebox:{}", self.tag);
+        // containerd puts its default registry in front.
+        let images = self.ctr(&["images", "ls", "--quiet"]).await;
+        let name = images.lines().find(|name| name.ends_with(&short_name)).unwrap();
+        let (image, _tag) = name.rsplit_once(':').unwrap();
         let listed = self.ctr(&["images", "ls", &format!("name=={name}")]).await;
         let digest = listed.split_whitespace().find(|word| word.starts_with("sha256:")).unwrap();
-        self.ctr(&["images", "tag", "--force", &name, &format!("{image}@{digest}")]).await;
+        self.ctr(&["images", "tag", "--force", name, &format!("{image}@{digest}")]).await;
         let files = tempfile::tempdir().unwrap();
         let directory = files.path().to_str().unwrap();
         release::release(&testkit::workspace_root(), &["chart", release::VERSION, image, digest, directory]).unwrap();
