@@ -1,4 +1,4 @@
-//! What a rung asks of MySQL or MariaDB in words of its own.
+//! The statements of the benchmarks for MySQL and MariaDB.
 
 use std::time::Instant;
 

@@ -110,7 +110,7 @@ pub async fn snapshot(stage: &mut Stage<'_>) -> anyhow::Result<Vec<Measured>> {
 }
 
 async fn steady(stage: &Stage<'_>, database: &Database, held: bool) -> anyhow::Result<[Measured; 2]> {
-    ensure!(!database.is_mysql() && !database.is_sqlserver(), "this rung is for PostgreSQL");
+    ensure!(!database.is_mysql() && !database.is_sqlserver(), "this suite needs PostgreSQL");
     let plan = Plan::new(&Wish { database: database.url.clone(), ..Wish::default() })?;
     plan.migrate().await?;
     let mut holder = database.connect().await?;
