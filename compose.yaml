@@ -45,7 +45,7 @@ services:
 
   sqlserver:
     profiles: [sqlserver]
-    image: ${SQLSERVER_IMAGE:-mssql/server:2022-latest}
+    image: ${SQLSERVER_IMAGE:-set-sqlserver-image.invalid/mssql/server}
     environment:
       ACCEPT_EULA: "Y"
       MSSQL_SA_PASSWORD: Canary-7731-mssql
