@@ -36,16 +36,22 @@ pub fn row(database: &Database, topic: String, key: Option<String>) -> Row {
     }
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Polls {
+    total: u64,
+    /// In the busiest of the ten seconds before the rows are added.
+    per_second: u64,
+}
+
 /// Lets a worker run on a table with these rows for half a minute, then adds `then`. Returns the simulated time until
-/// all `expected` rows were sent, and the polls in the busiest of the ten seconds before `then`. The error is the
-/// number of rows that are not sent after ten minutes.
+/// all `expected` rows were sent. The error is the number of rows that are not sent after ten minutes.
 fn deliver(
     weather: Weather,
     fan_out: bool,
     rows: impl Fn(&Database) -> Vec<Row>,
     then: impl Fn(&Database) -> Vec<Row>,
     expected: impl Fn(&Row) -> bool,
-) -> Result<(Duration, u64), usize> {
+) -> Result<(Duration, Polls), usize> {
     let plan = Plan {
         seed: 1,
         workers: 1,
@@ -67,11 +73,12 @@ fn deliver(
         world.database.commit(rows(&world.database));
         let worker = start(&world, 0, 0);
         tokio::time::sleep(Duration::from_secs(20)).await;
-        let mut polls = 0;
+        let polls = || world.database.polls.load(Ordering::SeqCst);
+        let mut per_second = 0;
         for _ in 0..10 {
-            world.database.polls.store(0, Ordering::SeqCst);
+            let before = polls();
             tokio::time::sleep(Duration::from_secs(1)).await;
-            polls = polls.max(world.database.polls.load(Ordering::SeqCst));
+            per_second = per_second.max(polls() - before);
         }
         world.database.commit(then(&world.database));
         let began = tokio::time::Instant::now();
@@ -83,7 +90,7 @@ fn deliver(
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         worker.worker.abort();
-        if open() > 0 { Err(open()) } else { Ok((began.elapsed(), polls)) }
+        if open() > 0 { Err(open()) } else { Ok((began.elapsed(), Polls { total: polls(), per_second })) }
     })
 }
 
@@ -127,7 +134,7 @@ fn blocked_keys(database: &Database) -> Vec<Row> {
 fn blocked_keys_do_not_keep_the_database_busy() {
     let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
     let sent = deliver(Weather::CALM, false, blocked_keys, free, |row| row.topic == "a.free");
-    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls < 100), "{sent:?}");
+    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 100), "{sent:?}");
 }
 
 /// The sweep finds the first of them. The others do not wait for its rests.
@@ -165,5 +172,6 @@ fn a_key_goes_on_at_the_destinations_that_are_there() {
     };
     let goes_east = |row: &Row| row.destination.as_deref() == Some("east");
     let sent = deliver(HELD, true, both(600), both(2), goes_east);
-    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls < 100), "{sent:?}");
+    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 100), "{sent:?}");
+    assert!(sent.is_ok_and(|(_, polls)| polls.total < 3_000), "{sent:?}");
 }
