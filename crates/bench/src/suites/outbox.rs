@@ -98,8 +98,8 @@ pub async fn connector(stage: &mut Stage<'_>, suite: Suite, database: &Database)
     plan.connector()?.probe().await.map_err(|fault| anyhow::anyhow!("{}", fault.detail))?;
     let count = stage.options.messages;
     database.fill(Rows { table: "outbox", count, keys: stage.options.keys, key_prefix: "k", topic: TOPIC }).await?;
-    let name_of_rung = suite.name().to_owned();
-    let drain = Drain { name: name_of_rung, database, plan: &plan, workers: 1, expected: count, aside: Some(&aside) };
+    let suite_name = suite.name().to_owned();
+    let drain = Drain { name: suite_name, database, plan: &plan, workers: 1, expected: count, aside: Some(&aside) };
     let measured = drain.run().await;
     match suite {
         Suite::Nats => servers::drop_nats_stream(&stage.servers.nats().await?, &name).await,

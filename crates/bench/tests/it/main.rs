@@ -37,7 +37,7 @@ fn assert_counted(measured: &[Measured], wanted: &[(&str, u64)]) {
 }
 
 #[tokio::test]
-async fn rungs_of_the_database_count_every_message() {
+async fn database_suites_count_every_message() {
     let suites = [
         Suite::Naive,
         Suite::ClaimBatch,
@@ -69,7 +69,7 @@ async fn rungs_of_the_database_count_every_message() {
 }
 
 #[tokio::test]
-async fn rungs_of_http_and_waiting_have_quantiles() {
+async fn http_and_latency_suites_have_quantiles() {
     let measured = small(&[Suite::Http, Suite::InboxHttp, Suite::Latency, Suite::Snapshot], Given::default()).await;
     assert_counted(
         &measured,
@@ -87,7 +87,7 @@ async fn rungs_of_http_and_waiting_have_quantiles() {
 }
 
 #[tokio::test]
-async fn rungs_of_brokers_count_both_ways() {
+async fn broker_suites_count_both_ways() {
     let given = Given {
         rabbitmq_url: Some(testkit::rabbitmq().await.fresh_vhost().await),
         kafka_bootstrap: Some(testkit::kafka().await.bootstrap()),
