@@ -64,11 +64,13 @@ pub struct Bounds {
     pub scan: u32,
     /// Rows that wait to be routed in the database.
     pub routings: usize,
+    /// Entries in the cache of keys whose first row waits.
+    pub blocked_keys: usize,
 }
 
 impl Default for Bounds {
     fn default() -> Self {
-        Self { batches: 4096, queues: 500, scan: 1000, routings: 1000 }
+        Self { batches: 4096, queues: 500, scan: 1000, routings: 1000, blocked_keys: 50_000 }
     }
 }
 

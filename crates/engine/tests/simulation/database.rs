@@ -77,6 +77,7 @@ pub struct Database {
     pub pauses: Mutex<BTreeMap<&'static str, (Instant, Instant)>>,
     /// How often it was polled.
     pub polls: std::sync::atomic::AtomicU64,
+    pub queue_reads: std::sync::atomic::AtomicUsize,
 }
 
 pub fn lane_of(key: Option<&str>, parent: Option<Uuid>, id: Uuid, lane_count: u8) -> u8 {
@@ -113,6 +114,7 @@ impl Database {
             lane_count,
             pauses: Mutex::default(),
             polls: 0.into(),
+            queue_reads: 0.into(),
         })
     }
 
@@ -236,6 +238,7 @@ impl Database {
         let is_free = |row: &&Row| {
             row.state == State::Pending && read.lanes.contains(self.lane(row)) && !settled.contains(&row.id)
         };
+        self.queue_reads.fetch_add(read.queues.len(), std::sync::atomic::Ordering::SeqCst);
         let mut by_key: BTreeMap<&str, Vec<&Row>> = read.queues.iter().map(|queue| (&*queue.key, Vec::new())).collect();
         for row in tables.rows.values().take_while(|_| !read.queues.is_empty()) {
             if let Some(rows) = row.key.as_deref().and_then(|key| by_key.get_mut(key)) {

@@ -41,6 +41,7 @@ struct Polls {
     total: u64,
     /// In the busiest of the ten seconds before the rows are added.
     per_second: u64,
+    queue_reads: usize,
 }
 
 /// Lets a worker run on a table with these rows for half a minute, then adds `then`. Returns the simulated time until
@@ -90,7 +91,8 @@ fn deliver(
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         worker.worker.abort();
-        if open() > 0 { Err(open()) } else { Ok((began.elapsed(), Polls { total: polls(), per_second })) }
+        let queue_reads = world.database.queue_reads.load(Ordering::SeqCst);
+        if open() > 0 { Err(open()) } else { Ok((began.elapsed(), Polls { total: polls(), per_second, queue_reads })) }
     })
 }
 
@@ -135,6 +137,40 @@ fn blocked_keys_do_not_keep_the_database_busy() {
     let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
     let sent = deliver(Weather::CALM, false, blocked_keys, free, |row| row.topic == "a.free");
     assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 100), "{sent:?}");
+}
+
+#[test]
+fn backlog_of_blocked_keys_costs_reads_per_key_not_per_row() {
+    let backlog = |database: &Database| {
+        let mut rows = blocked_keys(database);
+        rows.extend((0..1_000).map(|_| row(database, "a.free".to_owned(), None)));
+        rows
+    };
+    let sent = deliver(Weather::CALM, false, |_| Vec::new(), backlog, |row| row.topic == "a.free");
+    assert!(sent.is_ok_and(|(_, polls)| polls.queue_reads <= 4_000), "{sent:?}");
+}
+
+/// A message that waits for its retry, and a second one of its key.
+fn retry_in(database: &Database, micros: i64) -> Vec<Row> {
+    let [first, second] = [(); 2].map(|()| row(database, "a.x".to_owned(), Some("K".to_owned())));
+    vec![Row { attempt: 1, scheduled_at: first.created_at + micros, ..first }, second]
+}
+
+#[test]
+fn key_is_not_blocked_after_its_retry() {
+    let next = |database: &Database| vec![row(database, "a.x".to_owned(), Some("K".to_owned()))];
+    let sent = deliver(Weather::CALM, false, |database| retry_in(database, 29_800_000), next, |_| true);
+    assert!(sent.is_ok_and(|(took, _)| took < Duration::from_millis(200)), "{sent:?}");
+}
+
+#[test]
+fn key_goes_on_when_a_user_deletes_the_row_that_blocks_it() {
+    let delete = |database: &Database| {
+        database.lock().rows.retain(|_, row| row.attempt == 0);
+        Vec::new()
+    };
+    let sent = deliver(Weather::CALM, false, |database| retry_in(database, 86_400_000_000), delete, |_| true);
+    assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(6)), "{sent:?}");
 }
 
 /// The sweep finds the first of them. The others do not wait for its rests.

@@ -87,6 +87,7 @@ fn plan(seed: u64, kind: Kind, sabotage: Sabotage) -> Plan {
             queues: bound(500) as usize,
             scan: bound(1000),
             routings: bound(1000) as usize,
+            blocked_keys: bound(50_000) as usize,
         },
         workers: rng.random_range(1..=4),
         messages: rng.random_range(60..180),

@@ -78,6 +78,7 @@ impl Scheduler {
     /// Reserves the queue of a row, and its place in the capacity of a destination.
     pub(super) fn add_batch(&mut self, queue: QueueId, destination: usize, row: &FoundRow, now: Instant) {
         self.loads[destination].batches += 1;
+        self.scans.blocked.remove(&queue);
         let batch = Batch {
             destination,
             lane: row.lane,

@@ -14,8 +14,8 @@
 //!   └─────────┘ the destination is closed or full: scan again from this row when it has room
 //! ```
 //!
-//! - [`scans`] and [`due`] find rows, without their payloads. They remember one position per destination and
-//!   nothing per message or key, so a million held or scheduled messages cost no memory.
+//! - [`scans`] and [`due`] find rows, without their payloads. They remember one position per destination, so
+//!   a million held or scheduled messages cost no memory. A bounded cache of [`blocked`] keys saves reads.
 //! - [`reading`] turns each key that was found into a [`batch`]: the first rows of its queue. A message without
 //!   a key is a batch of its own.
 //! - Each destination has its own [`capacity`], so a slow one takes nothing from the others. Keys that are
@@ -31,6 +31,7 @@
 //! [dispatcher](super::dispatcher) carries out what it decides.
 
 mod batch;
+mod blocked;
 mod capacity;
 mod claims;
 mod due;

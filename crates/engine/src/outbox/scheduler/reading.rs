@@ -123,9 +123,7 @@ impl Scheduler {
             return false;
         };
         if self.route_to(expected, first).is_none() {
-            // The front of the queue decides where the batch belongs, not the row that the scan found.
-            self.remove_batch(&queue);
-            self.found(FoundRow::from(first), now);
+            self.move_batch(&queue, FoundRow::from(first), now);
         }
         let Some(batch) = self.batches.get(&queue).filter(|batch| batch.started == 0) else { return false };
         let (destination, position) = (batch.destination, first.position());
@@ -149,6 +147,16 @@ impl Scheduler {
         true
     }
 
+    /// The front of a queue decides where its batch belongs, not the row that the scan found. The key stays
+    /// blocked unless that gives it a new batch.
+    fn move_batch(&mut self, queue: &QueueId, first: FoundRow, now: Instant) {
+        self.remove_batch(queue);
+        if self.queue_of(&first).is_some_and(|(_, its_queue)| its_queue == *queue) {
+            self.scans.blocked.insert(queue.clone(), &first, self.config.outbox.bounds.blocked_keys);
+        }
+        self.found(first, now);
+    }
+
     /// A pending row was found. Its queue is to be read, if its destination has room.
     fn found(&mut self, row: FoundRow, now: Instant) {
         if row.due_in_us > 0 {
@@ -165,11 +173,12 @@ impl Scheduler {
                 Err(0) if !batch.waiting.is_empty() => self.read_again(&queue),
                 Err(_) => batch.read_again = true,
             }
-        } else if row.due_in_us <= 0 && self.has_room(destination, now) {
+        } else if row.due_in_us <= 0 && !self.scans.blocked.blocks(&queue, &row) {
+            if !self.has_room(destination, now) {
+                return self.scans.revisit(destination, row.position);
+            }
             self.add_batch(queue.clone(), destination, &row, now);
             self.read_again(&queue);
-        } else if row.due_in_us <= 0 {
-            self.scans.revisit(destination, row.position);
         }
     }
 

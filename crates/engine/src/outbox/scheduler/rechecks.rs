@@ -25,6 +25,7 @@ impl Scheduler {
         for row in rows.iter().filter(|row| row.due_in_us <= 0) {
             if let Some((destination, queue @ QueueId::Key(_))) = self.queue_of(row)
                 && self.scans.have_passed(destination, row.position)
+                && !self.scans.blocked.blocks(&queue, row)
                 && !self.batches.contains_key(&queue)
             {
                 self.add_batch(queue.clone(), self.rechecks(), row, now);

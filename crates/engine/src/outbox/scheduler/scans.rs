@@ -20,6 +20,7 @@ use std::time::Duration;
 use queuebox_core::{LaneSet, Uuid, message::Position, ports::outbox::Scan};
 use tokio::time::Instant;
 
+use super::blocked::BlockedKeys;
 use crate::outbox::trail::Trail;
 
 /// Before every row.
@@ -78,6 +79,7 @@ pub struct Scans {
     late: Rescan,
     sweep: Rescan,
     pub sweep_began: Instant,
+    pub blocked: BlockedKeys,
     running: Option<Running>,
     turn: usize,
     /// A rescan took the turn of an ordinary scan without doing its work. That one is due at once.
@@ -95,6 +97,7 @@ impl Scans {
             late: Rescan { at: None, step_began: now, next: now },
             sweep: Rescan { at: None, step_began: now, next: now + SWEEP_EVERY },
             sweep_began: now,
+            blocked: BlockedKeys::default(),
             running: None,
             turn: 0,
             is_owed: false,
@@ -105,6 +108,8 @@ impl Scans {
     pub fn gain(&mut self, lanes: LaneSet) {
         let known = self.gained.map_or(LaneSet::EMPTY, |(lanes, _)| lanes);
         self.gained = Some((lanes.union(known), START));
+        // Another worker may have delivered rows that blocked keys when these lanes were last ours.
+        self.blocked = BlockedKeys::default();
     }
 
     /// A row could not be taken: its destination (or the router) looks again from there on.
@@ -156,6 +161,7 @@ impl Scans {
         }
         if self.sweep.at.is_none() {
             self.sweep_began = now;
+            self.blocked = BlockedKeys::default();
         }
         Some(self.sweep.begin_step(START, now))
     }
