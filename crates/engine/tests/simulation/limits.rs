@@ -122,11 +122,11 @@ fn messages_for_a_destination_that_is_away_stop_nothing() {
     assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(1)), "{sent:?}");
 }
 
-/// 2,000 keys wait for a retry, each with ten more messages. That is more keys than a destination has room for.
-fn blocked_keys(database: &Database) -> Vec<Row> {
+/// Keys whose first row waits for a retry.
+fn blocked_keys(database: &Database, keys: usize, rows_per_key: usize) -> Vec<Row> {
     let mut rows: Vec<_> =
-        (0..22_000).map(|n| row(database, "a.x".to_owned(), Some(format!("{}", n % 2_000)))).collect();
-    for first in &mut rows[..2_000] {
+        (0..keys * rows_per_key).map(|n| row(database, "a.x".to_owned(), Some(format!("{}", n % keys)))).collect();
+    for first in &mut rows[..keys] {
         (first.attempt, first.scheduled_at) = (1, first.created_at + 86_400_000_000);
     }
     rows
@@ -135,14 +135,16 @@ fn blocked_keys(database: &Database) -> Vec<Row> {
 #[test]
 fn blocked_keys_do_not_keep_the_database_busy() {
     let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
-    let sent = deliver(Weather::CALM, false, blocked_keys, free, |row| row.topic == "a.free");
-    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 100), "{sent:?}");
+    // More keys than a destination has room for. Each sweep reads all of them again.
+    let blocked = |database: &Database| blocked_keys(database, 5_000, 10);
+    let sent = deliver(Weather::CALM, false, blocked, free, |row| row.topic == "a.free");
+    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 50), "{sent:?}");
 }
 
 #[test]
 fn backlog_of_blocked_keys_costs_reads_per_key_not_per_row() {
     let backlog = |database: &Database| {
-        let mut rows = blocked_keys(database);
+        let mut rows = blocked_keys(database, 2_000, 11);
         rows.extend((0..1_000).map(|_| row(database, "a.free".to_owned(), None)));
         rows
     };
