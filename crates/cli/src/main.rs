@@ -104,6 +104,9 @@ enum Command {
 const THREADS_MAX: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
+    // With huge pages the allocator takes memory 2 MiB at a time, and a worker needs several times what it holds.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
     match tokio::runtime::Runtime::new() {
         Ok(runtime) => run_to_the_end(runtime, run()),
         Err(error) => {

@@ -8,11 +8,25 @@ use crate::support::{
     Bound, Kind, OutboxRow, PATIENCE, Statement, Tx, Worker, World, on_every_database, on_postgres, text,
 };
 
+/// A number that the kernel reports about a process.
+fn process_status(worker: &Worker, field: &str) -> i64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", worker.process.pid())).unwrap();
+    let line = status.lines().find(|line| line.starts_with(field)).unwrap();
+    line.split_whitespace().nth(1).unwrap().parse().unwrap()
+}
+
 /// Kilobytes of memory that a process has had at most.
 fn peak_memory_kb(worker: &Worker) -> i64 {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", worker.process.pid())).unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
-    line.split_whitespace().nth(1).unwrap().parse().unwrap()
+    process_status(worker, "VmHWM:")
+}
+
+/// With them, the bounds on memory in this file hold only now and then.
+#[tokio::test]
+async fn worker_uses_no_transparent_huge_pages() {
+    let world = World::on(Kind::Sqlite).await;
+    let worker = world.start().await;
+    assert_eq!(process_status(&worker, "THP_enabled:"), 0);
+    world.finish().await;
 }
 
 /// A JSON text of just this many bytes.
