@@ -140,7 +140,7 @@ impl Database {
         }
     }
 
-    fn lane(&self, row: &Row) -> u8 {
+    pub fn lane(&self, row: &Row) -> u8 {
         lane_of(row.key.as_deref(), row.parent_id, row.id, self.lane_count)
     }
 

@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, sync::atomic::Ordering, time::Duration};
 
-use queuebox_core::{Uuid, message::State};
+use queuebox_core::{LaneSet, Uuid, message::State};
 use queuebox_engine::config::Bounds;
 
 use crate::{
@@ -36,24 +36,8 @@ pub fn row(database: &Database, topic: String, key: Option<String>) -> Row {
     }
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Polls {
-    total: u64,
-    /// In the busiest of the ten seconds before the rows are added.
-    per_second: u64,
-    queue_reads: usize,
-}
-
-/// Lets a worker run on a table with these rows for half a minute, then adds `then`. Returns the simulated time until
-/// all `expected` rows were sent. The error is the number of rows that are not sent after ten minutes.
-fn deliver(
-    weather: Weather,
-    fan_out: bool,
-    rows: impl Fn(&Database) -> Vec<Row>,
-    then: impl Fn(&Database) -> Vec<Row>,
-    expected: impl Fn(&Row) -> bool,
-) -> Result<(Duration, Polls), usize> {
-    let plan = Plan {
+fn plan(weather: Weather, fan_out: bool) -> Plan {
+    Plan {
         seed: 1,
         workers: 1,
         messages: 0,
@@ -67,10 +51,39 @@ fn deliver(
         max_crashes: 5,
         weather,
         sabotage: Sabotage::None,
-    };
+    }
+}
+
+/// The simulated time until all `expected` rows are sent. The error is the number that is not sent after ten minutes.
+async fn time_until_sent(database: &Database, expected: impl Fn(&Row) -> bool) -> Result<Duration, usize> {
+    let began = tokio::time::Instant::now();
+    let open = || database.lock().rows.values().filter(|row| expected(row) && row.state != State::Sent).count();
+    while open() > 0 && began.elapsed() < Duration::from_secs(600) {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    if open() > 0 { Err(open()) } else { Ok(began.elapsed()) }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Polls {
+    total: u64,
+    /// In the busiest of the ten seconds before the rows are added.
+    per_second: u64,
+    queue_reads: usize,
+}
+
+/// Lets a worker run on a table with these rows for half a minute, then adds `then` and waits for the
+/// `expected` rows.
+fn deliver(
+    weather: Weather,
+    fan_out: bool,
+    rows: impl Fn(&Database) -> Vec<Row>,
+    then: impl Fn(&Database) -> Vec<Row>,
+    expected: impl Fn(&Row) -> bool,
+) -> Result<(Duration, Polls), usize> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
-        let (world, _victims) = World::new(plan);
+        let (world, _victims) = World::new(plan(weather, fan_out));
         world.database.commit(rows(&world.database));
         let worker = start(&world, 0, 0);
         tokio::time::sleep(Duration::from_secs(20)).await;
@@ -82,17 +95,10 @@ fn deliver(
             per_second = per_second.max(polls() - before);
         }
         world.database.commit(then(&world.database));
-        let began = tokio::time::Instant::now();
-        let open = || {
-            let tables = world.database.lock();
-            tables.rows.values().filter(|row| expected(row) && row.state != State::Sent).count()
-        };
-        while open() > 0 && began.elapsed() < Duration::from_secs(600) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        let took = time_until_sent(&world.database, expected).await?;
         worker.worker.abort();
         let queue_reads = world.database.queue_reads.load(Ordering::SeqCst);
-        if open() > 0 { Err(open()) } else { Ok((began.elapsed(), Polls { total: polls(), per_second, queue_reads })) }
+        Ok((took, Polls { total: polls(), per_second, queue_reads }))
     })
 }
 
@@ -212,4 +218,51 @@ fn a_key_goes_on_at_the_destinations_that_are_there() {
     let sent = deliver(HELD, true, both(600), both(2), goes_east);
     assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 100), "{sent:?}");
     assert!(sent.is_ok_and(|(_, polls)| polls.total < 3_000), "{sent:?}");
+}
+
+#[test]
+fn retry_does_not_wait_for_the_backlog_of_another_destination() {
+    let rows = |database: &Database| {
+        let mut rows: Vec<_> = (0..20_000).map(|n| row(database, "a.x".to_owned(), Some(format!("{n}")))).collect();
+        let retry = row(database, "b.x".to_owned(), Some("K".to_owned()));
+        rows.push(Row { attempt: 1, scheduled_at: retry.created_at + 500_000, ..retry });
+        rows
+    };
+    let sent = deliver(Weather::CALM, false, |_| Vec::new(), rows, |row| row.topic == "b.x");
+    assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(1)), "{sent:?}");
+}
+
+/// It may only be claimed alone, while the other destination always has more rows to claim.
+#[test]
+fn possible_poison_message_gets_its_turn() {
+    let rows = |database: &Database| {
+        let crashed = |topic: &str, crashes| Row { crashes, ..row(database, topic.to_owned(), None) };
+        (0..5_000).map(|n| if n == 100 { crashed("b.x", 2) } else { crashed("a.x", 1) }).collect()
+    };
+    let sent = deliver(Weather::CALM, false, |_| Vec::new(), rows, |row| row.topic == "b.x");
+    assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(1)), "{sent:?}");
+}
+
+/// With eight rows in a scan, a pass over the held rows takes several seconds.
+#[tokio::test(start_paused = true)]
+async fn worker_that_leaves_behind_held_rows_delays_only_its_own_lanes() {
+    let (world, _victims) = World::new(Plan { bounds: Bounds { scan: 8, ..Bounds::default() }, ..plan(HELD, false) });
+    let database = &world.database;
+    let keyed = |topic: &str, n: u32| row(database, topic.to_owned(), Some(format!("{topic}-{n}")));
+    database.commit((0..20_000).map(|n| keyed("b.x", n)).collect());
+    let [staying, leaving] = [0, 1].map(|number| start(&world, number, 0).worker);
+    tokio::time::sleep(Duration::from_secs(200)).await;
+    let kept = LaneSet::from_bits(staying.state().lease.outbox_lanes);
+    assert_eq!(kept.len(), 32);
+
+    let asked_at = tokio::time::Instant::now();
+    leaving.stop(Duration::from_secs(10)).await;
+    assert!(asked_at.elapsed() < Duration::from_secs(1), "{:?}", asked_at.elapsed());
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(staying.state().dispatcher.lanes, 64);
+    database.commit((0..100).map(|n| keyed("a.x", n)).collect());
+    let took = time_until_sent(database, |row| row.topic == "a.x" && kept.contains(database.lane(row))).await;
+    assert!(took.is_ok_and(|took| took < Duration::from_secs(1)), "{took:?}");
+    assert!(time_until_sent(database, |row| row.topic == "a.x").await.is_ok());
+    staying.abort();
 }

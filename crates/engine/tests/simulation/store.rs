@@ -38,6 +38,8 @@ pub struct Line {
     ahead: Ahead,
     database: Arc<Database>,
     reads: AtomicBool,
+    /// Held by a statement that settles children of a fan-out.
+    settles_children: tokio::sync::Mutex<()>,
     weather: Weather,
     rng: Mutex<StdRng>,
     /// After this nothing goes wrong any more.
@@ -61,6 +63,7 @@ impl Line {
             ahead,
             database,
             reads: AtomicBool::new(false),
+            settles_children: Default::default(),
             weather,
             rng: Mutex::new(StdRng::seed_from_u64(seed)),
             calm,
@@ -94,6 +97,20 @@ impl Line {
         if is_refused { Err(Fault::transient("raised", "a trigger refuses one of the rows")) } else { Ok(()) }
     }
 
+    /// With `onSent: Delete` the last child deletes its parent. Of two statements at a time, each would see a child of
+    /// the other as pending, and the parent would stay.
+    fn settle_children_alone(&self, settles: &[Settle]) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        let mut tables = self.database.lock();
+        let child = settles.iter().find_map(|settle| {
+            tables.find(settle.position.id).filter(|row| row.parent_id.is_some()).map(|row| row.id)
+        })?;
+        let alone = self.settles_children.try_lock().ok();
+        if alone.is_none() {
+            tables.breaches.push(format!("PARENT: child {child} is settled while another statement settles children"));
+        }
+        alone
+    }
+
     async fn call<T>(&self, work: impl Fn(&Database) -> Result<T, Fault>) -> Result<T, Fault> {
         self.pause().await;
         if self.strikes(self.weather.lost_request) {
@@ -116,6 +133,7 @@ impl Line {
 impl Outbox for Line {
     async fn poll(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         self.database.polls.fetch_add(1, Ordering::SeqCst);
+        let _alone = self.settle_children_alone(settles);
         if let Some(read) = read {
             if self.weather.keeps_leases() {
                 self.database.judge_lanes(fence, read.lanes);
@@ -152,7 +170,8 @@ impl Outbox for Line {
     async fn claim(&self, fence: &Fence, rows: &[(Position, RowVersion)]) -> Result<Vec<Uuid>, Fault> {
         self.answers("claim").await;
         self.call(|database| {
-            self.refused(rows.iter().map(|(position, _)| position.id))?;
+            // Every other refused row can be claimed, and only its outcome cannot be written.
+            self.refused(rows.iter().map(|(position, _)| position.id).filter(|id| id.as_u128() % 200 < 100))?;
             database.claim(fence, rows)
         })
         .await

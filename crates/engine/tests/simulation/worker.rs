@@ -251,6 +251,24 @@ async fn panicking_publish_fails_alone() {
     worker.abort();
 }
 
+/// The edit keeps the row from becoming a dead letter, so it is still the first of its key.
+#[tokio::test(start_paused = true)]
+async fn row_that_is_edited_during_its_last_attempt_holds_its_key() {
+    let database = database();
+    let [failing, next] = ["panic", "good"].map(|topic| row(&database, topic.to_owned(), Some("k".to_owned())));
+    let id = failing.id;
+    database.commit(vec![Row { attempt: 1, max_attempts: Some(2), ..failing }, next]);
+    let worker = start(line(&database, Weather::CALM), receiver());
+    sleep(Duration::from_millis(500)).await;
+    assert_eq!(worker.state().dispatcher.destinations[0].in_flight, 1);
+    database.lock().find(id).unwrap().scheduled_at += 30_000_000;
+    sleep(Duration::from_secs(20)).await;
+    assert_eq!(states(&database), [State::Pending; 2]);
+    sleep(Duration::from_secs(20)).await;
+    assert_eq!(states(&database), [State::Dead, State::Sent]);
+    worker.abort();
+}
+
 #[tokio::test(start_paused = true)]
 async fn slow_destination_keeps_no_more_payloads_than_fit_into_memory() {
     let database = database();
