@@ -66,11 +66,30 @@ pub struct Bounds {
     pub routings: usize,
     /// Entries in the cache of keys whose first row waits.
     pub blocked_keys: usize,
+    /// Messages that are claimed at a time.
+    pub claims: usize,
+    /// Of these, messages that counted one crash.
+    pub crashed_claims: usize,
+    /// The least `maxInFlight` that a crashed worker is assumed to have had. A recovery lasts twice as many
+    /// outcomes, which must be enough to reach a poison message.
+    pub crashed_in_flight: u32,
+    /// With this many refused statements the fault is not in single rows, and statements are not halved any more.
+    pub refusals: usize,
 }
 
 impl Default for Bounds {
     fn default() -> Self {
-        Self { batches: 4096, queues: 500, scan: 1000, routings: 1000, blocked_keys: 50_000 }
+        Self {
+            batches: 4096,
+            queues: 500,
+            scan: 1000,
+            routings: 1000,
+            blocked_keys: 50_000,
+            claims: 64,
+            crashed_claims: 8,
+            crashed_in_flight: 512,
+            refusals: 64,
+        }
     }
 }
 

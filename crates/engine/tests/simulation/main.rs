@@ -88,6 +88,11 @@ fn plan(seed: u64, kind: Kind, sabotage: Sabotage) -> Plan {
             scan: bound(1000),
             routings: bound(1000) as usize,
             blocked_keys: bound(50_000) as usize,
+            claims: bound(64) as usize,
+            crashed_claims: bound(8) as usize,
+            // If a recovery ends before the poison message had its turn, its crash counts for others (contract 5.4).
+            crashed_in_flight: if kind.weather.poison_messages > 0 { 512 } else { bound(512) },
+            refusals: bound(64) as usize,
         },
         workers: rng.random_range(1..=4),
         messages: rng.random_range(60..180),

@@ -7,11 +7,7 @@
 use queuebox_core::{Uuid, ports::outbox::FoundRow};
 
 use super::Scheduler;
-
-/// Messages that are claimed at a time.
-const CLAIMED_MAX: usize = 64;
-/// Of these, messages that counted one crash.
-const CRASHED_MAX: usize = 8;
+use crate::config::OutboxConfig;
 
 #[derive(Default)]
 pub struct Claims {
@@ -23,15 +19,15 @@ pub struct Claims {
 
 impl Claims {
     /// Counts the row as claimed, if it may join those that are.
-    pub fn admit(&mut self, row: &FoundRow, max_crashes: i32) -> bool {
-        let id = row.position.id;
-        if row.crashes > 1 || row.crashes + 1 >= max_crashes {
+    pub fn admit(&mut self, row: &FoundRow, config: &OutboxConfig) -> bool {
+        let (id, bounds) = (row.position.id, config.bounds);
+        if row.crashes > 1 || row.crashes + 1 >= config.max_crashes {
             self.alone.get_or_insert(id);
         }
         let crashed = self.claimed.iter().filter(|(_, crashes)| *crashes > 0);
         let is_admitted = match self.alone {
             Some(alone) => alone == id && self.claimed.is_empty(),
-            None => self.claimed.len() < CLAIMED_MAX && (row.crashes == 0 || crashed.count() < CRASHED_MAX),
+            None => self.claimed.len() < bounds.claims && (row.crashes == 0 || crashed.count() < bounds.crashed_claims),
         };
         self.claimed.extend(is_admitted.then_some((id, row.crashes)));
         is_admitted

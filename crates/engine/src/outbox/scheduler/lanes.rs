@@ -40,9 +40,10 @@ impl Scheduler {
             self.scans.gain(lanes);
         }
         self.due = DueRows::new(now);
+        let in_flight = self.config.outbox.max_in_flight.max(self.config.outbox.bounds.crashed_in_flight);
         for lane in in_recovery.iter() {
             // More than its last owner can have had in flight.
-            self.lanes.recovery_left[usize::from(lane)] = self.config.outbox.max_in_flight.max(512).saturating_mul(2);
+            self.lanes.recovery_left[usize::from(lane)] = in_flight.saturating_mul(2);
             self.lanes.in_recovery.insert(lane);
         }
         self.lanes.draining = self.lanes.draining.minus(lanes);

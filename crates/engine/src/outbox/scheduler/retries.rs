@@ -10,8 +10,6 @@ use tokio::time::Instant;
 
 use super::{Message, Note, Request, Scheduler, Stage, Statement};
 
-/// With this many refusals the fault is not in single rows, and statements are not halved any more.
-const REFUSED_MAX: usize = 64;
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
@@ -100,7 +98,7 @@ impl Scheduler {
     }
 
     pub fn refuses_many(&self) -> bool {
-        self.retries.iter().filter(|retry| retry.is_refused).count() >= REFUSED_MAX
+        self.retries.iter().filter(|retry| retry.is_refused).count() >= self.config.outbox.bounds.refusals
     }
 
     /// One row that the database refuses and why, for users.
