@@ -66,7 +66,7 @@ pub struct Bounds {
     pub routings: usize,
     /// Entries in the cache of keys whose first row waits.
     pub blocked_keys: usize,
-    /// Messages that are claimed at a time.
+    /// Messages that are claimed at a time, per destination.
     pub claims: usize,
     /// Of these, messages that counted one crash.
     pub crashed_claims: usize,

@@ -266,3 +266,24 @@ async fn worker_that_leaves_behind_held_rows_delays_only_its_own_lanes() {
     assert!(time_until_sent(database, |row| row.topic == "a.x").await.is_ok());
     staying.abort();
 }
+
+/// After a crash every row is claimed, and a claim lasts as long as its publish.
+#[tokio::test(start_paused = true)]
+async fn slow_destination_delays_no_other_after_a_crash() {
+    for crashes in [0, 1] {
+        let slow = Weather { slow: true, ..Weather::CALM };
+        let (world, _victims) = World::new(Plan { max_in_flight: 512, ..plan(slow, false) });
+        let database = &world.database;
+        let keyed = |topic: &str, key: String| Row { crashes, ..row(database, topic.to_owned(), Some(key)) };
+        let crashing = start(&world, 0, 0).worker;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        crashing.abort();
+        database.commit((0..2_000).map(|n| keyed("b.x", n.to_string())).collect());
+        let worker = start(&world, 1, 0).worker;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        database.commit((0..20).map(|_| keyed("a.x", "K".to_owned())).collect());
+        let took = time_until_sent(database, |row| row.topic == "a.x").await;
+        assert!(took.is_ok_and(|took| took < Duration::from_secs(1)), "{took:?} with {crashes} crashes");
+        worker.abort();
+    }
+}

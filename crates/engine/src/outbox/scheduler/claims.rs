@@ -9,37 +9,45 @@ use queuebox_core::{Uuid, ports::outbox::FoundRow};
 use super::Scheduler;
 use crate::config::OutboxConfig;
 
+struct Claim {
+    id: Uuid,
+    destination: usize,
+    has_crashed: bool,
+}
+
 #[derive(Default)]
 pub struct Claims {
-    /// Each with its crashes, until its outcome is written.
-    claimed: Vec<(Uuid, i32)>,
+    /// Each until its outcome is written.
+    claimed: Vec<Claim>,
     /// The message that is claimed alone, or waits for that. No other is admitted meanwhile.
     alone: Option<Uuid>,
 }
 
 impl Claims {
-    /// Counts the row as claimed, if it may join those that are.
-    pub fn admit(&mut self, row: &FoundRow, config: &OutboxConfig) -> bool {
-        let (id, bounds) = (row.position.id, config.bounds);
+    /// Counts the row as claimed, if it may join those that are. Groups are counted per destination, or a slow
+    /// one would fill them.
+    pub fn admit(&mut self, row: &FoundRow, destination: usize, config: &OutboxConfig) -> bool {
+        let (id, has_crashed, bounds) = (row.position.id, row.crashes > 0, config.bounds);
         if row.crashes > 1 || row.crashes + 1 >= config.max_crashes {
             self.alone.get_or_insert(id);
         }
-        let crashed = self.claimed.iter().filter(|(_, crashes)| *crashes > 0);
+        let group = self.claimed.iter().filter(|claim| claim.destination == destination);
+        let crashed = group.clone().filter(|claim| claim.has_crashed);
         let is_admitted = match self.alone {
             Some(alone) => alone == id && self.claimed.is_empty(),
-            None => self.claimed.len() < bounds.claims && (row.crashes == 0 || crashed.count() < bounds.crashed_claims),
+            None => group.count() < bounds.claims && (!has_crashed || crashed.count() < bounds.crashed_claims),
         };
-        self.claimed.extend(is_admitted.then_some((id, row.crashes)));
+        self.claimed.extend(is_admitted.then_some(Claim { id, destination, has_crashed }));
         is_admitted
     }
 
     /// The message left memory, so others need not wait for its turn.
     pub fn stop_waiting(&mut self, id: Uuid) {
-        self.alone.take_if(|alone| *alone == id && self.claimed.iter().all(|(claimed, _)| *claimed != id));
+        self.alone.take_if(|alone| *alone == id && self.claimed.iter().all(|claim| claim.id != id));
     }
 
     pub fn release(&mut self, id: Uuid) {
-        self.claimed.retain(|(claimed, _)| *claimed != id);
+        self.claimed.retain(|claim| claim.id != id);
         self.stop_waiting(id);
     }
 }

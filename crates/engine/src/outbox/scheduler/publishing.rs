@@ -40,7 +40,7 @@ impl Scheduler {
         loop {
             while let Some(queue) = self.loads[destination].ready_to_claim.pop_front() {
                 let Some(row) = self.next_of(&queue, destination) else { continue };
-                if !self.needs_claim(&row) || self.claims.admit(&row, &self.config.outbox) {
+                if !self.needs_claim(&row) || self.claims.admit(&row, destination, &self.config.outbox) {
                     return Some((queue, row));
                 }
                 self.loads[destination].ready_to_claim.push_front(queue);
