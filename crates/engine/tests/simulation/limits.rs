@@ -158,6 +158,18 @@ fn backlog_of_blocked_keys_costs_reads_per_key_not_per_row() {
     assert!(sent.is_ok_and(|(_, polls)| polls.queue_reads <= 4_000), "{sent:?}");
 }
 
+/// More keys wait for the held destination than the other one has room for, and each has later rows for that one.
+#[test]
+fn blocked_keys_do_not_hide_a_new_message() {
+    let blocked = |database: &Database| {
+        let topic = |n| if n < 5_000 { "b.x" } else { "a.x" };
+        (0..50_000).map(|n| row(database, topic(n).to_owned(), Some(format!("{}", n % 5_000)))).collect()
+    };
+    let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
+    let sent = deliver(HELD, false, blocked, free, |row| row.topic == "a.free");
+    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 50), "{sent:?}");
+}
+
 /// A message that waits for its retry, and a second one of its key.
 fn retry_in(database: &Database, micros: i64) -> Vec<Row> {
     let [first, second] = [(); 2].map(|()| row(database, "a.x".to_owned(), Some("K".to_owned())));
@@ -286,4 +298,27 @@ async fn slow_destination_delays_no_other_after_a_crash() {
         assert!(took.is_ok_and(|took| took < Duration::from_secs(1)), "{took:?} with {crashes} crashes");
         worker.abort();
     }
+}
+
+/// The next owner of the lane would read only pending rows, and so pass the claimed one.
+#[tokio::test(start_paused = true)]
+async fn claimed_row_whose_outcome_is_refused_keeps_its_lane() {
+    let (world, _victims) = World::new(plan(Weather { refused: 1, publish_fails: 1.0, ..Weather::CALM }, false));
+    let database = &world.database;
+    for key in 0..8 {
+        let with_id =
+            |id| Row { id: Uuid::from_u128(id), ..row(database, "b.x".to_owned(), Some(format!("{key}-order"))) };
+        // The trigger lets the first one be claimed, and refuses its outcome.
+        database.commit(vec![Row { crashes: 1, ..with_id(key * 200 + 100) }, with_id(key * 200 + 101)]);
+    }
+    let first = start(&world, 0, 0).worker;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let second = start(&world, 1, 0).worker;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    let rows: Vec<_> = database.lock().rows.values().map(|row| (row.state, row.attempt)).collect();
+    assert_eq!(rows, [(State::Processing, 0), (State::Pending, 0)].repeat(8));
+    let moved = second.state().dispatcher.lanes;
+    assert!((1..32).contains(&moved), "only lanes without such a row move: {moved}");
+    first.abort();
+    second.abort();
 }

@@ -164,12 +164,6 @@ fn one_world() {
     run_kind(kind, std::iter::once(seed));
 }
 
-/// More keys wait for the held destination than the other one has room for, and each has later rows for that one.
-#[test]
-fn blocked_keys_do_not_hide_a_new_message() {
-    run_kind(KINDS.into_iter().find(|kind| kind.name == "held").unwrap(), std::iter::once(356));
-}
-
 /// A world in which a classic bug was put back is found out by some seed; and it is the bug that is found, for without it the same
 /// world is all right.
 fn is_caught(sabotage: Sabotage, kind: Kind) {
