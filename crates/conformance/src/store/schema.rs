@@ -107,11 +107,11 @@ pub async fn a_baseline_needs_its_tables<H: StoreHarness>() {
     w.store.check().await.unwrap();
 
     let (w, version) = without_history::<H>().await;
-    let (table, column) = (w.h.table("outbox"), w.h.column("outbox", "destination"));
+    let (table, column) = (w.h.table("outbox"), w.h.column("outbox", "trace_parent"));
     w.h.execute(&format!("ALTER TABLE {table} DROP COLUMN {column}")).await;
     let fault = w.store.migrate(baseline(version)).await.unwrap_err();
     assert_eq!(fault.class, Class::Misconfigured);
-    assert!(fault.detail.contains("--baseline") && fault.detail.contains("destination"), "{}", fault.detail);
+    assert!(fault.detail.contains("--baseline") && fault.detail.contains("trace_parent"), "{}", fault.detail);
     assert!(w.store.migrate(MigrateOptions::default()).await.is_err(), "nothing was recorded");
 }
 

@@ -41,7 +41,9 @@ ALTER SEQUENCE {sequence} OWNED BY {outbox}.sequence;
 CREATE INDEX idx_outbox_pending ON {outbox} (sequence) WHERE state = 'pending';
 ---
 -- Keys are compared by their bytes, as everywhere: the rules of a language would cost more than all the rest of the search.
-CREATE INDEX idx_outbox_key ON {outbox} (key COLLATE "C", sequence) WHERE state = 'pending';
+-- The last two columns are a range: one number for a row with a destination, all numbers for a row without.
+CREATE INDEX idx_outbox_key ON {outbox} (key COLLATE "C", sequence,
+    coalesce(hashtext(destination), -2147483648), coalesce(hashtext(destination), 2147483647)) WHERE state = 'pending';
 ---
 CREATE INDEX idx_outbox_later ON {outbox} (scheduled_at) WHERE state = 'pending' AND scheduled_at > created_at;
 ---

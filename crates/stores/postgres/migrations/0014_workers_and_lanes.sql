@@ -1,7 +1,8 @@
 --- outside idx_outbox_pending
 CREATE INDEX CONCURRENTLY IF NOT EXISTS idx_outbox_pending ON {outbox} (sequence) WHERE state = 'pending';
 --- outside idx_outbox_key
-CREATE INDEX CONCURRENTLY IF NOT EXISTS idx_outbox_key ON {outbox} (key COLLATE "C", sequence) WHERE state = 'pending';
+CREATE INDEX CONCURRENTLY IF NOT EXISTS idx_outbox_key ON {outbox} (key COLLATE "C", sequence,
+    coalesce(hashtext(destination), -2147483648), coalesce(hashtext(destination), 2147483647)) WHERE state = 'pending';
 --- outside idx_outbox_dead
 CREATE INDEX CONCURRENTLY IF NOT EXISTS idx_outbox_dead ON {outbox} (updated_at) WHERE state = 'dead';
 --- outside idx_outbox_dead_created

@@ -51,7 +51,7 @@ CREATE TABLE {outbox} (
 ---
 CREATE INDEX idx_outbox_pending ON {outbox} ({o.sequence}) WHERE {o.state} = 'pending'
 ---
-CREATE INDEX idx_outbox_key ON {outbox} ({o.key}, {o.sequence}) WHERE {o.state} = 'pending'
+CREATE INDEX idx_outbox_key ON {outbox} ({o.key}, {o.sequence}, {o.destination}) WHERE {o.state} = 'pending'
 ---
 CREATE INDEX idx_outbox_later ON {outbox} ({o.scheduled_at})
     WHERE {o.state} = 'pending' AND {o.scheduled_at} > {o.created_at}

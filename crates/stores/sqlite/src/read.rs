@@ -25,7 +25,8 @@ macro_rules! pending {
 }
 
 /// Key queues (`?2`, a list of `[key, destination]`, at most `?3` rows of each) and behind them single rows (`?4`, a list of ids). Each
-/// queue is sought through `(key, sequence)` where pending and stops at its limit, so that a hot key costs what it returns.
+/// queue is sought through `(key, sequence, destination)` where pending and stops at its limit, so that a hot key costs
+/// what it returns. Rows of other destinations are skipped in the index.
 ///
 /// The rows are picked first, by an index and a limit, and only then numbered and summed. `octet_length` of a plain column is read from
 /// the record's head, so that a large payload is not touched before it is known to fit. `?5` now, `?6` `payload_max`, `?7` `bytes_max`.

@@ -38,7 +38,7 @@ CREATE UNIQUE CLUSTERED INDEX cx_outbox ON {outbox} (sequence, id);
 ---
 CREATE INDEX idx_outbox_pending ON {outbox} (sequence) WHERE state = N'pending';
 ---
-CREATE INDEX idx_outbox_key ON {outbox} ({o.key}, sequence) WHERE state = N'pending';
+CREATE INDEX idx_outbox_key ON {outbox} ({o.key}, sequence) INCLUDE (destination) WHERE state = N'pending';
 ---
 CREATE INDEX idx_outbox_later ON {outbox} (scheduled_at, id) INCLUDE (created_at) WHERE state = N'pending';
 ---

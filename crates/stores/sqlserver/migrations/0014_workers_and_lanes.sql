@@ -3,7 +3,7 @@ CREATE INDEX idx_outbox_pending ON {outbox} (sequence) WHERE state = N'pending'
   WITH (ONLINE = ON) --if online
 ;
 --- outside idx_outbox_key
-CREATE INDEX idx_outbox_key ON {outbox} ({o.key}, sequence) WHERE state = N'pending'
+CREATE INDEX idx_outbox_key ON {outbox} ({o.key}, sequence) INCLUDE (destination) WHERE state = N'pending'
   WITH (ONLINE = ON) --if online
 ;
 --- outside idx_outbox_later

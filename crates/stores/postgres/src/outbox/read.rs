@@ -30,6 +30,9 @@ const PENDING: &str = "o.{o.state} = 'pending' AND EXISTS (SELECT FROM fence)
 /// Through the index on (key, sequence), whose keys are compared by their bytes: the rules of a language cost far more. The key is given as
 /// a range and named in the order, since with `key = …` the planner takes the index on (sequence) where its statistics show few keys, and
 /// walks the whole backlog for each of them.
+///
+/// An index cannot search for "this destination or none". So it has a range of hashes for each row, which is one number
+/// or all of them. The rows of a paused destination are then skipped without being fetched.
 const QUEUES: &str = "
     SELECT 1 AS part, q.ord, r.*
       FROM unnest($16::text[], $17::text[]) WITH ORDINALITY AS q(key, destination, ord)
@@ -39,6 +42,8 @@ const QUEUES: &str = "
          WHERE @PENDING@
            AND o.{o.key} COLLATE \"C\" >= q.key AND o.{o.key} COLLATE \"C\" <= q.key
            AND (o.{o.attempt} > 0 OR o.{o.crashes} > 0 OR o.{o.scheduled_at} <= greatest(o.{o.created_at}, (SELECT now FROM clock)))
+           AND coalesce(hashtext(o.{o.destination}), -2147483648) <= coalesce(hashtext(q.destination), 2147483647)
+           AND coalesce(hashtext(o.{o.destination}), 2147483647) >= coalesce(hashtext(q.destination), -2147483648)
            AND (q.destination IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = q.destination)
          ORDER BY o.{o.key} COLLATE \"C\", o.{o.sequence} LIMIT $18) r";
 

@@ -52,11 +52,8 @@ fn is_through_indexes(plan: &str) {
     }
 }
 
-#[tokio::test]
-async fn a_plan_made_for_an_empty_table_stays_good() {
-    let h = PostgresHarness::start(Setup::default()).await;
-    let store = h.open();
-    store.check().await.unwrap();
+/// A connection that plans as those of a worker do.
+async fn connect_as_worker(h: &PostgresHarness) -> PgConnection {
     let mut app = h.connect().await;
     for setting in [
         "plan_cache_mode = force_generic_plan",
@@ -67,8 +64,35 @@ async fn a_plan_made_for_an_empty_table_stays_good() {
     ] {
         app.execute(AssertSqlSafe(format!("SET {setting}"))).await.unwrap();
     }
+    app
+}
+
+#[tokio::test]
+async fn a_plan_made_for_an_empty_table_stays_good() {
+    let h = PostgresHarness::start(Setup::default()).await;
+    let store = h.open();
+    store.check().await.unwrap();
+    let mut app = connect_as_worker(&h).await;
     let (settles, read) = whole();
     is_through_indexes(&plan(&mut app, &store, &settles, &read).await);
+}
+
+/// A paused destination may have millions of them in front of each message for the others.
+#[tokio::test]
+async fn rows_of_other_destinations_are_skipped_in_the_index() {
+    let h = PostgresHarness::start(Setup::default()).await;
+    let store = h.open();
+    store.check().await.unwrap();
+    let mut app = connect_as_worker(&h).await;
+    let (settles, read) = whole();
+    let held = "INSERT INTO outbox (topic, key, payload, destination) \
+                SELECT 't', 'k' || n % 10, '1', 'south' FROM generate_series(1, 20000) n; ANALYZE outbox";
+    for prepare in ["SELECT", held] {
+        app.execute(prepare).await.unwrap();
+        let plan = plan(&mut app, &store, &settles, &read).await;
+        let search = plan.lines().find(|line| line.contains("Index Cond") && line.contains("q.key"));
+        assert_eq!(search.map(|line| line.matches("q.destination").count()), Some(2), "{plan}");
+    }
 }
 
 /// Behind a pooler nothing is set on a connection; there each statement is planned for the table as it is.
