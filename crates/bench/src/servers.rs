@@ -52,7 +52,8 @@ const POSTGRES: [(&str, &str); 6] = [
     ("fsync", "on"),
     ("full_page_writes", "on"),
     ("shared_buffers", "1GB"),
-    ("max_wal_size", "8GB"),
+    // A checkpoint starts at about half of this, and filling `depth` must not reach it.
+    ("max_wal_size", "32GB"),
     ("checkpoint_timeout", "15min"),
     ("autovacuum_naptime", "30s"),
 ];
