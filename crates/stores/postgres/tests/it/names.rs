@@ -228,13 +228,16 @@ async fn a_rotated_password_is_read_again() {
     store.ping().await.unwrap();
     h.execute(&format!("ALTER ROLE {role} PASSWORD 'new'")).await;
     h.execute("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()").await;
-    let mut fault = store.ping().await.unwrap_err();
-    while fault.code == "connection" {
-        fault = store.ping().await.unwrap_err();
-    }
+    // A connection returns to the pool in the background, so one that was cut may turn up at either ping.
+    let ping = || {
+        queuebox_testkit::eventually("a new connection", std::time::Duration::from_secs(30), async || {
+            Some(store.ping().await).filter(|result| !result.as_ref().is_err_and(|fault| fault.code == "connection"))
+        })
+    };
+    let fault = ping().await.unwrap_err();
     assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "login"));
     *password.lock().unwrap() = "new".to_owned();
-    store.ping().await.unwrap();
+    ping().await.unwrap();
     store.close().await;
     h.execute(&format!("DROP OWNED BY {role}")).await;
     h.execute(&format!("DROP ROLE {role}")).await;
