@@ -22,6 +22,14 @@ async fn stands_by(worker: &Worker) -> String {
     text(&status, "standBy").to_owned()
 }
 
+/// Starts a worker and waits until it owns all lanes. It is ready before that, and a second one could be quicker.
+async fn start_active(world: &World) -> Arc<Worker> {
+    let worker = world.start().await;
+    let owned = "SELECT count(*) AS n FROM queuebox_lane WHERE worker IS NOT NULL";
+    world.db.wait_row(owned, |row| row["n"] == 2 * world.db.lanes()).await;
+    worker
+}
+
 /// Ends the active worker. The other one continues with old and new messages.
 async fn takes_over(world: &World, first: &Worker, second: &Worker, kill: bool) {
     let before = world.receiver.count();
@@ -61,7 +69,7 @@ fn long_lease(world: World) -> World {
 #[tokio::test]
 async fn a_second_cluster_takes_over_and_gives_back() {
     let world = long_lease(World::on(Kind::Postgres).await).source("hooks", json!({})).of_cluster("east");
-    let east = world.start().await;
+    let east = start_active(&world).await;
     let world = world.of_cluster("west");
     let west = world.start().await;
     let reason = stands_by(&west).await;
@@ -90,7 +98,7 @@ mod stand_by_takes_over {
         for kill in [true, false] {
             let world = World::on(kind).await;
             let world = if kill { world } else { long_lease(world) };
-            let first = world.start().await;
+            let first = start_active(&world).await;
             let world = world.named("other");
             let second = world.spawn();
             one_of_two(&world, &first, second, kill).await;
