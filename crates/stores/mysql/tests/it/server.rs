@@ -112,17 +112,14 @@ async fn a_rotated_password_is_read_again() {
     store.check().await.unwrap();
     h.execute(&format!("ALTER USER '{user}'@'%' IDENTIFIED BY 'new'")).await;
     cut(&h, &format!("user = '{user}'")).await;
-    // A connection that was cut may turn up at either ping.
-    let ping = || {
-        eventually("a new connection", SOON, async || {
-            Some(store.ping().await).filter(|result| !result.as_ref().is_err_and(|fault| fault.code == "connection"))
-        })
-    };
-    let fault = ping().await.unwrap_err();
+    let fault = eventually("the login is refused", SOON, async || {
+        store.ping().await.err().filter(|fault| fault.code != "connection")
+    });
+    let fault = fault.await;
     assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "login"));
     assert!(fault.detail.contains("passwordFrom"), "{fault}");
     *password.lock().unwrap() = "new".to_owned();
-    ping().await.unwrap();
+    store.ping().await.unwrap();
     let w = World { h, store };
     let worker = w.owner().await;
     let id = w.insert(Insert::default()).await;
