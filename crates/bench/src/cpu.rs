@@ -24,6 +24,11 @@ pub fn own() -> Option<Duration> {
     Some(ticks(&stat("/proc/self/stat")?, 11, 2))
 }
 
+/// User and system time of another process so far.
+pub fn of_process(process: u32) -> Option<Duration> {
+    Some(ticks(&stat(&format!("/proc/{process}/stat"))?, 11, 2))
+}
+
 /// Number of the calling thread.
 pub fn this_thread() -> Option<u64> {
     fs::read_link("/proc/thread-self").ok()?.file_name()?.to_str()?.parse().ok()

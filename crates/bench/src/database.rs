@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, Row};
 use url::Url;
 
@@ -71,6 +71,21 @@ impl Database {
         sqlserver::is_meant(&self.url)
     }
 
+    /// For suites whose statements exist only for PostgreSQL.
+    pub fn require_postgres(&self) -> anyhow::Result<()> {
+        ensure!(!self.is_mysql() && !self.is_sqlserver(), "this suite needs PostgreSQL");
+        Ok(())
+    }
+
+    /// Its transactions so far and its connections, on PostgreSQL. Asking adds none.
+    pub async fn activity(&self) -> anyhow::Result<(u64, u64)> {
+        let sql = "SELECT d.xact_commit + d.xact_rollback, \
+                          (SELECT count(*) FROM pg_stat_activity WHERE datname = $1 AND backend_type = 'client backend') \
+                     FROM pg_stat_database d WHERE d.datname = $1";
+        let row = sqlx::query(sql).bind(&self.name).fetch_one(&mut PgConnection::connect(&self.server).await?).await?;
+        Ok((row.get::<i64, _>(0).unsigned_abs(), row.get::<i64, _>(1).unsigned_abs()))
+    }
+
     /// A connection to it, on PostgreSQL.
     ///
     /// # Errors
@@ -125,7 +140,7 @@ impl Database {
         while from <= count {
             let to = (from + FILL_STEP - 1).min(count);
             let sql = format!(
-                "INSERT INTO {table} (topic, key, payload) SELECT '{topic}', '{key_prefix}' || (n % {keys}), \
+                "INSERT INTO {table} (topic, key, payload) SELECT '{topic}', '{key_prefix}' || (n % nullif({keys}, 0)), \
                  jsonb_build_object('n', n, 'fill', repeat(md5(n::text), 14)) FROM generate_series({from}, {to}) n"
             );
             connection.execute(AssertSqlSafe(sql)).await.context("cannot fill the outbox")?;

@@ -10,6 +10,7 @@
 mod cpu;
 mod database;
 mod mysql;
+mod process;
 mod relay;
 mod report;
 mod rows;
@@ -32,7 +33,8 @@ pub struct Options {
     pub suites: Vec<Suite>,
     /// Messages of a suite.
     pub messages: u64,
-    /// Messages of the two suites that take one row at a time and are slower by an order of magnitude (`naive`), and of `latency`.
+    /// Messages of the two suites that take one row at a time and are slower by an order of magnitude (`naive`), and of `latency`,
+    /// `steady` and the pull workers.
     pub messages_few: u64,
     /// Keys of the messages.
     pub keys: u64,
@@ -44,6 +46,10 @@ pub struct Options {
     pub snapshot_seconds: u64,
     /// Messages a second in `snapshot`.
     pub snapshot_rate: u64,
+    /// Seconds of each half of `idle`.
+    pub idle_seconds: u64,
+    /// The program `queuebox`, for suites whose worker is a process of its own.
+    pub program: std::path::PathBuf,
     /// Servers that are there already.
     pub given: Given,
     /// Other programs as further suites.
@@ -61,6 +67,8 @@ impl Default for Options {
             held: 1_000_000,
             snapshot_seconds: 60,
             snapshot_rate: 800,
+            idle_seconds: 60,
+            program: "queuebox".into(),
             given: Given::default(),
             others: Vec::new(),
         }

@@ -51,7 +51,7 @@ pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
             "INSERT INTO {table} (topic, `key`, payload) \
              WITH RECURSIVE d (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM d WHERE n < 999), \
                   s (n) AS (SELECT {from} + a.n + 1000 * b.n FROM d a CROSS JOIN d b WHERE b.n < {FILL_STEP} / 1000) \
-             SELECT '{topic}', CONCAT('{key_prefix}', n % {keys}), JSON_OBJECT('n', n, 'fill', REPEAT(MD5(n), 14)) \
+             SELECT '{topic}', CONCAT('{key_prefix}', n % NULLIF({keys}, 0)), JSON_OBJECT('n', n, 'fill', REPEAT(MD5(n), 14)) \
                FROM s WHERE n <= {to} ORDER BY n"
         );
         connection.execute(AssertSqlSafe(sql)).await.context("cannot fill the outbox")?;

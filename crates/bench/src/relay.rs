@@ -49,6 +49,8 @@ pub struct Plan {
     relay: checked::Relay,
     secrets: Arc<dyn SecretResolver>,
     is_null: bool,
+    /// Takes the place of the connector of the destination `sink`.
+    pub replacement: Option<Arc<dyn Destination>>,
 }
 
 impl Plan {
@@ -74,7 +76,7 @@ impl Plan {
         let report = queuebox_api::check(&manifests, Target::Local);
         let relay =
             report.into_relay(None).map_err(|problems| anyhow!("invalid manifests of the suite:\n{problems}"))?;
-        Ok(Self { relay, secrets: Arc::new(manifests.secrets), is_null: wish.destination.is_none() })
+        Ok(Self { relay, secrets: Arc::new(manifests.secrets), is_null: wish.destination.is_none(), replacement: None })
     }
 
     /// The catalog's own ports.
@@ -112,7 +114,7 @@ impl Plan {
         let mut config = self.catalog().worker("1/bench".to_owned(), "bench".to_owned(), None)?;
         let relay = Arc::make_mut(&mut config.relay);
         let Some(sink) = relay.destinations.get_mut("sink") else { bail!("no destination") };
-        let inner = (!self.is_null).then(|| sink.port.clone());
+        let inner = self.replacement.clone().or_else(|| (!self.is_null).then(|| sink.port.clone()));
         sink.port = Arc::new(Sink::new(inner, seen.clone()));
         let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
         let worker = Worker::start(config, store.clone(), metrics.clone(), fresh_seed());
@@ -124,18 +126,24 @@ fn failed(fault: queuebox_core::Fault) -> anyhow::Error {
     anyhow!("{}: {}", fault.code, fault.detail)
 }
 
-fn object(kind: &str, name: &str, spec: Value) -> Value {
+/// A manifest.
+pub fn object(kind: &str, name: &str, spec: Value) -> Value {
     json!({ "apiVersion": "queuebox.io/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec })
 }
 
-fn relay_spec(wish: &Wish) -> Value {
-    let kind = match wish.database.as_str() {
+/// `spec.database` for a URL that stands in the Secret `bench`.
+pub fn database_spec(url: &str) -> Value {
+    let kind = match url {
         url if crate::mysql::is_meant(url) => "mysql",
         url if crate::sqlserver::is_meant(url) => "sqlserver",
         _ => "postgres",
     };
+    json!({ kind: { "urlFrom": { "secretKeyRef": { "name": "bench", "key": "database" } } } })
+}
+
+fn relay_spec(wish: &Wish) -> Value {
     json!({
-        "database": { kind: { "urlFrom": { "secretKeyRef": { "name": "bench", "key": "database" } } } },
+        "database": database_spec(&wish.database),
         "routes": [
             { "topics": [TOPIC], "destinations": ["sink"] },
             { "topics": [HELD_TOPIC], "destinations": ["held"] },

@@ -22,7 +22,8 @@ pub struct Measured {
     pub suite: String,
     /// From the first delivery to the last.
     pub messages_per_second: f64,
-    /// Median of: insert → received (`latency`, `snapshot-…`), request → answer (`inbox-http`), read or claim → outcome (the others).
+    /// Median of: insert → received (`latency`, `steady`, `snapshot-…`), request → answer (`inbox-http`, `forward`),
+    /// read or claim → outcome (the others).
     pub p50_ms: Option<f64>,
     /// Of the same, 99 in 100 are below.
     pub p99_ms: Option<f64>,
@@ -31,8 +32,17 @@ pub struct Measured {
     /// Write-ahead log of the database.
     pub log_bytes_per_message: Option<f64>,
     /// The database server's part of the processor time.
-    #[serde(skip)]
+    #[serde(rename = "database_cpu_us_per_message")]
     pub database_cpu_us: Option<f64>,
+    /// Of an idle worker. In JSON only there, like the next two.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactions_per_second: Option<f64>,
+    /// Its connections to the database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connections: Option<u64>,
+    /// Its resident memory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory_bytes: Option<u64>,
     /// Messages that were counted.
     #[serde(skip)]
     pub messages: u64,
@@ -139,6 +149,11 @@ impl Report {
             ]);
         }
         let mut text = table.to_string();
+        for suite in &self.suites {
+            let (Some(rate), Some(connections)) = (suite.transactions_per_second, suite.connections) else { continue };
+            text += &format!("\n{}: {rate:.1} transactions/s, {connections} connections", suite.suite);
+            text.extend(suite.memory_bytes.map(|bytes| format!(", {} MB", bytes / 1_000_000)));
+        }
         for note in &self.notes {
             text += &format!("\nnote: {note}");
         }
@@ -156,8 +171,15 @@ mod tests {
             Report { suites: vec![Measured::new("null", 10, Duration::from_secs(2))], notes: vec!["x".into()] };
         let json: serde_json::Value = serde_json::from_str(&report.json().unwrap()).unwrap();
         let names: Vec<_> = json["suites"][0].as_object().unwrap().keys().cloned().collect();
-        let documented =
-            ["suite", "messages_per_second", "p50_ms", "p99_ms", "cpu_us_per_message", "log_bytes_per_message"];
+        let documented = [
+            "suite",
+            "messages_per_second",
+            "p50_ms",
+            "p99_ms",
+            "cpu_us_per_message",
+            "log_bytes_per_message",
+            "database_cpu_us_per_message",
+        ];
         assert_eq!(names, documented);
         assert_eq!(json["suites"][0]["messages_per_second"], 5.0);
         assert_eq!(json["rungs"].to_string(), json["suites"].to_string().replace("\"suite\"", "\"rung\""));

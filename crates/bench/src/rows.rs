@@ -7,7 +7,7 @@ pub struct Rows<'a> {
     pub table: &'a str,
     /// How many.
     pub count: u64,
-    /// Over this many keys.
+    /// Over this many keys; 0 = without a key.
     pub keys: u64,
     /// What they begin with.
     pub key_prefix: &'a str,

@@ -53,7 +53,14 @@ impl Seen {
         Arc::new(Self { expected, state: Mutex::new(state), failures: AtomicU64::new(0), complete: Notify::new() })
     }
 
-    fn take(&self, key: Option<String>, number: u64) {
+    /// Counts a payload whose key is its number modulo `keys`. Without keys, each is alone in its own.
+    pub fn take_body(&self, body: &[u8], keys: u64) {
+        let number = number(body);
+        self.take(Some(number.checked_rem(keys).unwrap_or(number).to_string()), number);
+    }
+
+    /// Counts a message.
+    pub fn take(&self, key: Option<String>, number: u64) {
         let now = Instant::now();
         let mut state = self.state.lock();
         let state = &mut *state;
@@ -110,13 +117,18 @@ impl Seen {
     /// # Errors
     /// Messages came twice or out of order: such a run has no figure.
     pub fn verdict(&self) -> anyhow::Result<Duration> {
+        self.span().map(|(first, end)| end - first)
+    }
+
+    /// When the first message and the last expected one arrived. Fails like [`Seen::verdict`].
+    pub fn span(&self) -> anyhow::Result<(Instant, Instant)> {
         let state = self.state.lock();
         if let Some(disorder) = &state.disorder {
             bail!("messages arrived out of order: {disorder}");
         }
         ensure!(state.repeated == 0, "{} messages arrived twice", state.repeated);
         match (state.first, state.end) {
-            (Some(first), Some(end)) => Ok(end - first),
+            (Some(first), Some(end)) => Ok((first, end)),
             _ => bail!("{} of {} messages arrived", state.count, self.expected),
         }
     }
@@ -168,7 +180,7 @@ impl Destination for Sink {
 }
 
 /// The number in `{"n": 17, …}`; names of `jsonb` come shortest first, so it is at the beginning.
-fn number(payload: &[u8]) -> u64 {
+pub fn number(payload: &[u8]) -> u64 {
     let digits = payload.iter().skip_while(|byte| !byte.is_ascii_digit()).take_while(|byte| byte.is_ascii_digit());
     digits.fold(0, |number, digit| number * 10 + u64::from(digit - b'0'))
 }

@@ -72,7 +72,7 @@ pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
                   s (n) AS (SELECT {from} + a.n + 10 * b.n + 100 * c.n + 1000 * e.n + 10000 * f.n \
                               FROM d a CROSS JOIN d b CROSS JOIN d c CROSS JOIN d e CROSS JOIN d f) \
              INSERT INTO {table} (topic, [key], payload) \
-             SELECT N'{topic}', CONCAT(N'{key_prefix}', n % {keys}), CONCAT(N'{{\"n\":', n, N',\"fill\":\"', REPLICATE(N'x', 470), N'\"}}') \
+             SELECT N'{topic}', N'{key_prefix}' + CAST(n % NULLIF({keys}, 0) AS nvarchar(20)), CONCAT(N'{{\"n\":', n, N',\"fill\":\"', REPLICATE(N'x', 470), N'\"}}') \
                FROM s WHERE n <= {to} ORDER BY n"
         );
         run(&mut app, &sql).await.context("cannot fill the outbox")?;

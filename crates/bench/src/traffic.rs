@@ -3,6 +3,7 @@
 
 use std::{
     net::SocketAddr,
+    ops::Range,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -75,26 +76,32 @@ impl Receiver {
     /// # Errors
     /// No port.
     pub async fn start(aside: &Aside) -> anyhow::Result<Self> {
+        Self::start_with(aside, |_| ()).await
+    }
+
+    /// The same, and shows the body of each request to `on_body`.
+    pub async fn start_with(aside: &Aside, on_body: impl Fn(&[u8]) + Clone + Send + 'static) -> anyhow::Result<Self> {
         let count = Arc::new(AtomicU64::new(0));
         let counted = count.clone();
         let listener = aside.run(TcpListener::bind("127.0.0.1:0")).await?.context("cannot listen")?;
         let address = listener.local_addr()?;
         aside.begin(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(answer(stream, counted.clone()));
+                tokio::spawn(answer(stream, counted.clone(), on_body.clone()));
             }
         });
         Ok(Self { address, count })
     }
 }
 
-async fn answer(mut stream: TcpStream, count: Arc<AtomicU64>) {
+async fn answer(mut stream: TcpStream, count: Arc<AtomicU64>, on_body: impl Fn(&[u8])) {
     let _ = stream.set_nodelay(true);
     let mut buffer = Vec::with_capacity(8192);
     while stream.read_buf(&mut buffer).await.is_ok_and(|read| read > 0) {
         let mut answers = Vec::new();
-        while let Some(length) = whole_request(&buffer) {
-            buffer.drain(..length);
+        while let Some(body) = whole_request(&buffer) {
+            on_body(&buffer[body.clone()]);
+            buffer.drain(..body.end);
             answers.extend_from_slice(b"HTTP/1.1 204 No Content\r\n\r\n");
             count.fetch_add(1, Relaxed);
         }
@@ -104,8 +111,8 @@ async fn answer(mut stream: TcpStream, count: Arc<AtomicU64>) {
     }
 }
 
-/// Length of the first request in the buffer, once it is there as a whole.
-fn whole_request(buffer: &[u8]) -> Option<usize> {
+/// Where the body of the first request in the buffer is, once it is there as a whole.
+fn whole_request(buffer: &[u8]) -> Option<Range<usize>> {
     let head = buffer.windows(4).position(|window| window == b"\r\n\r\n")? + 4;
     let text = std::str::from_utf8(&buffer[..head]).ok()?;
     let length = text.lines().find_map(|line| {
@@ -113,7 +120,7 @@ fn whole_request(buffer: &[u8]) -> Option<usize> {
         name.eq_ignore_ascii_case("content-length").then(|| value.trim().parse::<usize>().ok())?
     });
     let whole = head + length.unwrap_or(0);
-    (buffer.len() >= whole).then_some(whole)
+    (buffer.len() >= whole).then_some(head..whole)
 }
 
 /// Sends `count` different requests over `connections` kept connections; how long each took, in seconds.
@@ -178,8 +185,8 @@ mod tests {
     #[test]
     fn a_request_is_counted_when_it_is_whole() {
         let request = b"POST / HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc";
-        assert_eq!(whole_request(request), Some(request.len()));
+        assert_eq!(whole_request(request), Some(request.len() - 3..request.len()));
         assert_eq!(whole_request(&request[..request.len() - 1]), None);
-        assert_eq!(whole_request(b"GET / HTTP/1.1\r\n\r\nrest"), Some(18));
+        assert_eq!(whole_request(b"GET / HTTP/1.1\r\n\r\nrest"), Some(18..18));
     }
 }

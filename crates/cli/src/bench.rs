@@ -9,8 +9,8 @@ use crate::output::Progress;
 #[derive(Debug, Args)]
 pub struct Options {
     /// Benchmarks to run: naive, claim-batch, null, delete, one-key, workers-2, workers-4, http, nats, kafka, rabbitmq,
-    /// inbox-http, inbox-nats, inbox-kafka, inbox-rabbitmq, latency, depth, held, snapshot. Default: all except the
-    /// last three, which take minutes.
+    /// inbox-http, inbox-nats, inbox-kafka, inbox-rabbitmq, latency, depth, held, snapshot, backlog, forward, fan-out,
+    /// unique-keys, no-key, steady, idle, pull, pull-hot, sqs. Default: those up to latency.
     #[arg(long, alias = "rungs", value_delimiter = ',', value_name = "NAME,…")]
     suite: Vec<Suite>,
 
@@ -22,7 +22,7 @@ pub struct Options {
     #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
     messages: u64,
 
-    /// Messages of `naive`, and of `latency` (at most 200).
+    /// Messages of `naive`, `steady`, `pull`, `pull-hot` and `latency` (there at most 200).
     #[arg(long, default_value_t = 4_000, value_parser = clap::value_parser!(u64).range(1..))]
     messages_few: u64,
 
@@ -46,6 +46,15 @@ pub struct Options {
     #[arg(long, default_value_t = 800, value_parser = clap::value_parser!(u64).range(1..))]
     snapshot_rate: u64,
 
+    /// Length of each half of `idle`, in seconds. The second half is measured.
+    #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..))]
+    idle_seconds: u64,
+
+    /// Program that runs the worker in `backlog`, `forward`, `fan-out`, `unique-keys`, `no-key`, `steady` and `idle`,
+    /// such as another version of QueueBox. Default: this one.
+    #[arg(long, value_name = "PATH")]
+    program: Option<std::path::PathBuf>,
+
     /// PostgreSQL, MySQL, MariaDB or SQL Server, with a user that can create databases. Default: start PostgreSQL.
     #[arg(long, value_name = "URL")]
     database_url: Option<String>,
@@ -64,7 +73,7 @@ pub struct Options {
 
     /// Measure another relay too. Its command runs in a shell with BENCH_DATABASE_URL (the filled outbox), BENCH_ROWS
     /// (number of messages) and BENCH_SINK_URL, to which it sends each message with POST. It can exit with 0 when it is
-    /// done. Can be repeated.
+    /// done. If it creates the file BENCH_PREPARED_FILE, the measurement starts then. Can be repeated.
     #[arg(long, alias = "peer", value_name = "NAME=COMMAND")]
     compare: Vec<OtherRelay>,
 }
@@ -74,7 +83,8 @@ enum Output {
     /// A table, with ratios to `naive` and `claim-batch`.
     Table,
     /// {"suites": [{"suite", "messages_per_second", "p50_ms", "p99_ms", "cpu_us_per_message",
-    /// "log_bytes_per_message"}]}
+    /// "log_bytes_per_message", "database_cpu_us_per_message"}]}. `idle` also has "transactions_per_second",
+    /// "connections" and "memory_bytes".
     Json,
 }
 
@@ -92,6 +102,8 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         held: options.held,
         snapshot_seconds: options.snapshot_seconds,
         snapshot_rate: options.snapshot_rate,
+        idle_seconds: options.idle_seconds,
+        program: options.program.map_or_else(std::env::current_exe, Ok)?,
         given: Given {
             database_url: options.database_url,
             rabbitmq_url: options.rabbitmq_url,

@@ -101,20 +101,22 @@ async fn claim(database: &Database, name: &str, batch: i64) -> anyhow::Result<Me
 }
 
 /// Another program: it finds the filled outbox in `BENCH_DATABASE_URL` and POSTs each message to `BENCH_SINK_URL`. The suite ends when
-/// all have come, or when the program ends by itself with 0.
+/// all have come, or when the program ends by itself with 0. What it does before it creates `BENCH_PREPARED_FILE` is not counted.
 pub async fn other(stage: &Stage<'_>, other: &OtherRelay, database: &Database) -> anyhow::Result<Measured> {
     Plan::new(&Wish { database: database.url.clone(), ..Wish::default() })?.migrate().await?;
     let count = stage.options.messages;
     database.fill(Rows { table: "outbox", count, keys: stage.options.keys, key_prefix: "k", topic: TOPIC }).await?;
     let aside = Aside::start()?;
     let receiver = Receiver::start(&aside).await?;
-    let spent = Spent::begin(database).await?;
-    let started = Instant::now();
+    let mut spent = Spent::begin(database).await?;
+    let mut started = Instant::now();
+    let prepared = std::env::temp_dir().join(crate::servers::fresh_name());
     let mut child = Command::new("sh")
         .args(["-c", &other.command])
         .env("BENCH_DATABASE_URL", &database.url)
         .env("BENCH_SINK_URL", format!("http://{}/", receiver.address))
         .env("BENCH_ROWS", count.to_string())
+        .env("BENCH_PREPARED_FILE", &prepared)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .kill_on_drop(true)
@@ -122,6 +124,10 @@ pub async fn other(stage: &Stage<'_>, other: &OtherRelay, database: &Database) -
         .context("cannot start sh")?;
     let (mut seen, mut moved_at) = (0, Instant::now());
     let ended_by_itself = loop {
+        if seen == 0 && std::fs::remove_file(&prepared).is_ok() {
+            started = Instant::now();
+            spent = Spent::begin(database).await?;
+        }
         let now = receiver.count.load(Relaxed);
         if now > seen {
             (seen, moved_at) = (now, Instant::now());

@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// Connections of the senders.
-const CONNECTIONS: u64 = 64;
+pub const CONNECTIONS: u64 = 64;
 /// Messages that wait in a queue at most: with more the broker of the tests (1 GB) blocks its publishers.
 const RABBITMQ_WAITING_MAX: u64 = 60_000;
 /// Messages that a broker may hand over at a time.
@@ -157,6 +157,7 @@ async fn fill(connector: Arc<dyn Destination>, count: u64, keys: u64) -> anyhow:
                 aggregate_type: None,
                 payload: traffic::body(number).into(),
                 data: None,
+                format: Default::default(),
                 headers: Vec::new(),
                 attempt: 0,
                 scheduled_at: 0,

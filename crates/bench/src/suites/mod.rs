@@ -3,7 +3,11 @@
 mod baseline;
 mod inbox;
 mod outbox;
+mod pull;
+#[cfg(feature = "aws")]
+mod sqs;
 mod waiting;
+mod workloads;
 
 use std::{str::FromStr, time::Duration};
 
@@ -58,11 +62,31 @@ pub enum Suite {
     Held,
     /// A steady rate, without and with a transaction that holds its snapshot.
     Snapshot,
+    /// Like `http`, with the worker as a process of its own. The base of the next four.
+    Backlog,
+    /// Webhooks through inbox and outbox to a receiver.
+    Forward,
+    /// A backlog with three destinations.
+    FanOut,
+    /// A backlog with one message per key.
+    UniqueKeys,
+    /// A backlog without keys.
+    NoKey,
+    /// A thousand transactions per second, into a bare table and through the outbox.
+    Steady,
+    /// A worker without messages.
+    Idle,
+    /// A pull worker with 16 handlers.
+    Pull,
+    /// The same, nine of ten messages with one aggregate.
+    PullHot,
+    /// A FIFO queue at a mock of SQS that takes 20 ms for each request.
+    Sqs,
 }
 
 impl Suite {
     /// All of them, in the order of the list.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 29] = [
         Self::Naive,
         Self::ClaimBatch,
         Self::Null,
@@ -82,11 +106,21 @@ impl Suite {
         Self::Depth,
         Self::Held,
         Self::Snapshot,
+        Self::Backlog,
+        Self::Forward,
+        Self::FanOut,
+        Self::UniqueKeys,
+        Self::NoKey,
+        Self::Steady,
+        Self::Idle,
+        Self::Pull,
+        Self::PullHot,
+        Self::Sqs,
     ];
 
-    /// What runs when nothing else is asked for: all but the last three, which take minutes to fill a table or hold a snapshot.
+    /// What runs when nothing else is asked for: those up to `latency`.
     pub fn usual() -> &'static [Self] {
-        Self::ALL.split_at(Self::ALL.len() - 3).0
+        Self::ALL.split_at(16).0
     }
 
     /// Its name on the command line and in reports.
@@ -111,6 +145,16 @@ impl Suite {
             Self::Depth => "depth",
             Self::Held => "held",
             Self::Snapshot => "snapshot",
+            Self::Backlog => "backlog",
+            Self::Forward => "forward",
+            Self::FanOut => "fan-out",
+            Self::UniqueKeys => "unique-keys",
+            Self::NoKey => "no-key",
+            Self::Steady => "steady",
+            Self::Idle => "idle",
+            Self::Pull => "pull",
+            Self::PullHot => "pull-hot",
+            Self::Sqs => "sqs",
         }
     }
 }
@@ -157,10 +201,21 @@ impl<'a> Stage<'a> {
             Suite::InboxNats | Suite::InboxKafka | Suite::InboxRabbitMq => {
                 inbox::broker(self, suite, &database).await.map(one)
             }
+            #[cfg(feature = "aws")]
+            Suite::Sqs => Box::pin(sqs::run(self, &database)).await.map(one),
+            #[cfg(not(feature = "aws"))]
+            Suite::Sqs => Err(anyhow::anyhow!("this program was built without AWS support; build with --features aws")),
             Suite::Latency => waiting::latency(self, &database).await.map(one),
             Suite::Depth => outbox::depth(self).await,
             Suite::Held => outbox::held(self, &database).await.map(one),
             Suite::Snapshot => waiting::snapshot(self).await,
+            Suite::Backlog | Suite::FanOut | Suite::UniqueKeys | Suite::NoKey => {
+                Box::pin(workloads::backlog(self, suite, &database)).await.map(one)
+            }
+            Suite::Forward => Box::pin(workloads::forward(self, &database)).await.map(one),
+            Suite::Steady => Box::pin(workloads::steady(self, &database)).await,
+            Suite::Idle => Box::pin(workloads::idle(self, &database)).await.map(one),
+            Suite::Pull | Suite::PullHot => Box::pin(pull::pull(self, suite, &database)).await.map(one),
         };
         database.drop().await;
         measured

@@ -17,17 +17,17 @@ use crate::{
 };
 
 /// A run of a filled table through `workers` workers; counts up to `expected` messages.
-struct Drain<'a> {
-    name: String,
-    database: &'a Database,
-    plan: &'a Plan,
-    workers: usize,
-    expected: u64,
-    aside: Option<&'a Aside>,
+pub struct Drain<'a> {
+    pub name: String,
+    pub database: &'a Database,
+    pub plan: &'a Plan,
+    pub workers: usize,
+    pub expected: u64,
+    pub aside: Option<&'a Aside>,
 }
 
 impl Drain<'_> {
-    async fn run(&self) -> anyhow::Result<Measured> {
+    pub async fn run(&self) -> anyhow::Result<Measured> {
         let seen = Seen::new(self.expected, false);
         let spent = Spent::begin(self.database).await?;
         let aside = self.aside.map(Aside::cpu).unwrap_or_default();
@@ -65,7 +65,7 @@ pub async fn null(stage: &Stage<'_>, suite: Suite, database: &Database) -> anyho
     Ok(measured)
 }
 
-async fn all_settled(database: &Database) -> anyhow::Result<()> {
+pub async fn all_settled(database: &Database) -> anyhow::Result<()> {
     let left = database.count("SELECT count(*) FROM outbox WHERE state <> 'sent'").await?;
     ensure!(left == 0, "{left} messages were delivered but not marked as sent");
     Ok(())

@@ -2,12 +2,11 @@
 
 use std::{
     collections::HashMap,
-    sync::Arc,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, ensure};
-use parking_lot::Mutex;
+use anyhow::Context;
+use futures::future::try_join_all;
 use serde_json::json;
 use sqlx::{Connection, Executor, MySqlConnection, PgConnection};
 
@@ -30,9 +29,6 @@ const PAUSE: Duration = Duration::from_millis(300);
 const PRODUCERS: u64 = 8;
 /// Messages of `latency`: the 99th percentile of fewer says nothing, more take minutes.
 const LONE_MAX: u64 = 200;
-
-/// When each number was sent to the database.
-type Sent = Arc<Mutex<HashMap<u64, Instant>>>;
 
 /// Lone messages to an HTTP receiver, from before the INSERT, its commit included, until the receiver has answered.
 pub async fn latency(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Measured> {
@@ -91,7 +87,7 @@ async fn insert(app: &mut PgConnection, number: u64, keys: u64) -> anyhow::Resul
     Ok(())
 }
 
-fn between(sent: &HashMap<u64, Instant>, seen: &Seen) -> Vec<f64> {
+pub fn between(sent: &HashMap<u64, Instant>, seen: &Seen) -> Vec<f64> {
     let arrivals = seen.arrivals();
     let waits = arrivals.iter().filter_map(|(number, at)| Some(at.saturating_duration_since(*sent.get(number)?)));
     waits.map(|wait| wait.as_secs_f64()).collect()
@@ -111,7 +107,7 @@ pub async fn snapshot(stage: &mut Stage<'_>) -> anyhow::Result<Vec<Measured>> {
 }
 
 async fn steady(stage: &Stage<'_>, database: &Database, held: bool) -> anyhow::Result<[Measured; 2]> {
-    ensure!(!database.is_mysql() && !database.is_sqlserver(), "this suite needs PostgreSQL");
+    database.require_postgres()?;
     let plan = Plan::new(&Wish { database: database.url.clone(), ..Wish::default() })?;
     plan.migrate().await?;
     let mut holder = database.connect().await?;
@@ -120,35 +116,16 @@ async fn steady(stage: &Stage<'_>, database: &Database, held: bool) -> anyhow::R
         holder.execute("SELECT count(*) FROM outbox").await?;
     }
     let options = stage.options;
-    let per_producer = (options.snapshot_rate * options.snapshot_seconds / PRODUCERS).max(1);
-    let count = per_producer * PRODUCERS;
+    let load = Load::new(options.snapshot_rate, options.snapshot_rate * options.snapshot_seconds, options.keys);
+    let count = load.count();
     let seen = Seen::new(count, true);
     let running = plan.start(&seen).await?;
     let aside = Aside::start()?;
-    let sent: Sent = Arc::default();
     let spent = Spent::begin(database).await?;
-    for producer in 0..PRODUCERS {
-        #[allow(clippy::cast_precision_loss)]
-        let pause = Duration::from_secs_f64(PRODUCERS as f64 / options.snapshot_rate.max(1) as f64);
-        let producing = Producing {
-            url: database.url.clone(),
-            sent: sent.clone(),
-            // Keys of its own: the order in which two producers commit is not that of their numbers.
-            keys: PRODUCERS * (options.keys / PRODUCERS).max(1),
-            producer,
-            count: per_producer,
-            pause,
-        };
-        aside.begin(async move {
-            if let Err(error) = producing.run().await {
-                eprintln!("a producer failed: {error:#}");
-            }
-        });
-    }
+    let sent = aside.run(load.insert(database.url.clone())).await??;
     seen.complete(PATIENCE).await?;
     let (p50_ms, p99_ms) = running.polls();
     running.stop().await;
-    let sent = std::mem::take(&mut *sent.lock());
     let name = if held { "snapshot-held" } else { "snapshot-free" };
     let measured = Measured::new(name, count, seen.verdict()?).latencies(between(&sent, &seen));
     let measured = spent.end(measured, database, aside.cpu()).await?;
@@ -157,26 +134,46 @@ async fn steady(stage: &Stage<'_>, database: &Database, held: bool) -> anyhow::R
     Ok([measured, poll])
 }
 
-struct Producing {
-    url: String,
-    sent: Sent,
-    keys: u64,
-    producer: u64,
-    count: u64,
-    pause: Duration,
+/// Inserts at a steady rate, each in a transaction of its own.
+#[derive(Clone, Copy)]
+pub struct Load {
+    rate: u64,
+    per_producer: u64,
+    /// Each producer has keys of its own: the order in which two of them commit is not that of their numbers.
+    pub keys: u64,
 }
 
-impl Producing {
-    async fn run(self) -> anyhow::Result<()> {
-        let mut app = PgConnection::connect(&self.url).await?;
-        let mut beat = tokio::time::interval(self.pause);
-        beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Burst);
-        for turn in 1..=self.count {
-            beat.tick().await;
-            let number = turn * PRODUCERS + self.producer;
-            self.sent.lock().insert(number, Instant::now());
+impl Load {
+    /// `count` and `keys` are rounded to what the producers can share.
+    pub fn new(rate: u64, count: u64, keys: u64) -> Self {
+        Self { rate, per_producer: (count / PRODUCERS).max(1), keys: PRODUCERS * (keys / PRODUCERS).max(1) }
+    }
+
+    pub fn count(self) -> u64 {
+        self.per_producer * PRODUCERS
+    }
+
+    /// Returns when each number was sent to the database.
+    pub async fn insert(self, url: String) -> anyhow::Result<HashMap<u64, Instant>> {
+        let apps = try_join_all((0..PRODUCERS).map(|_| PgConnection::connect(&url))).await?;
+        let start = tokio::time::Instant::now();
+        let sent = try_join_all(apps.into_iter().zip(0..).map(|(app, producer)| self.produce(app, producer, start)));
+        Ok(sent.await?.into_iter().flatten().collect())
+    }
+
+    async fn produce(
+        self,
+        mut app: PgConnection,
+        producer: u64,
+        start: tokio::time::Instant,
+    ) -> anyhow::Result<Vec<(u64, Instant)>> {
+        let mut sent = Vec::new();
+        for turn in 1..=self.per_producer {
+            let number = turn * PRODUCERS + producer;
+            tokio::time::sleep_until(start + Duration::from_micros(number * 1_000_000 / self.rate.max(1))).await;
+            sent.push((number, Instant::now()));
             insert(&mut app, number, self.keys).await?;
         }
-        Ok(())
+        Ok(sent)
     }
 }

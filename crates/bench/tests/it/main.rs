@@ -19,7 +19,7 @@ async fn small(suites: &[Suite], given: Given) -> Vec<Measured> {
         snapshot_seconds: 2,
         snapshot_rate: 400,
         given: Given { database_url: Some(server.url()), ..given },
-        others: Vec::new(),
+        ..Options::default()
     };
     let report = run(&options, |_| ()).await.unwrap_or_else(|error| panic!("{error:#}"));
     assert!(report.notes.iter().any(|note| note.contains("fsync")), "the server does not flush: {:?}", report.notes);

@@ -1,0 +1,123 @@
+//! A worker as a process of its own, as users run it. Its program may be another version than the one that measures.
+
+use std::{
+    net::{SocketAddr, TcpListener},
+    path::Path,
+    process::Stdio,
+    time::Duration,
+};
+
+use anyhow::{Context, bail, ensure};
+use serde_json::{Value, json};
+use tokio::{
+    io::AsyncWriteExt,
+    net::TcpStream,
+    process::{Child, Command},
+};
+
+use crate::{
+    cpu,
+    database::Database,
+    relay::{SOURCE, TOPIC, database_spec, object},
+};
+
+/// A program with the manifests of one Relay.
+pub struct Program<'a> {
+    path: &'a Path,
+    manifests: String,
+    data_port: SocketAddr,
+}
+
+impl<'a> Program<'a> {
+    /// Creates the tables of a Relay with one webhook source, and one route to all `receivers`.
+    pub async fn migrate(path: &'a Path, database: &Database, receivers: &[SocketAddr]) -> anyhow::Result<Self> {
+        let ports = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
+        let (data_port, management_port) = (ports[0].local_addr()?, ports[1].local_addr()?);
+        let names: Vec<String> = (0..receivers.len()).map(|index| format!("sink-{index}")).collect();
+        let relay = json!({
+            "database": database_spec(&database.url),
+            "routes": [{ "topics": [TOPIC], "destinations": names }],
+            "http": { "address": "127.0.0.1", "port": data_port.port(), "managementPort": management_port.port() },
+        });
+        let source = json!({
+            "relayRef": { "name": "bench" }, "http": { "path": "/bench" }, "topic": TOPIC, "idempotencyKeyPath": "$.id",
+        });
+        let mut objects = vec![
+            json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "bench" },
+                    "stringData": { "database": database.url } }),
+            object("Relay", "bench", relay),
+            object("Source", SOURCE, source),
+        ];
+        for (name, address) in names.iter().zip(receivers) {
+            objects.push(object("Destination", name, json!({ "http": { "url": format!("http://{address}/") } })));
+        }
+        let manifests = objects.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n");
+        let program = Self { path, manifests, data_port };
+        let status = program.spawn("migrate").await?.wait().await?;
+        ensure!(status.success(), "{} migrate exited with {status}", path.display());
+        Ok(program)
+    }
+
+    /// Starts a worker, without waiting for it.
+    pub async fn run(&self) -> anyhow::Result<Process> {
+        let child = self.spawn("run").await?;
+        Ok(Process { id: child.id().unwrap_or_default(), child, data_port: self.data_port })
+    }
+
+    async fn spawn(&self, command: &str) -> anyhow::Result<Child> {
+        let mut child = Command::new(self.path)
+            .args([command, "--file", "-", "--log", "error"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .kill_on_drop(true)
+            .spawn()
+            .with_context(|| format!("cannot start {}", self.path.display()))?;
+        let mut input = child.stdin.take().context("no standard input")?;
+        let written = input.write_all(self.manifests.as_bytes()).await;
+        written.with_context(|| format!("{} does not read manifests", self.path.display()))?;
+        Ok(child)
+    }
+}
+
+/// A running worker. It is killed when this is dropped.
+pub struct Process {
+    child: Child,
+    id: u32,
+    /// Where it receives webhooks.
+    pub data_port: SocketAddr,
+}
+
+impl Process {
+    /// Waits for `work`, which would never end without the worker.
+    pub async fn during<T>(&mut self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+        tokio::select! {
+            done = work => done,
+            status = self.child.wait() => bail!("the worker exited with {}", status?),
+        }
+    }
+
+    /// Waits until it has lanes and receives webhooks.
+    pub async fn ready(&mut self, database: &Database, patience: Duration) -> anyhow::Result<()> {
+        let data_port = self.data_port;
+        let ready = async {
+            let scopes = "SELECT count(DISTINCT scope) FROM queuebox_lane WHERE worker IS NOT NULL";
+            while database.count(scopes).await? < 2 || TcpStream::connect(data_port).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+            Ok(())
+        };
+        tokio::time::timeout(patience, self.during(ready)).await.context("the worker did not start")?
+    }
+
+    /// Its processor time so far.
+    pub fn cpu(&self) -> Option<Duration> {
+        cpu::of_process(self.id)
+    }
+
+    /// Its resident memory.
+    pub fn memory_bytes(&self) -> Option<u64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.id)).ok()?;
+        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+        Some(line.split_whitespace().next()?.parse::<u64>().ok()? * 1024)
+    }
+}

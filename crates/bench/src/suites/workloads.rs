@@ -1,0 +1,140 @@
+//! What users have, instead of one ideal backlog. The worker is a [process of its own](crate::process), and delivers by HTTP.
+
+use std::{
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, ensure};
+use sqlx::Executor;
+
+use super::{PATIENCE, Spent, Stage, Suite, inbox::CONNECTIONS, waiting, with_cost};
+use crate::{
+    database::Database,
+    process::{Process, Program},
+    relay::TOPIC,
+    report::Measured,
+    rows::Rows,
+    sink::Seen,
+    traffic::{self, Aside, Receiver},
+};
+
+/// Transactions per second in `steady`.
+const STEADY_RATE: u64 = 1_000;
+
+/// A receiver for messages whose key is their number modulo `keys`.
+async fn receiver(aside: &Aside, seen: &Arc<Seen>, keys: u64) -> anyhow::Result<SocketAddr> {
+    let seen = seen.clone();
+    Ok(Receiver::start_with(aside, move |body| seen.take_body(body, keys)).await?.address)
+}
+
+/// Waits until the outbox is empty, and adds the costs.
+async fn end(measured: Measured, spent: Spent, worker: &Process, database: &Database) -> anyhow::Result<Measured> {
+    let began = Instant::now();
+    while database.count("SELECT count(*) FROM outbox WHERE state = 'pending'").await? > 0 {
+        ensure!(began.elapsed() < PATIENCE, "messages were delivered but not marked as sent");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Ok(with_cost(measured, spent, database.cost().await?, worker.cpu(), Duration::ZERO))
+}
+
+/// `backlog` and its variants. `fan-out` counts deliveries, and has as many as the others.
+pub async fn backlog(stage: &Stage<'_>, suite: Suite, database: &Database) -> anyhow::Result<Measured> {
+    let destinations = if suite == Suite::FanOut { 3 } else { 1 };
+    let count = stage.options.messages.div_ceil(destinations);
+    let keys = match suite {
+        Suite::UniqueKeys => count,
+        Suite::NoKey => 0,
+        _ => stage.options.keys,
+    };
+    let aside = Aside::start()?;
+    let (mut all, mut addresses) = (Vec::new(), Vec::new());
+    for _ in 0..destinations {
+        let seen = Seen::new(count, false);
+        addresses.push(receiver(&aside, &seen, keys).await?);
+        all.push(seen);
+    }
+    let program = Program::migrate(&stage.options.program, database, &addresses).await?;
+    database.fill(Rows { table: "outbox", count, keys, key_prefix: "k", topic: TOPIC }).await?;
+    let spent = Spent { before: database.cost().await?, own: Some(Duration::ZERO) };
+    let mut worker = program.run().await?;
+    let mut spans = Vec::new();
+    for seen in &all {
+        worker.during(seen.complete(PATIENCE)).await?;
+        spans.push(seen.span()?);
+    }
+    let (first, last) = spans.into_iter().reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))).context("no destination")?;
+    end(Measured::new(suite.name(), count * destinations, last - first), spent, &worker, database).await
+}
+
+/// Webhooks through inbox and outbox, from the first request to the last delivery.
+pub async fn forward(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Measured> {
+    let (aside, count) = (Aside::start()?, stage.options.messages);
+    let seen = Seen::new(count, false);
+    let program = Program::migrate(&stage.options.program, database, &[receiver(&aside, &seen, 0).await?]).await?;
+    let mut worker = program.run().await?;
+    worker.ready(database, PATIENCE).await?;
+    let spent = Spent { before: database.cost().await?, own: worker.cpu() };
+    let started = Instant::now();
+    let took = aside.run(traffic::send(worker.data_port, "/inbox/bench", count, CONNECTIONS)).await??;
+    worker.during(seen.complete(PATIENCE)).await?;
+    let measured = Measured::new(Suite::Forward.name(), count, seen.span()?.1 - started).latencies(took);
+    end(measured, spent, &worker, database).await
+}
+
+/// One message per transaction at a fixed rate: first into a table without QueueBox, then through the outbox.
+pub async fn steady(stage: &mut Stage<'_>, database: &Database) -> anyhow::Result<Vec<Measured>> {
+    database.require_postgres()?;
+    let load = waiting::Load::new(STEADY_RATE, stage.options.messages_few, stage.options.keys);
+    let aside = Aside::start()?;
+    let bare = stage.database().await?;
+    let without_worker = steady_bare(load, &aside, &bare).await;
+    bare.drop().await;
+    let without_worker = without_worker?;
+
+    let seen = Seen::new(load.count(), true);
+    let address = receiver(&aside, &seen, load.keys).await?;
+    let program = Program::migrate(&stage.options.program, database, &[address]).await?;
+    let mut worker = program.run().await?;
+    worker.ready(database, PATIENCE).await?;
+    let spent = Spent { before: database.cost().await?, own: worker.cpu() };
+    let sent = aside.run(load.insert(database.url.clone())).await??;
+    worker.during(seen.complete(PATIENCE)).await?;
+    let measured = Measured::new(Suite::Steady.name(), load.count(), seen.verdict()?);
+    let measured = measured.latencies(waiting::between(&sent, &seen));
+    Ok(vec![without_worker, end(measured, spent, &worker, database).await?])
+}
+
+async fn steady_bare(load: waiting::Load, aside: &Aside, database: &Database) -> anyhow::Result<Measured> {
+    let table = "CREATE TABLE outbox (id bigserial PRIMARY KEY, topic text, key text, payload jsonb)";
+    database.connect().await?.execute(table).await?;
+    let spent = Spent { before: database.cost().await?, own: None };
+    let started = Instant::now();
+    aside.run(load.insert(database.url.clone())).await??;
+    spent.end(Measured::new("steady-bare", load.count(), started.elapsed()), database, Duration::ZERO).await
+}
+
+/// A worker without messages. It has as long to come to rest as it is watched afterwards.
+pub async fn idle(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Measured> {
+    database.require_postgres()?;
+    let aside = Aside::start()?;
+    let program = Program::migrate(&stage.options.program, database, &[Receiver::start(&aside).await?.address]).await?;
+    let mut worker = program.run().await?;
+    worker.ready(database, PATIENCE).await?;
+    let length = Duration::from_secs(stage.options.idle_seconds);
+    let watch = async {
+        tokio::time::sleep(length).await;
+        let (before, _) = database.activity().await?;
+        tokio::time::sleep(length).await;
+        let (after, connections) = database.activity().await?;
+        Ok((after.saturating_sub(before), connections))
+    };
+    let (transactions, connections) = worker.during(watch).await?;
+    Ok(Measured {
+        transactions_per_second: Some(f64::from(u32::try_from(transactions)?) / length.as_secs_f64()),
+        connections: Some(connections),
+        memory_bytes: worker.memory_bytes(),
+        ..Measured::new(Suite::Idle.name(), 0, length)
+    })
+}
