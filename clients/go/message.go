@@ -3,6 +3,7 @@ package queuebox
 import (
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -22,6 +23,18 @@ type Message struct {
 	CreatedAt   time.Time
 	// Attempt is the number of failed attempts so far.
 	Attempt int
+}
+
+// Bytes returns the payload of a message whose Source has "payloadFormat: Bytes", and its content type. A tombstone has nil.
+func (m Message) Bytes() (payload []byte, contentType string, err error) {
+	var stored struct {
+		PayloadBase64 json.RawMessage
+		ContentType   string
+	}
+	if json.Unmarshal(m.Payload, &stored) != nil || json.Unmarshal(stored.PayloadBase64, &payload) != nil {
+		return nil, "", errors.New("queuebox: the payload is JSON: set payloadFormat of the Source to Bytes")
+	}
+	return payload, stored.ContentType, nil
 }
 
 // claimedRow is a message as it comes from the database, and what the worker needs to know about it.

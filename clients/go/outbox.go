@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// OutboxMessage is a message for the outbox. Topic and Payload are required.
+// OutboxMessage is a message for the outbox. It needs a Topic, and one of Payload, PayloadBytes and Tombstone.
 type OutboxMessage struct {
 	// Dialect is the kind of the database. Only MySQL (also for MariaDB) and SQLServer must be set.
 	Dialect Dialect
@@ -23,6 +23,11 @@ type OutboxMessage struct {
 	Topic string
 	// Payload is anything that can be marshalled to JSON. Text that is JSON already is a json.RawMessage.
 	Payload any
+	// PayloadBytes are sent unchanged, if ContentType is set. That is their type, such as "application/x-protobuf".
+	PayloadBytes []byte
+	ContentType  string
+	// Tombstone makes a message without a payload, which deletes its key from a compacted Kafka topic.
+	Tombstone bool
 	// Messages with the same Key are delivered in order.
 	Key     string
 	Headers map[string]string
@@ -67,6 +72,13 @@ func Publish(ctx context.Context, tx Execer, message OutboxMessage) (string, err
 	if message.Topic == "" {
 		return "", errors.New("queuebox: Topic: required")
 	}
+	hasBytes := message.ContentType != ""
+	if message.PayloadBytes != nil && !hasBytes {
+		return "", errors.New("queuebox: ContentType: required with PayloadBytes")
+	}
+	if hasBytes && message.Tombstone || message.Payload != nil && (hasBytes || message.Tombstone) {
+		return "", errors.New("queuebox: Payload: set only one of Payload, PayloadBytes with ContentType, and Tombstone")
+	}
 	payload, err := json.Marshal(message.Payload)
 	if err != nil {
 		return "", fmt.Errorf("queuebox: Payload: %w", err)
@@ -104,9 +116,23 @@ func Publish(ctx context.Context, tx Execer, message OutboxMessage) (string, err
 	if message.TraceParent != "" {
 		add("trace_parent", message.TraceParent)
 	}
+	if hasBytes {
+		add("content_type", message.ContentType)
+	}
+	if len(message.PayloadBytes) > 0 {
+		add("payload_bytes", message.PayloadBytes)
+	}
 	places := make([]string, len(columns))
 	for i := range places {
 		places[i] = placeholder(message.Dialect, i+1)
+	}
+	if len(message.PayloadBytes) == 0 && (hasBytes || message.Tombstone) {
+		// Some drivers would send an empty slice as NULL.
+		empty := "''"
+		if message.Dialect == SQLServer {
+			empty = "0x"
+		}
+		columns, places = append(columns, "payload_bytes"), append(places, empty)
 	}
 	insert := fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s)", table, strings.Join(columns, ", "), strings.Join(places, ", "))
 	if _, err := tx.ExecContext(ctx, insert, values...); err != nil {

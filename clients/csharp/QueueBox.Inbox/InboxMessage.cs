@@ -40,6 +40,19 @@ public sealed record InboxMessage
     /// <summary>Failed attempts so far.</summary>
     public int Attempt { get; init; }
 
+    /// <summary>The payload of a message whose Source has <c>payloadFormat: Bytes</c>.</summary>
+    /// <exception cref="InvalidOperationException">The Source stores JSON.</exception>
+    public BinaryPayload ReadBytes()
+    {
+        if (Payload.ValueKind != JsonValueKind.Object || !Payload.TryGetProperty("payloadBase64", out var bytes))
+        {
+            throw new InvalidOperationException("the payload is JSON: set payloadFormat of the Source to Bytes");
+        }
+        return new BinaryPayload(
+            bytes.ValueKind == JsonValueKind.Null ? null : bytes.GetBytesFromBase64(),
+            Payload.TryGetProperty("contentType", out var contentType) ? contentType.GetString() : null);
+    }
+
     /// <summary>Converts the payload.</summary>
     /// <param name="options">Default <see cref="JsonSerializerOptions.Web"/>, which ignores the case of names.</param>
     /// <exception cref="JsonException">The payload is null, or does not fit <typeparamref name="T"/>.</exception>

@@ -26,6 +26,11 @@ public static class Outbox
         {
             throw new ArgumentException("Payload: required");
         }
+        var binary = message.Payload as BinaryPayload;
+        if (binary is { Bytes: not null, ContentType: null or "" })
+        {
+            throw new ArgumentException("ContentType: required with Bytes");
+        }
         var connection = transaction.ConnectionIfOpen()
             ?? throw new InvalidOperationException("the transaction has ended: publish before you commit");
         var dialect = Dialects.Resolve(message.Dialect, connection);
@@ -42,7 +47,9 @@ public static class Outbox
         [
             ("id", "uuid", id.ToString()),
             ("topic", "text", message.Topic),
-            ("payload", "jsonb", JsonSerializer.Serialize(message.Payload, JsonSerializerOptions.Web)),
+            ("payload", "jsonb", binary is null ? JsonSerializer.Serialize(message.Payload, JsonSerializerOptions.Web) : "null"),
+            ("payload_bytes", "bytea", binary is null ? null : binary.Bytes ?? []),
+            ("content_type", "text", binary?.Bytes is null ? null : binary.ContentType),
             ("key", "text", message.Key),
             ("headers", "jsonb", message.Headers is null ? null : JsonSerializer.Serialize(message.Headers)),
             ("scheduled_at", "timestamptz", message.ScheduledAt?.UtcDateTime.ToString(time, CultureInfo.InvariantCulture)),

@@ -4,7 +4,7 @@ namespace QueueBox.Inbox;
 /// <param name="Topic">What happened, in up to 255 characters. Routes match it.</param>
 /// <param name="Payload">
 /// Is written as JSON with names in camel case. A string becomes a JSON string. For text that is JSON already, or for other
-/// serializer options, pass a <see cref="System.Text.Json.JsonElement"/>.
+/// serializer options, pass a <see cref="System.Text.Json.JsonElement"/>. A <see cref="BinaryPayload"/> is sent unchanged.
 /// </param>
 public sealed record OutboxMessage(string Topic, object Payload)
 {

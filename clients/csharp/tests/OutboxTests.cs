@@ -63,5 +63,19 @@ internal static class OutboxTests
         Equal(["", "00-1-1-01"], await Column("trace_parent"));
         var time = $"2030-01-02T03:04:05.678000{(database.Dialect == Dialect.MySql ? "" : "Z")}";
         Equal(["order.paid"], await database.TextsAsync($"SELECT topic FROM outbox WHERE scheduled_at = '{time}'"));
+
+        await using var binary = await connection.BeginTransactionAsync();
+        await ThrowsAsync<ArgumentException>("ContentType: required", () => binary.PublishAsync(new("t", new BinaryPayload([1], null))));
+        await binary.PublishAsync(new("bytes", new BinaryPayload([8, 0, 255], "avro/binary")));
+        await binary.PublishAsync(new("tombstone", BinaryPayload.Tombstone));
+        await binary.CommitAsync();
+        var bytes = database.Dialect == Dialect.PostgreSql ? @"'\x0800ff'" : "X'0800ff'";
+        Equal(["bytes"], await database.TextsAsync($"SELECT topic FROM outbox WHERE payload_bytes = {bytes} AND content_type = 'avro/binary'"));
+        Equal(["tombstone"], await database.TextsAsync("SELECT topic FROM outbox WHERE length(payload_bytes) = 0 AND content_type IS NULL"));
+
+        static BinaryPayload Read(string json) => new InboxMessage { Payload = JsonElement.Parse(json) }.ReadBytes();
+        var received = Read("""{"contentType": "avro/binary", "payloadBase64": "CAD/"}""");
+        Equal(("0800FF", "avro/binary"), (Convert.ToHexString(received.Bytes!), received.ContentType));
+        Equal(BinaryPayload.Tombstone, Read("""{"contentType": null, "payloadBase64": null}"""));
     }
 }

@@ -26,6 +26,7 @@ func TestEveryDatabase(t *testing.T) {
 		"9 handlers that outlast the grace are cancelled and no attempt counted": stopCancels,
 		"11 an idle worker looks into the inbox once per interval":               idle,
 		"13 a message is published with the transaction or not at all":           publish,
+		"13 bytes and tombstones are published and read":                         publishBytes,
 	}
 	for name, test := range tests {
 		for _, dialect := range []queuebox.Dialect{queuebox.PostgreSQL, queuebox.SQLite, queuebox.MySQL} {
@@ -261,4 +262,36 @@ func TestABadOptionIsAnErrorThatNamesIt(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+func publishBytes(t *testing.T, d *database) {
+	tx, err := d.connect().Begin()
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := func(message queuebox.OutboxMessage) error {
+		message.Dialect = d.dialect
+		_, err := queuebox.Publish(context.Background(), tx, message)
+		return err
+	}
+	payload := []byte{8, 0, 255}
+	equal(t, "bytes", write(queuebox.OutboxMessage{Topic: "bytes", PayloadBytes: payload, ContentType: "avro/binary"}), nil)
+	equal(t, "tombstone", write(queuebox.OutboxMessage{Topic: "tombstone", Tombstone: true}), nil)
+	equal(t, "without a content type", write(queuebox.OutboxMessage{Topic: "t", PayloadBytes: payload}) != nil, true)
+	equal(t, "two payloads", write(queuebox.OutboxMessage{Topic: "t", Payload: 1, Tombstone: true}) != nil, true)
+	equal(t, "commit", tx.Commit(), nil)
+	literal := "X'0800ff'"
+	if d.dialect == queuebox.PostgreSQL {
+		literal = `'\x0800ff'`
+	}
+	equal(t, "bytes", d.text("SELECT topic FROM outbox WHERE content_type = 'avro/binary' AND payload_bytes = "+literal), "bytes")
+	equal(t, "tombstone", d.text("SELECT topic FROM outbox WHERE content_type IS NULL AND length(payload_bytes) = 0"), "tombstone")
+
+	read := func(stored string) []any {
+		bytes, contentType, err := queuebox.Message{Payload: []byte(stored)}.Bytes()
+		return []any{bytes, contentType, err != nil}
+	}
+	equal(t, "received", read(`{"contentType": "avro/binary", "payloadBase64": "CAD/"}`), []any{payload, "avro/binary", false})
+	equal(t, "received tombstone", read(`{"contentType": null, "payloadBase64": null}`), []any{[]byte(nil), "", false})
+	equal(t, "received JSON", read(`{"order": 7}`), []any{[]byte(nil), "", true})
 }

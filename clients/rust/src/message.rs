@@ -3,6 +3,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -43,6 +44,21 @@ impl Message {
     /// When the payload does not fit `T`.
     pub fn json<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
         serde_json::from_str(&self.payload)
+    }
+
+    /// Reads the payload of a message whose Source has `payloadFormat: Bytes`. Returns the bytes, which a Kafka tombstone
+    /// lacks, and their content type.
+    ///
+    /// # Errors
+    /// When the Source stores JSON.
+    pub fn bytes(&self) -> Result<(Option<Vec<u8>>, Option<String>), BoxError> {
+        let stored: Value = self.json()?;
+        let bytes = match stored.get("payloadBase64") {
+            Some(Value::String(text)) => Some(BASE64.decode(text)?),
+            Some(Value::Null) => None,
+            _ => return Err("the payload is JSON: set payloadFormat of the Source to Bytes".into()),
+        };
+        Ok((bytes, stored["contentType"].as_str().map(str::to_owned)))
     }
 
     pub(crate) fn read(row: ClaimedMessage) -> Result<Self, BoxError> {
@@ -87,5 +103,19 @@ impl Default for Message {
             created_at: UNIX_EPOCH,
             attempt: 0,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_are_decoded_and_json_is_no_bytes() {
+        let read = |payload: &str| Message { payload: payload.to_owned(), ..Message::default() }.bytes().ok();
+        let avro = r#"{"contentType": "avro/binary", "payloadBase64": "CAD/"}"#;
+        assert_eq!(read(avro), Some((Some(vec![8, 0, 255]), Some("avro/binary".to_owned()))));
+        assert_eq!(read(r#"{"contentType": null, "payloadBase64": null}"#), Some((None, None)));
+        assert_eq!(read(r#"{"order": 7}"#), None);
     }
 }

@@ -19,6 +19,8 @@ use crate::{
 pub struct OutboxMessage<P> {
     topic: String,
     payload: P,
+    bytes: Option<Vec<u8>>,
+    content_type: Option<String>,
     key: Option<String>,
     headers: BTreeMap<String, String>,
     scheduled_at: Option<SystemTime>,
@@ -28,12 +30,29 @@ pub struct OutboxMessage<P> {
     schema: Option<String>,
 }
 
+impl OutboxMessage<()> {
+    /// A message whose payload is sent unchanged, with a content type such as `application/x-protobuf`.
+    pub fn bytes(topic: impl Into<String>, payload: impl Into<Vec<u8>>, content_type: impl Into<String>) -> Self {
+        // Empty bytes without a content type would be a tombstone.
+        let content_type = Some(content_type.into()).filter(|text| !text.is_empty());
+        let content_type = content_type.unwrap_or_else(|| "application/octet-stream".to_owned());
+        Self { bytes: Some(payload.into()), content_type: Some(content_type), ..Self::new(topic, ()) }
+    }
+
+    /// A message without a payload, which deletes its key from a compacted Kafka topic.
+    pub fn tombstone(topic: impl Into<String>) -> Self {
+        Self { bytes: Some(Vec::new()), ..Self::new(topic, ()) }
+    }
+}
+
 impl<P: Serialize> OutboxMessage<P> {
     /// A message with a topic of up to 255 characters, which routes match. The payload is written as JSON.
     pub fn new(topic: impl Into<String>, payload: P) -> Self {
         Self {
             topic: topic.into(),
             payload,
+            bytes: None,
+            content_type: None,
             key: None,
             headers: BTreeMap::new(),
             scheduled_at: None,
@@ -106,19 +125,32 @@ impl<P: Serialize> OutboxMessage<P> {
             ("max_attempts", "bigint", self.max_attempts.map(|attempts| Value::Integer(attempts.into()))),
             ("id", "uuid", Some(Value::Text(id.clone()))),
             ("trace_parent", "text", self.trace_parent.map(Value::Text)),
+            ("content_type", "text", self.content_type.map(Value::Text)),
+            ("payload_bytes", "bytea", self.bytes.as_deref().map(hex).map(Value::Text)),
         ];
         let (mut names, mut places, mut values) = (Vec::new(), Vec::new(), Vec::new());
         for (name, kind, value) in columns {
             let Some(value) = value else { continue };
             values.push(value);
             let place = dialect.parameter(values.len());
-            places.push(if dialect == Dialect::PostgreSql { format!("CAST({place} AS {kind})") } else { place });
+            places.push(match (dialect, kind) {
+                (Dialect::PostgreSql, "bytea") => format!("decode({place}, 'hex')"),
+                (Dialect::PostgreSql, _) => format!("CAST({place} AS {kind})"),
+                (_, "bytea") => format!("unhex({place})"),
+                _ => place,
+            });
             // MySQL reserves the name "key".
             names.push(if dialect == Dialect::MySql { format!("`{name}`") } else { name.to_owned() });
         }
         let (names, places) = (names.join(", "), places.join(", "));
         Ok((Statement { sql: format!("INSERT INTO {outbox} ({names}) VALUES ({places})"), values }, id))
     }
+}
+
+/// Drivers only have to bind texts and integers.
+fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
 }
 
 /// Writes a message to the outbox in your open transaction and returns its id. QueueBox delivers it after you have committed.

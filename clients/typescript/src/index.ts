@@ -1,9 +1,10 @@
+export { type BinaryPayload, bytesOf } from "./bytes.js";
 export type { InboxDatabase } from "./database.js";
 export { fromDrizzle } from "./drizzle.js";
 export { fromKnex } from "./knex.js";
 export { fromMssql } from "./mssql.js";
 export { fromMysql, type MysqlConnection } from "./mysql.js";
-export { type OutboxMessage, type OutboxTransaction, publish } from "./outbox.js";
+export { type BinaryOutboxMessage, type OutboxMessage, type OutboxTombstone, type OutboxTransaction, publish } from "./outbox.js";
 export { fromPg, type PgClient } from "./pg.js";
 export { fromPostgres } from "./postgres.js";
 export { fromPrisma } from "./prisma.js";

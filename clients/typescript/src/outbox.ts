@@ -32,6 +32,20 @@ export interface OutboxMessage {
   schema?: string;
 }
 
+/** A message whose payload is sent unchanged. */
+export interface BinaryOutboxMessage extends Omit<OutboxMessage, "payload"> {
+  payloadBytes: Uint8Array;
+  /** Such as `application/x-protobuf`. */
+  contentType: string;
+}
+
+/** A message without a payload, which deletes its key from a compacted Kafka topic. */
+export interface OutboxTombstone extends Omit<OutboxMessage, "payload"> {
+  tombstone: true;
+}
+
+type AnyMessage = OutboxMessage | BinaryOutboxMessage | OutboxTombstone;
+
 /** An open transaction of `pg`, postgres.js, `mysql2/promise`, `node:sqlite`, `mssql`, Prisma, Drizzle or Knex. */
 export type OutboxTransaction =
   | PgClient
@@ -44,11 +58,10 @@ export type OutboxTransaction =
   | KnexClient;
 
 /** Writes a message to the outbox in your open transaction and returns its id. QueueBox delivers it after you have committed. */
-export async function publish(tx: OutboxTransaction, message: OutboxMessage): Promise<string> {
+export async function publish(tx: OutboxTransaction, message: AnyMessage): Promise<string> {
   const { dialect, execute, needsCasts } = writerOf(tx);
   if (!message.topic) throw new TypeError("topic: required");
-  const payload = JSON.stringify(message.payload);
-  if (payload === undefined) throw new TypeError("payload: required, and must be writable as JSON");
+  const content = contentOf(message);
   // An application may only insert, so it cannot ask the database for the id.
   const id = message.id ?? newId();
   // SQLite compares times as text, with six decimals.
@@ -57,20 +70,49 @@ export async function publish(tx: OutboxTransaction, message: OutboxMessage): Pr
   const columns = Object.entries({
     id,
     topic: message.topic,
-    payload,
+    ...content,
     key: message.key,
     headers: message.headers && JSON.stringify(message.headers),
     scheduled_at: hasZone ? time : time?.replace("T", " ").replace("Z", ""),
     max_attempts: message.maxAttempts,
     trace_parent: message.traceParent,
   }).filter((column): column is [string, Value] => column[1] !== undefined);
-  const places = columns.map(([name]) => (needsCasts && TYPES[name] ? `CAST(CAST(? AS text) AS ${TYPES[name]})` : "?"));
+  const places = columns.map(([name]) => {
+    if (name === "payload_bytes") return FROM_HEX[dialect];
+    return needsCasts && TYPES[name] ? `CAST(CAST(? AS text) AS ${TYPES[name]})` : "?";
+  });
   // The column "key" has a name that MySQL and SQL Server reserve.
   const names = columns.map(([name]) => (dialect === "mysql" ? `\`${name}\`` : dialect === "sqlserver" ? `[${name}]` : name));
   const sql = `INSERT INTO ${tableName(dialect, message.schema, "outbox")} (${names}) VALUES (${places})`;
   await execute(sql, columns.map(([, value]) => value));
   return id;
 }
+
+/** The columns of the payload. Only messages that need the newer ones name them. */
+function contentOf(message: AnyMessage): Record<string, string | undefined> {
+  const given: Partial<OutboxMessage & BinaryOutboxMessage & OutboxTombstone> = message;
+  const { payload, payloadBytes, contentType, tombstone } = given;
+  if (payloadBytes === undefined && !tombstone) {
+    const text = JSON.stringify(payload);
+    if (text === undefined) throw new TypeError("payload: required, and must be writable as JSON");
+    return { payload: text };
+  }
+  if (payload !== undefined || (tombstone && payloadBytes !== undefined)) {
+    throw new TypeError("payload: set only one of payload, payloadBytes and tombstone");
+  }
+  if (tombstone) return { payload: "null", payload_bytes: "" };
+  if (!(payloadBytes instanceof Uint8Array)) throw new TypeError("payloadBytes: must be a Uint8Array");
+  if (!contentType) throw new TypeError("contentType: required with payloadBytes");
+  return { payload: "null", payload_bytes: Buffer.from(payloadBytes).toString("hex"), content_type: contentType };
+}
+
+/** Bytes travel as hex: drivers differ in the type that they want for them, and some take an empty value for NULL. */
+const FROM_HEX: Record<Dialect, string> = {
+  postgresql: "decode(CAST(? AS text), 'hex')",
+  mysql: "UNHEX(?)",
+  sqlite: "unhex(?)",
+  sqlserver: "CONVERT(VARBINARY(MAX), CONVERT(VARCHAR(MAX), ?), 2)",
+};
 
 /** The types on PostgreSQL. A driver that knows that a parameter is JSON would encode its text once more. */
 const TYPES: Record<string, string> = { id: "uuid", payload: "jsonb", headers: "jsonb", scheduled_at: "timestamptz" };

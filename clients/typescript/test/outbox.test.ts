@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 
-import { publish } from "@alternayte/queuebox-inbox";
+import { bytesOf, publish } from "@alternayte/queuebox-inbox";
 import mysql from "mysql2/promise";
 import pg from "pg";
 
@@ -61,6 +61,16 @@ for (const [kind, open] of Object.entries(databases)) {
       (({ payload, headers, ...others }) => others)(message),
     );
     assert.deepEqual([json(payload), json(headers)], [message.payload, message.headers]);
+
+    await run("BEGIN");
+    await publish(tx, { topic: "binary", payloadBytes: Uint8Array.of(8, 0, 255), contentType: "avro/binary" });
+    await publish(tx, { topic: "binary", tombstone: true });
+    await run("COMMIT");
+    const binary = await database.sql("SELECT * FROM outbox WHERE topic = 'binary' ORDER BY sequence");
+    assert.deepEqual(
+      binary.map((row) => [[...row.payload_bytes], row.content_type]),
+      [[[8, 0, 255], "avro/binary"], [[], null]],
+    );
   });
 }
 
@@ -68,5 +78,15 @@ test("a message without topic, payload or transaction is refused before any SQL"
   const tx = { query: () => assert.fail("no SQL") };
   await assert.rejects(publish(tx, { topic: "", payload: 1 }), /^TypeError: topic: required/);
   await assert.rejects(publish(tx, { topic: "order", payload: undefined }), /^TypeError: payload: required/);
+  const payloadBytes = Uint8Array.of(1);
+  await assert.rejects(publish(tx, { topic: "order", payloadBytes, contentType: "" }), /^TypeError: contentType: required/);
+  await assert.rejects(publish(tx, { topic: "order", payload: 1, tombstone: true }), /^TypeError: payload: set only one/);
   await assert.rejects(publish(new pg.Pool(), { topic: "order", payload: 1 }), /^TypeError: tx: a pool has no transaction/);
+});
+
+test("received bytes are decoded, and JSON is no bytes", () => {
+  const avro = bytesOf({ payload: { contentType: "avro/binary", payloadBase64: "CAD/" } });
+  assert.deepEqual(avro, { bytes: Buffer.of(8, 0, 255), contentType: "avro/binary" });
+  assert.deepEqual(bytesOf({ payload: { contentType: null, payloadBase64: null } }), { bytes: null, contentType: null });
+  assert.throws(() => bytesOf({ payload: { order: 7 } }), /payloadFormat/);
 });

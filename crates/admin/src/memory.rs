@@ -14,9 +14,10 @@ use queuebox_core::{
     message::{Consumption, State},
     ports::{
         MessageHistory, Pauses, Scope,
-        history::{Direction, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
+        history::{Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
         outbox::PruneRule,
         pauses::Pause,
+        undelivered::{Undelivered, UndeliveredFilter},
     },
 };
 
@@ -86,7 +87,15 @@ impl Memory {
     }
 
     pub fn add(&self, table: Scope, row: HistoryRow) {
-        let entry = HistoryEntry { row, payload: r#"{"n":1.10}"#.to_owned(), headers: "{}".to_owned() };
+        let entry = HistoryEntry {
+            row,
+            payload: r#"{"n":1.10}"#.to_owned(),
+            format: Default::default(),
+            bytes: Default::default(),
+            headers: "{}".to_owned(),
+            trace_parent: None,
+            failed_attempts: None,
+        };
         self.rows.lock().unwrap().push((table, entry));
     }
 
@@ -117,6 +126,7 @@ fn meets(filter: &HistoryFilter, row: &HistoryRow) -> bool {
         && any(&filter.topics, row.topic.as_ref())
         && any(&filter.sources, row.source.as_ref())
         && same(filter.key.as_ref(), row.key.as_ref())
+        && same(filter.idempotency_key.as_ref(), row.idempotency_key.as_ref())
         && same(filter.event_type.as_ref(), row.event_type.as_ref())
         && same(filter.consumption.as_ref(), row.consumption.as_ref())
         && same(filter.parent_id.as_ref(), row.parent_id.as_ref())
@@ -226,6 +236,32 @@ impl MessageHistory for Memory {
             !goes
         });
         Ok(gone)
+    }
+
+    async fn edit(&self, table: Scope, id: Uuid, edit: Edit<'_>) -> Result<bool, Fault> {
+        let mut rows = self.rows.lock().unwrap();
+        let Some(at) = rows.iter().position(|(of, entry)| *of == table && entry.row.id == id) else { return Ok(false) };
+        let entry = &mut rows[at].1;
+        let is_scheduled =
+            entry.row.attempt == 0 && entry.row.scheduled_at_us > jiff::Timestamp::now().as_microsecond();
+        match (edit, entry.row.state) {
+            (Edit::Correct { payload, headers }, State::Dead) => {
+                entry.payload = payload.unwrap_or(&entry.payload).to_owned();
+                entry.headers = headers.unwrap_or(&entry.headers).to_owned();
+            }
+            (Edit::Cancel, State::Pending) if is_scheduled => drop(rows.remove(at)),
+            (Edit::DeleteParent, State::Sent) => drop(rows.remove(at)),
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    async fn erase(&self, _: Scope, _: &[Uuid], _: &str) -> Result<(), Fault> {
+        unreachable!("only real databases erase and count")
+    }
+
+    async fn undelivered(&self, _: Scope, _: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {
+        unreachable!("only real databases erase and count")
     }
 
     async fn prune(&self, _: Scope, _: State, _: PruneRule, _: u32) -> Result<Pruned, Fault> {

@@ -158,6 +158,10 @@ pub(crate) fn source_rules() -> Rules {
             "a pull Source must not have a topic",
         ))
         .and(rule("!has(self.scheduledAtHeader) || has(self.initialDelay)", "scheduledAtHeader requires initialDelay"))
+        .and(rule(
+            "!has(self.payloadFormat) || self.payloadFormat != 'Bytes' || !has(self.transform)",
+            "transform needs JSON, but payloadFormat is Bytes",
+        ))
 }
 
 pub(crate) fn destination_rules() -> Rules {

@@ -143,6 +143,7 @@ pub fn delivery(n: usize) -> Delivery {
         aggregate_type: Some("order".into()),
         payload: Bytes::from(format!(r#"{{"n":{n}}}"#)),
         data: None,
+        format: Default::default(),
         headers: vec![("x-tenant".into(), "a".into())],
         attempt: 0,
         scheduled_at: 0,

@@ -16,10 +16,19 @@ pub trait Dialect: Debug + Send + Sync {
     /// The parameter with this number, from 1 on.
     fn parameter(&self, number: usize) -> String;
 
+    /// These bytes as a value of a binary column.
+    fn bytes(&self, bytes: &[u8]) -> String {
+        format!("X'{}'", hex(bytes))
+    }
+
     /// The name of a table or column in quotes.
     fn quoted(&self, name: &str) -> String {
         format!("\"{name}\"")
     }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// PostgreSQL.
@@ -27,6 +36,10 @@ pub trait Dialect: Debug + Send + Sync {
 pub struct PostgresDialect;
 
 impl Dialect for PostgresDialect {
+    fn bytes(&self, bytes: &[u8]) -> String {
+        format!("decode('{}', 'hex')", hex(bytes))
+    }
+
     fn now_plus(&self, us: i64) -> String {
         format!("(now() + {us} * interval '1 microsecond')")
     }
@@ -93,6 +106,10 @@ impl SqlServerDialect {
 }
 
 impl Dialect for SqlServerDialect {
+    fn bytes(&self, bytes: &[u8]) -> String {
+        format!("0x{}", hex(bytes))
+    }
+
     fn now_plus(&self, us: i64) -> String {
         // The number of DATEADD is an INT.
         let (seconds, rest) = (us.div_euclid(1_000_000), us.rem_euclid(1_000_000));

@@ -77,6 +77,9 @@ pub const EXPANDED: &str = "expanded: the rows for its destinations have its id 
 /// How [`EXPANDED`] begins, for statements.
 pub const EXPANDED_PREFIX: &str = "expanded:";
 
+/// The `destination` of a row that a route has dropped. It is not a valid name of a Destination.
+pub const DROPPED: &str = "(dropped)";
+
 /// Why a row is dead: the word before the colon in `last_error` (contract 3.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum DeadCode {
@@ -84,6 +87,8 @@ pub enum DeadCode {
     Attempts,
     /// No route matches.
     NoRoute,
+    /// The condition of a route could not be evaluated.
+    Condition,
     /// A transform with `onError: Dead` failed.
     Transform,
     /// This message can never be taken.
@@ -112,9 +117,10 @@ pub enum DeadCode {
 
 impl DeadCode {
     /// Every code, in the order of the contract.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Attempts,
         Self::NoRoute,
+        Self::Condition,
         Self::Transform,
         Self::Refused,
         Self::Crashes,
@@ -134,6 +140,7 @@ impl DeadCode {
         match self {
             Self::Attempts => "attempts",
             Self::NoRoute => "no_route",
+            Self::Condition => "condition",
             Self::Transform => "transform",
             Self::Refused => "refused",
             Self::Crashes => "crashes",
@@ -158,12 +165,66 @@ impl DeadCode {
 /// A payload as read, within the bounds of the read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
-    /// The JSON text as the database returns it.
+    /// JSON text as the database returns it, or bytes: see [`Format`].
     Loaded(Bytes),
+    /// SQL's NULL, which only tables of applications allow.
+    Null,
     /// Larger than `maxPayloadSize`: never loaded. Its size in bytes.
     TooLarge(u64),
-    /// The row cannot be sent as it is stored. Why, such as "the payload is NULL".
+    /// The row cannot be sent as it is stored. Why, such as "the topic is NULL".
     Unreadable(String),
+}
+
+/// The content type of bytes about which nothing is known.
+pub const OCTET_STREAM: &str = "application/octet-stream";
+
+/// What the bytes of a payload are.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Format {
+    /// JSON text, from the column `payload`.
+    #[default]
+    Json,
+    /// Bytes that are sent unchanged, with their content type if the message has one.
+    Bytes(Option<String>),
+    /// The message has no payload, so its bytes are empty. Kafka calls that a tombstone.
+    Absent,
+}
+
+impl Format {
+    /// The message's own content type.
+    pub fn content_type(&self) -> Option<&str> {
+        if let Self::Bytes(content_type) = self { content_type.as_deref() } else { None }
+    }
+
+    /// The content type to send. `configured` is that of the destination, if it has one.
+    pub fn sent_as<'a>(&'a self, configured: Option<&'a str>) -> Option<&'a str> {
+        match self {
+            Self::Json => Some(configured.unwrap_or("application/json")),
+            Self::Bytes(own) => Some(own.as_deref().or(configured).unwrap_or(OCTET_STREAM)),
+            Self::Absent => None,
+        }
+    }
+
+    /// Whether expressions and templates can read the payload. Bytes count if their content type says JSON.
+    pub fn is_json(&self) -> bool {
+        let says_json = |content_type: &str| {
+            let media_type = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+            media_type == "application/json" || media_type.ends_with("+json")
+        };
+        *self == Self::Json || self.content_type().is_some_and(says_json)
+    }
+
+    /// Refuses a payload that `reader`, such as "the transform", cannot read.
+    ///
+    /// # Errors
+    /// The reason for the dead letter.
+    pub fn demand_json(&self, reader: &str) -> Result<(), String> {
+        match self.sent_as(None) {
+            _ if self.is_json() => Ok(()),
+            Some(content_type) => Err(format!("{reader} needs JSON, but the payload is binary ({content_type})")),
+            None => Err(format!("{reader} needs JSON, but the message has no payload")),
+        }
+    }
 }
 
 /// What a dead letter says about a row that cannot be read.
@@ -201,7 +262,7 @@ pub struct OutboxRow {
     pub sequence: i64,
     /// Computed by the statement from `coalesce(nullif(key, ''), parent_id, id)`.
     pub lane: Lane,
-    /// The only input of routing.
+    /// Selects the routes.
     pub topic: String,
     /// The unit of order; `None` for null and empty.
     pub key: Option<String>,
@@ -209,8 +270,10 @@ pub struct OutboxRow {
     pub destination: Option<String>,
     /// Set on children only.
     pub parent_id: Option<Uuid>,
-    /// JSON text.
+    /// JSON text or bytes.
     pub payload: Payload,
+    /// Which of the two.
+    pub format: Format,
     /// JSON text of the `headers` column, unchecked.
     pub headers: String,
     /// For address templates.
@@ -256,8 +319,10 @@ pub struct NewInboxRow {
     pub aggregate_id: Option<String>,
     /// For the topic template.
     pub event_type: Option<String>,
-    /// JSON text.
+    /// JSON text or bytes.
     pub payload: Bytes,
+    /// Which of the two.
+    pub format: Format,
     /// JSON text of an object of strings.
     pub headers: String,
     /// Given or new.

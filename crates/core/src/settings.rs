@@ -83,7 +83,7 @@ pub enum KeyFallback {
     Position,
 }
 
-/// What the body of a webhook contains: `http.split` and `http.cloudEvents` of a Source.
+/// What the body of a webhook contains: `http.split`, `http.cloudEvents` and `payloadFormat` of a Source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum BodyMode {
     /// One message.
@@ -93,6 +93,19 @@ pub enum BodyMode {
     Split,
     /// A CloudEvent, or a batch of them.
     CloudEvents,
+    /// One message, whose bytes are stored unchanged. Also for brokers.
+    Bytes,
+}
+
+/// How a Source stores the body of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[schemars(description = "")]
+pub enum PayloadFormat {
+    /// As JSON. Other bodies are refused.
+    #[default]
+    Json,
+    /// Unchanged, with its content type.
+    Bytes,
 }
 
 /// Hash of an HMAC.
@@ -190,6 +203,17 @@ pub enum RetryAfterScope {
     Message,
     /// All messages of the Destination.
     Destination,
+}
+
+/// What becomes of the later messages of a key when one is a dead letter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[schemars(description = "")]
+pub enum OnDeadLetter {
+    /// They are delivered.
+    #[default]
+    ReleaseKey,
+    /// They wait until the dead letter is replayed or discarded.
+    HoldKey,
 }
 
 /// An entry of `permanentStatuses`.

@@ -298,6 +298,11 @@ impl Address {
         Some(address).filter(|address| !address.is_empty())
     }
 
+    /// Rendering reads the payload.
+    pub fn needs_payload(&self) -> bool {
+        matches!(self, Self::Template(template) if template.needs_payload())
+    }
+
     /// The address of all messages, where it is the same for each.
     pub fn fixed(&self) -> Option<&str> {
         match self {

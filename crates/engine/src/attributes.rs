@@ -125,6 +125,14 @@ impl Reader {
         }
     }
 
+    /// The attributes of a message that is stored as bytes.
+    pub(crate) fn read_headers(&self, config: &SourceConfig, received: &Received) -> Attributes {
+        Attributes {
+            published_at_us: self.published_at_us(config, received, None),
+            ..Self::without_body(config, received)
+        }
+    }
+
     async fn expression_or(
         &self,
         config: &SourceConfig,
@@ -183,7 +191,7 @@ fn not_blank(text: &Option<String>) -> Option<String> {
 }
 
 fn record_key(config: &SourceConfig, received: &Received) -> Option<String> {
-    if config.kind == SourceKind::Kafka { not_blank(&received.record_key) } else { None }
+    if matches!(config.kind, SourceKind::Kafka | SourceKind::Sqs) { not_blank(&received.record_key) } else { None }
 }
 
 /// The broker's id, Kafka's record key where it is asked for, position or digest. HTTP has the id of a CloudEvent, or the digest.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use async_nats::jetstream;
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use rdkafka::message::Headers as _;
 use serde_json::{Value, json};
 
@@ -37,6 +38,8 @@ impl Message {
 #[derive(Debug, Clone)]
 pub struct Arrived {
     pub body: Vec<u8>,
+    /// A Kafka record without a value.
+    pub is_tombstone: bool,
     /// Routing key, record key or subject.
     pub key: Option<String>,
     /// By name in lower case; RabbitMQ's properties are `message-id`, `content-type` and `delivery-mode`.
@@ -61,9 +64,14 @@ impl Arrived {
                 headers.insert(name.replace('_', "-"), text(value));
             }
         }
-        assert_eq!(got["payload_encoding"], "string", "{got}");
+        let body = text(&got["payload"]);
         Arrived {
-            body: text(&got["payload"]).into_bytes(),
+            body: if got["payload_encoding"] == "base64" {
+                BASE64.decode(body.replace('\n', "")).unwrap()
+            } else {
+                body.into_bytes()
+            },
+            is_tombstone: false,
             key: got["routing_key"].as_str().map(str::to_owned),
             headers,
             repeats,
@@ -73,6 +81,7 @@ impl Arrived {
     pub(super) fn of_kafka(record: &impl rdkafka::message::Message) -> Arrived {
         let mut arrived = Arrived {
             body: record.payload().unwrap_or_default().to_vec(),
+            is_tombstone: record.payload().is_none(),
             key: record.key().map(|key| String::from_utf8(key.to_vec()).unwrap()),
             headers: BTreeMap::new(),
             repeats: 1,
@@ -89,6 +98,7 @@ impl Arrived {
     pub(super) fn of_nats(raw: &jetstream::message::StreamMessage) -> Arrived {
         let mut arrived = Arrived {
             body: raw.payload.to_vec(),
+            is_tombstone: false,
             key: Some(raw.subject.to_string()),
             headers: BTreeMap::new(),
             repeats: 1,

@@ -172,6 +172,7 @@ fn object(row: &Row) -> Value {
         ColumnData::I32(number) => json!(number),
         ColumnData::I64(number) => json!(number),
         ColumnData::Bit(bit) => json!(bit),
+        ColumnData::Binary(bytes) => json!(bytes),
         ColumnData::DateTime2(at) => json!(at.map(time)),
         other => panic!("convert {name}: {other:?}"),
     };

@@ -11,7 +11,7 @@ use maud::{Markup, html};
 use queuebox_api::status::CauseKind;
 use queuebox_core::{
     Uuid,
-    message::State as MessageState,
+    message::{Format, State as MessageState},
     ports::{
         Scope,
         history::{HistoryRow, Search},
@@ -70,8 +70,11 @@ pub(super) async fn show(
             h1 { (short(name, 120)) }
             (state_badge(row))
         }
-        (facts(table, row))
+        (facts(table, row, entry.entry.trace_parent.as_deref()))
         (super::repair::of_message(&visitor, table, row))
+        @if entry.children.iter().map(|child| &child.0).chain([row]).any(super::edit::is_scheduled) {
+            div.actions { a.button href={ (message_path(table, id)) "/cancel" } { "Cancel…" } }
+        }
         section {
             h2 { "Path" }
             ol.path {
@@ -79,8 +82,11 @@ pub(super) async fn show(
                 @for sent in &journey.sent { (outbox_steps(&console, sent, row.id, &causes)) }
             }
         }
+        @for sent in journey.sent.iter().filter(|sent| sent.entry.row.id != id) { (super::attempts::section(&console, "Failed attempts in the outbox", sent)) }
+        (super::attempts::section(&console, "Failed attempts", &entry))
         (payload(&console, &entry))
         (headers(&entry))
+        (super::erase::link(row))
     };
     Ok(Page::new(&short(name, 60), Section::Messages, content).live().show(&console, &visitor))
 }
@@ -119,7 +125,7 @@ fn inbox_id(entry: &Entry) -> Option<Uuid> {
     Uuid::parse_str(headers.get("x-inbox-id")?.as_str()?).ok()
 }
 
-fn facts(table: Scope, row: &HistoryRow) -> Markup {
+fn facts(table: Scope, row: &HistoryRow, trace_parent: Option<&str>) -> Markup {
     let key = if table == Scope::Outbox { "Key" } else { "Aggregate" };
     html! {
         dl.facts {
@@ -127,6 +133,7 @@ fn facts(table: Scope, row: &HistoryRow) -> Markup {
             @if let Some(value) = &row.key { div { dt { (key) } dd { code data-copy { (value) } } } }
             @if let Some(value) = &row.idempotency_key { div { dt { "Idempotency key" } dd { code data-copy { (value) } } } }
             @if let Some(value) = &row.event_type { div { dt { "Event type" } dd { (value) } } }
+            @if let Some(value) = trace_parent.and_then(|parent| parent.split('-').nth(1)) { div { dt { "Trace id" } dd { code data-copy { (value) } } } }
             div { dt { "Created" } dd { (when(row.created_at_us)) " " span.muted { (clock(row.created_at_us)) } } }
         }
     }
@@ -162,7 +169,13 @@ fn outbox_steps(console: &Console, entry: &Entry, shown: Uuid, causes: &[Cause])
 
 fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause]) -> Markup {
     let destinations = replay::destinations(row, &console.parts.relay.routes);
-    let to = if destinations.is_empty() { "no destination".to_owned() } else { destinations.join(", ") };
+    let to = match destinations.as_slice() {
+        [] if replay::is_conditional(row, &console.parts.relay.routes) => {
+            "the destination that a condition selects".to_owned()
+        }
+        [] => "no destination".to_owned(),
+        all => all.join(", "),
+    };
     let attempts_max = row.max_attempts.unwrap_or(console.parts.relay.outbox.max_attempts);
     let is_due = row.scheduled_at_us <= jiff::Timestamp::now().as_microsecond();
     let holding = |cause: &&Cause| {
@@ -187,13 +200,13 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause]) 
                 MessageState::Sent => p.muted { @if let Some(at) = row.finished_at_us { (when(at)) } @if row.attempt > 0 { ", after " (super::format::count(row.attempt.unsigned_abs().into(), "failed attempt")) } },
                 MessageState::Pending | MessageState::Processing => {
                     @if row.attempt > 0 { p.muted { (row.attempt) " of " (attempts_max) " attempts failed." } }
-                    @if !is_due { p { "Next attempt " (when(row.scheduled_at_us)) "." } }
+                    @if !is_due { p { @if row.attempt == 0 && row.crashes == 0 { "Scheduled. It is sent " } @else { "Next attempt " } (when(row.scheduled_at_us)) "." } }
                     @else if let Some(cause) = causes.iter().find(holding) { p { "It waits: " (cause.message()) "." } }
                     @else { p.muted { "Due now. Earlier messages of its key go first." } }
                 },
                 _ => p.muted { "Given up after " (super::format::count(row.attempt.unsigned_abs().into(), "attempt")) @if let Some(at) = row.finished_at_us { ", " (when(at)) } ". It is not tried again by itself." },
             }
-            @if let (Some(error), true) = (&row.last_error, row.state != MessageState::Sent) { p.why { (reason(error)) } }
+            @if let (Some(error), true) = (&row.last_error, row.state != MessageState::Sent || row.is_erased()) { p.why { (reason(error)) } }
         }
     }
 }
@@ -217,8 +230,10 @@ fn payload(console: &Console, entry: &Entry) -> Markup {
     html! {
         section {
             h2 { "Payload" }
-            @if console.shows_payloads() { pre tabindex="0" { (short(&readable.unwrap_or_else(|_| text.clone()), PAYLOAD_SHOWN)) } }
-            @else { p.muted { "Hidden by " code { "admin.showPayloads" } "." } }
+            @if entry.entry.row.is_erased() { p.muted { "Erased." } }
+            @else if !console.shows_payloads() { p.muted { "Hidden by " code { "admin.showPayloads" } "." } }
+            @else if entry.entry.format != Format::Json { (super::binary::payload(&entry.entry)) }
+            @else { pre tabindex="0" { (short(&readable.unwrap_or_else(|_| text.clone()), PAYLOAD_SHOWN)) } }
         }
     }
 }

@@ -4,6 +4,7 @@
 //!   /console               ── overview ────── causes, snapshots of the worker
 //!   /console/messages…     ── messages ────── history: search, one message with its path
 //!   /console/dead-letters… ── dead_letters ── replay: groups, dry run, replay, discard
+//!   /console/erase         ── erase ───────── erase: preview, erase
 //!   /console/live          ── live ────────── tail
 //! ```
 //!
@@ -13,7 +14,11 @@
 //! - Pages read without JavaScript; nothing is loaded from elsewhere, and no text of a message is ever markup.
 
 mod access;
+mod attempts;
+mod binary;
 mod dead_letters;
+mod edit;
+mod erase;
 mod format;
 mod guard;
 mod live;
@@ -81,10 +86,19 @@ pub(crate) fn router(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) 
         .route(HOME, get(overview::show))
         .route("/console/messages", get(messages::show))
         .route("/console/messages/{table}/{id}", get(message::show))
+        .route(
+            "/console/messages/{table}/{id}/correct",
+            get(edit::correction_form)
+                .post(edit::correct)
+                .layer(axum::extract::DefaultBodyLimit::max(edit::FORM_BYTES_MAX)),
+        )
+        .route("/console/messages/{table}/{id}/cancel", get(edit::confirm_cancel).post(edit::cancel))
         .route("/console/dead-letters", get(dead_letters::show))
+        .route("/console/dead-letters/export", get(repair::export))
         .route("/console/dead-letters/{verb}", get(repair::preview).post(repair::act))
         .route("/console/dead-letters/{verb}/done", get(repair::result))
         .route("/console/destinations/{name}/{verb}", post(pause::act))
+        .route("/console/erase", get(erase::preview).post(erase::act))
         .route("/console/live", get(live::show))
         .route("/console/live/events", get(live::events))
         .route("/console/logout", post(login::log_out))

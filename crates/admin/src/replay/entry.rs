@@ -1,9 +1,11 @@
 //! Rows for display: pages of rows, and one row with all its fields (contract 12.3).
 
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use queuebox_api::checked::Route;
 use queuebox_core::{
     Fault, Uuid,
-    message::{Consumption, DeadCode, State},
+    attempts::{FailedAttempt, FailedAttempts},
+    message::{Consumption, DeadCode, Format, State},
     ports::{
         MessageHistory, Scope,
         history::{Direction, HistoryEntry, HistoryFilter, HistoryRow},
@@ -68,6 +70,15 @@ impl Page {
 }
 
 impl Entry {
+    pub(super) fn of(entry: HistoryEntry, children: Vec<Item>) -> Self {
+        Self { entry, children, is_payload_hidden: false }
+    }
+
+    /// `None` if the table does not keep them.
+    pub fn failed_attempts(&self) -> Option<FailedAttempts> {
+        self.entry.failed_attempts.as_deref().map(FailedAttempts::parse)
+    }
+
     /// As [`Page::with_max_attempts`], for the row and its children.
     #[must_use]
     pub fn with_max_attempts(mut self, default: i32) -> Self {
@@ -79,6 +90,7 @@ impl Entry {
     /// Removes the payload from the response.
     pub fn hide_payload(&mut self) {
         self.entry.payload.clear();
+        self.entry.bytes.clear();
         self.is_payload_hidden = true;
     }
 }
@@ -131,7 +143,7 @@ pub async fn show(history: &dyn MessageHistory, table: Scope, id: Uuid) -> Resul
     let Some(entry) = history.entry(table, id).await? else { return Ok(None) };
     let may_have_children = table == Scope::Outbox && entry.row.parent_id.is_none();
     let children = if may_have_children { children(history, id).await? } else { Vec::new() };
-    Ok(Some(Entry { entry, children: children.into_iter().map(Item).collect(), is_payload_hidden: false }))
+    Ok(Some(Entry::of(entry, children.into_iter().map(Item).collect())))
 }
 
 /// Every child of a parent, oldest first. There is one for each destination of a route, so they fit in memory.
@@ -223,6 +235,23 @@ impl<'a> View<'a> {
     }
 }
 
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct AttemptView {
+    at: String,
+    duration_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<u16>,
+    error: String,
+}
+
+impl AttemptView {
+    fn of(attempt: &FailedAttempt) -> Self {
+        let FailedAttempt { at_us, duration_ms, status, error } = attempt;
+        Self { at: iso_8601(*at_us), duration_ms: *duration_ms, status: *status, error: redact(error) }
+    }
+}
+
 impl Serialize for Item {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         View::of(&self.0).serialize(serializer)
@@ -239,10 +268,25 @@ impl Serialize for Entry {
         // Users want to see the payload, so it is shown exactly as stored. On SQLite it may not be JSON.
         match RawValue::from_string(self.entry.payload.clone()) {
             _ if self.is_payload_hidden => {}
+            _ if self.entry.format != Format::Json => {
+                let bytes = (self.entry.format != Format::Absent).then(|| BASE64.encode(&self.entry.bytes));
+                map.serialize_entry("payload", &Value::Null)?;
+                map.serialize_entry("payloadBase64", &bytes)?;
+                map.serialize_entry("contentType", &self.entry.format.content_type())?;
+            }
             Ok(payload) => map.serialize_entry("payload", &payload)?,
             Err(_) => map.serialize_entry("payload", &self.entry.payload)?,
         }
         map.serialize_entry("headers", &shown_headers(&self.entry.headers))?;
+        if let Some(trace_parent) = &self.entry.trace_parent {
+            map.serialize_entry("traceParent", trace_parent)?;
+        }
+        if let Some(attempts) = self.failed_attempts() {
+            map.serialize_entry("failedAttempts", &attempts.kept.iter().map(AttemptView::of).collect::<Vec<_>>())?;
+            if attempts.gap_before.is_some() {
+                map.serialize_entry("failedAttemptsDropped", &true)?;
+            }
+        }
         if !self.children.is_empty() {
             map.serialize_entry("children", &self.children)?;
         }

@@ -1,4 +1,4 @@
-//! Rules for what a Source makes of a message: `http.split`, `http.cloudEvents` and `storedHeaders`.
+//! Rules for what a Source makes of a message: `http.split`, `http.cloudEvents`, `payloadFormat` and `storedHeaders`.
 
 use queuebox_core::{headers::SECRET_HEADERS, settings::BodyMode};
 
@@ -41,6 +41,31 @@ fn cloud_events(case: &Case<'_>, spec: &HttpSourceSpec, source: &mut Attributes<
         source.event_type.header = Some("ce-type".to_owned());
         source.has_event_type = true;
     }
+}
+
+/// `payloadFormat: Bytes` excludes whatever reads the body.
+pub(super) fn bytes(case: &Case<'_>, source: &mut Attributes<'_>) {
+    let spec = source.spec;
+    let readers = [
+        ("spec.idempotencyKeyPath", spec.idempotency_key_path.as_ref().is_some_and(|paths| !paths.is_empty_list())),
+        ("spec.aggregateIdPath", spec.aggregate_id_path.is_some()),
+        ("spec.eventTypePath", spec.event_type_path.is_some()),
+        ("spec.scheduledAtPath", spec.scheduled_at_path.is_some()),
+        ("spec.idempotencyKeyExpression", spec.idempotency_key_expression.is_some()),
+        ("spec.aggregateIdExpression", spec.aggregate_id_expression.is_some()),
+        ("spec.eventTypeExpression", spec.event_type_expression.is_some()),
+        ("spec.transform", spec.transform.is_some()),
+        ("spec.http.split", source.body_mode == BodyMode::Split),
+        ("spec.http.cloudEvents", source.body_mode == BodyMode::CloudEvents),
+    ];
+    for (path, _) in readers.iter().filter(|(_, is_set)| *is_set) {
+        case.error_with_hint(path, "needs JSON, but payloadFormat is Bytes", "remove it; keys can come from headers");
+    }
+    if spec.idempotency_key_path.is_none() && !source.idempotency_key.paths.is_empty() {
+        let problem = "the idempotency key of this sender is in the body, which is not read with Bytes";
+        case.error_with_hint("spec.payloadFormat", problem, "set http.idempotencyKeyHeader, or use Json");
+    }
+    source.body_mode = BodyMode::Bytes;
 }
 
 /// Each entry is a name, or the beginning of names and a star.

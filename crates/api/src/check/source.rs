@@ -5,7 +5,7 @@ use std::time::Duration;
 use queuebox_core::{
     message::Consumption,
     pattern::Pattern,
-    settings::{BodyMode, KeyFallback},
+    settings::{BodyMode, KeyFallback, PayloadFormat},
     template::{Placeholder, Template, Vocabulary},
 };
 
@@ -36,6 +36,9 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
     let consumption = spec.consumption.unwrap_or_default();
     let mut attributes = Attributes::new(case, &spec);
     let connector = spec.connector.check(case, &mut attributes);
+    if spec.payload_format == Some(PayloadFormat::Bytes) {
+        body::bytes(case, &mut attributes);
+    }
     let topic = topic(case, &spec, consumption, attributes.has_event_type);
     let initial_delay = spec.initial_delay.map_or(Duration::ZERO, |delay| delay.0);
     check_publish_time(case, &spec, initial_delay);
@@ -52,7 +55,9 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
             consumption,
             topic,
             idempotency_key: attributes.idempotency_key,
-            has_default_key_path: spec.connector.http.is_none() && spec.idempotency_key_path.is_none(),
+            has_default_key_path: spec.connector.http.is_none()
+                && spec.idempotency_key_path.is_none()
+                && attributes.body_mode != BodyMode::Bytes,
             body_mode: attributes.body_mode,
             stored_headers: spec.stored_headers.clone(),
             aggregate_id: attributes.aggregate_id,
@@ -82,7 +87,8 @@ pub(crate) struct Attributes<'s> {
 impl<'s> Attributes<'s> {
     fn new(case: &Case<'_>, spec: &'s SourceSpec) -> Self {
         let key_paths = spec.idempotency_key_path.as_ref();
-        let uses_broker_id = spec.connector.http.is_none() && key_paths.is_some_and(OneOrMany::is_empty_list);
+        let stores_bytes = spec.payload_format == Some(PayloadFormat::Bytes);
+        let uses_broker_id = spec.connector.http.is_none() && key_paths.map_or(stores_bytes, OneOrMany::is_empty_list);
         let origins = |at: &str, paths: Option<&OneOrMany>, expression: &Option<String>| Origins {
             header: None,
             expression: expression.clone(),
@@ -139,7 +145,7 @@ impl<'s> Attributes<'s> {
         self.idempotency_key.header = named("idempotencyKey", headers.idempotency_key.as_ref(), "x-idempotency-key");
         self.aggregate_id.header = named("aggregateId", headers.aggregate_id.as_ref(), "x-aggregate-id");
         self.event_type.header = named("eventType", headers.event_type.as_ref(), "x-event-type");
-        if spec.idempotency_key_path.is_none() {
+        if spec.idempotency_key_path.is_none() && !self.uses_broker_id {
             self.idempotency_key.paths = vec!["$.id".to_owned()];
             if spec.idempotency_key_expression.is_none() {
                 case.warning(

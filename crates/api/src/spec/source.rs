@@ -3,7 +3,7 @@
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a name and a type")]
 
 use kube::CustomResource;
-use queuebox_core::message::Consumption;
+use queuebox_core::{message::Consumption, settings::PayloadFormat};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -48,6 +48,9 @@ pub struct SourceSpec {
     /// How messages leave the inbox: push forwards them through the outbox, pull leaves them to workers of your
     /// application. Default push.
     pub consumption: Option<Consumption>,
+    /// Json accepts only JSON. Bytes stores every body unchanged, with its content type, and reads nothing from it.
+    /// Default Json.
+    pub payload_format: Option<PayloadFormat>,
     /// Template for the topic of forwarded messages, with the placeholders source and eventType. Default {{ eventType
     /// }} for http, otherwise {{ source }}.
     #[schemars(length(min = 1, max = 16384))]

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "helpers of tests")]
 
+mod aws;
+mod bytes;
 mod check;
 mod deprecated;
 mod docs;

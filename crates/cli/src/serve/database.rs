@@ -1,18 +1,26 @@
 //! The database at the start: waits for it, migrates it and checks it.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use anyhow::bail;
 use queuebox_admin::StartupRouter;
 use queuebox_api::{
     SecretResolver,
-    checked::{DatabaseLogin, DatabaseServer, Relay},
+    checked::{DatabaseLogin, DatabaseServer, Relay, Source},
 };
 use queuebox_catalog::{Opened, open_store};
 use queuebox_core::{
     Class, Fault,
-    ports::schema::{MigrateOptions, SchemaReport},
+    message::Consumption,
+    ports::{
+        Store,
+        schema::{MigrateOptions, SchemaReport},
+    },
     retry::Backoff,
+    settings::BodyMode,
 };
 use tokio::time::Instant;
 
@@ -54,7 +62,11 @@ pub(super) async fn open(
     }
 }
 
-async fn try_open(relay: &Relay, secrets: &Arc<dyn SecretResolver>) -> Result<(Opened, SchemaReport), Fault> {
+/// One attempt of [`open`].
+pub(super) async fn try_open(
+    relay: &Relay,
+    secrets: &Arc<dyn SecretResolver>,
+) -> Result<(Opened, SchemaReport), Fault> {
     let database = open_store(relay, secrets).await?;
     let store = database.store.clone();
     let opened = async {
@@ -70,6 +82,16 @@ async fn try_open(relay: &Relay, secrets: &Arc<dyn SecretResolver>) -> Result<(O
             }
         }
         let report = store.check().await?;
+        let needs_columns =
+            |source: &&Source| source.body_mode == BodyMode::Bytes && source.consumption == Consumption::Push;
+        if let (Some(source), Some(lack)) =
+            (relay.sources.iter().find(needs_columns), store.lack("inbox", "payload_bytes"))
+        {
+            return Err(Fault::misconfigured(
+                "schema",
+                format!("Source {} has payloadFormat Bytes; {lack}", source.name),
+            ));
+        }
         // A counter that is behind is raised before the worker is ready. The worker asks again, and reports the rest.
         store.hazards().await.ok();
         Ok(report)
@@ -78,6 +100,9 @@ async fn try_open(relay: &Relay, secrets: &Arc<dyn SecretResolver>) -> Result<(O
         Ok(report) => {
             for note in &report.notes {
                 tracing::info!("{note}");
+            }
+            if store.lack("outbox", "payload_bytes").is_some() {
+                tokio::spawn(notice_migration(Arc::downgrade(&store)));
             }
             Ok((database, report))
         }
@@ -88,8 +113,35 @@ async fn try_open(relay: &Relay, secrets: &Arc<dyn SecretResolver>) -> Result<(O
     }
 }
 
-/// The store names the fields of a login. With a URL, all of them are in one field.
+/// Pause between two looks whether pending migrations have run.
+const MIGRATION_PAUSE: Duration = Duration::from_secs(5);
+
+/// The owner of the tables may migrate them while workers run. These must then read the new columns, or they would send
+/// the `null` that stands beside a binary payload.
+async fn notice_migration(store: Weak<dyn Store>) {
+    let mut checks = 0;
+    // Twice: a statement that was being rendered during the first check may have been kept.
+    while checks < 2 {
+        tokio::time::sleep(MIGRATION_PAUSE).await;
+        let Some(store) = store.upgrade() else { return };
+        match store.migration_statements(MigrateOptions::default()).await {
+            Ok(pending) if pending.is_empty() => checks += u8::from(store.check().await.is_ok()),
+            // No migration reaches renamed tables.
+            Err(fault) if fault.class == Class::Misconfigured => return,
+            Ok(_) | Err(_) => {}
+        }
+    }
+}
+
+/// The store names the fields of a login. With a URL, all of them are in one field, and `awsIam` has no password.
 fn add_field_hint(relay: &Relay, mut fault: Fault) -> Fault {
+    if let DatabaseServer::Postgres(server) | DatabaseServer::Mysql(server) = &relay.database.server
+        && fault.code == "login"
+        && matches!(server.login, DatabaseLogin::AwsIam { .. })
+    {
+        fault.detail +=
+            "; with awsIam, the user needs no password but IAM authentication, and the policy rds-db:connect";
+    }
     let DatabaseServer::Postgres(server) = &relay.database.server else { return fault };
     if fault.code == "login" && matches!(server.login, DatabaseLogin::Url(_)) {
         fault.detail += "; the login is in Relay.spec.database.postgres.urlFrom";

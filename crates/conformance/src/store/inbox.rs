@@ -29,6 +29,7 @@ pub fn message(source: &str, key: &str) -> NewInboxRow {
         aggregate_id: None,
         event_type: None,
         payload: Bytes::from_static(br#"{"n": 1}"#),
+        format: Default::default(),
         headers: "{}".into(),
         correlation_id: None,
         consumption: Consumption::Push,
@@ -663,7 +664,7 @@ pub async fn strange_texts_survive<H: StoreHarness>() {
         assert_eq!(json(&row.payload)[text], text);
         assert_eq!(serde_json::from_str::<serde_json::Value>(&row.headers).unwrap()[text], text);
         let outcome = Outcome::Retry { delay_us: MINUTE_US, error: text.into() };
-        let settle = Settle { position: row.position(), version: row.version(), outcome };
+        let settle = Settle { position: row.position(), version: row.version(), outcome, failed_attempt: None };
         assert!(w.settle(&fence, &[settle]).await.is_empty());
         assert_eq!(w.row(one.outbox_id).await.last_error.as_deref(), Some(text));
         let routed = w.found(&fence, one.outbox_id).await;

@@ -3,10 +3,14 @@
 //! Invariants of the suite: a test sees the database only through the ports and through SQL that the harness can run; it
 //! owns a database of its own; it never waits for time to pass, but moves leases and due times by SQL instead.
 
+pub mod bytes;
 pub mod claims;
+pub mod dead_keys;
+pub mod edits;
 pub mod history;
 pub mod inbox;
 pub mod lanes;
+pub mod operations;
 pub mod pauses;
 pub mod queues;
 pub mod routing;
@@ -133,6 +137,11 @@ pub trait StoreHarness: Sized + Send + Sync + 'static {
     fn not_utf8(&self) -> Option<&'static str> {
         None
     }
+
+    /// Whether [`loosen`](Self::loosen) makes `payload` a binary column, in which no value is unreadable.
+    fn loosens_payload_to_binary(&self) -> bool {
+        false
+    }
 }
 
 /// Expands the whole suite into tests for one harness type.
@@ -221,8 +230,15 @@ macro_rules! store_tests {
             outbox_payloads_keep_their_digits
             odd_headers_and_payloads_are_handed_on
         );
+        $crate::store_tests!(@module bytes, $harness;
+            bytes_are_stored_copied_and_read_unchanged
+            a_binary_payload_column_works_without_the_optional_columns
+        );
         $crate::store_tests!(@module unreadable, $harness;
             an_unreadable_row_harms_no_other
+        );
+        $crate::store_tests!(@module dead_keys, $harness;
+            the_first_dead_letters_of_keys_are_found
         );
         $crate::store_tests!(@module scans, $harness;
             a_found_row_says_what_it_is
@@ -289,6 +305,16 @@ macro_rules! store_tests {
             the_nearest_push_row_is_told
             strange_texts_survive
             a_dropped_call_leaves_nothing_half_done
+        );
+        $crate::store_tests!(@module edits, $harness;
+            failed_attempts_are_kept_and_bounded
+            only_dead_rows_are_corrected
+            only_scheduled_rows_are_cancelled
+        );
+        $crate::store_tests!(@module operations, $harness;
+            erased_rows_stay_erased
+            erased_rows_are_deleted_like_sent_ones
+            undelivered_rows_are_counted_up_to_a_bound
         );
         $crate::store_tests!(@module history, $harness;
             pages_cover_all_rows_once

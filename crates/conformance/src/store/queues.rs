@@ -249,7 +249,7 @@ pub async fn a_huge_payload_is_never_loaded<H: StoreHarness>() {
             match &row.payload {
                 Payload::Loaded(bytes) => assert!(size == 1_000 && bytes.len() == size),
                 Payload::TooLarge(bytes) => assert!(size > 1_000 && *bytes == size as u64, "{bytes} for {size}"),
-                Payload::Unreadable(why) => panic!("{why:?}"),
+                other => panic!("{other:?}"),
             }
         }
     }
@@ -290,6 +290,7 @@ pub async fn small_steps_reach_the_end<H: StoreHarness>() {
             position: row.position(),
             version: row.version(),
             outcome: Outcome::Sent,
+            failed_attempt: None,
         };
         settles = rows.iter().map(sent).collect();
         if !polled.is_cut {

@@ -47,10 +47,12 @@ async fn dead_letters<H: StoreHarness>(w: &World<H>, table: Scope) -> Vec<Uuid> 
 }
 
 async fn flawed_messages<H: StoreHarness>(w: &World<H>, fence: &Fence) {
-    let null_payload = ("payload", "NULL", "the payload is NULL");
+    let null_payload = ("payload", "NULL", "");
     let mut cases = vec![null_payload, null_payload, ("topic", "NULL", "the topic is NULL")];
     if let Some(bytes) = w.h.not_utf8() {
-        cases.push(("payload", bytes, "the payload is not UTF-8 text"));
+        if !w.h.loosens_payload_to_binary() {
+            cases.push(("payload", bytes, "the payload is not UTF-8 text"));
+        }
         cases.push(("topic", bytes, "the topic is not UTF-8 text"));
     }
     let mut flawed = Vec::new();
@@ -65,7 +67,8 @@ async fn flawed_messages<H: StoreHarness>(w: &World<H>, fence: &Fence) {
     assert!(!polled.is_cut);
     assert_eq!(ids(&polled.queues[0]), [&flawed[..], &[good]].concat());
     for (row, (.., reason)) in polled.queues[0].iter().zip(&cases) {
-        assert_eq!(row.payload, Payload::Unreadable((*reason).to_owned()));
+        let expected = if reason.is_empty() { Payload::Null } else { Payload::Unreadable((*reason).to_owned()) };
+        assert_eq!(row.payload, expected);
     }
     let last = polled.queues[0].last().unwrap();
     assert!(matches!(last.payload, Payload::Loaded(_)) && last.headers == "{}", "{last:?}");

@@ -131,7 +131,7 @@ pub fn queues<'a>(keys: impl IntoIterator<Item = &'a str>) -> Read {
 
 /// The settle of a row as a scan found it.
 pub fn settle(row: &FoundRow, outcome: Outcome) -> Settle {
-    Settle { position: row.position, version: row.version, outcome }
+    Settle { position: row.position, version: row.version, outcome, failed_attempt: None }
 }
 
 impl<H: StoreHarness> World<H> {
@@ -216,6 +216,7 @@ impl<H: StoreHarness> World<H> {
         if let Some(key) = &row.key {
             columns.push(("key", literal(key)));
         }
+        columns.retain(|(name, _)| row.more.iter().all(|(given, _)| given != name));
         columns.extend(row.more.iter().map(|(name, value)| (*name, value.clone())));
         let names: Vec<_> = columns.iter().map(|(name, _)| self.h.column("outbox", name)).collect();
         let values: Vec<_> = columns.into_iter().map(|(_, value)| value).collect();
@@ -383,7 +384,12 @@ impl<H: StoreHarness> World<H> {
     pub async fn claim(&self, fence: &Fence, id: Uuid, outcome: Outcome) -> Settle {
         let row = self.found(fence, id).await;
         assert_eq!(self.store.claim(fence, &[(row.position, row.version)]).await.unwrap(), [id]);
-        Settle { position: row.position, version: RowVersion { claimed: true, ..row.version }, outcome }
+        Settle {
+            position: row.position,
+            version: RowVersion { claimed: true, ..row.version },
+            outcome,
+            failed_attempt: None,
+        }
     }
 
     /// Routes a row to one child for each of `destinations`; returns their ids.

@@ -11,22 +11,20 @@ use async_nats::{
     },
 };
 use async_trait::async_trait;
-use queuebox_connect::{Caller, Reconnecting, Session};
+use queuebox_connect::{Caller, MessageIds, Reconnecting, Session};
 use queuebox_core::{
     Fault, headers,
+    message::Format,
     ports::{Delivery, Destination},
     template::{Address, TemplateContext},
 };
 use tokio::time::{Instant, timeout_at};
 
-use self::message_id::MessageIds;
 use crate::{
     config::{CONNECT_TIMEOUT, DestinationConfig},
     fault::{Error, classify},
     link::Link,
 };
-
-mod message_id;
 
 /// Time limit for asking whether the stream exists, after a publish got no acknowledgement.
 const LOOK_UP_MAX: Duration = Duration::from_millis(500);
@@ -96,6 +94,7 @@ impl Destination for NatsDestination {
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
+        delivery.demand_json_if(|| self.config.subject.needs_payload())?;
         self.deliver(&delivery).await.map_err(|error| classify(&error))
     }
 
@@ -179,7 +178,10 @@ fn header_map(
     let id = delivery.id.to_string();
     let attempt = delivery.attempt.to_string();
     let given = own.iter().chain(&delivery.headers).filter(|(name, _)| !is_kept_back(name));
+    let given =
+        given.filter(|(name, _)| delivery.format != Format::Absent || !name.eq_ignore_ascii_case("content-type"));
     let standard = [
+        delivery.format.content_type().map(|content_type| ("Content-Type", content_type)),
         Some(("x-message-id", id.as_str())),
         Some(("x-topic", &delivery.topic)),
         Some(("x-attempt", &attempt)),

@@ -466,6 +466,7 @@ fn received(message: &jetstream::Message) -> Received {
         headers,
         correlation_id: None,
         message_id,
+        content_type: None,
         record_key: None,
         published_at_us: info
             .as_ref()

@@ -21,6 +21,7 @@ use lapin::{
 use queuebox_connect::{Caller, Reconnecting};
 use queuebox_core::{
     Class, Fault, headers,
+    message::Format,
     ports::{Delivery, Destination},
     template::TemplateContext,
 };
@@ -173,11 +174,17 @@ impl RabbitDestination {
             DeliveryMode::Persistent => 2,
             DeliveryMode::Transient => 1,
         };
-        let properties = BasicProperties::default()
+        let configured = match delivery.format {
+            Format::Json => Some(self.config.content_type.as_str()),
+            _ => queuebox_core::headers::last(&self.config.headers, "content-type"),
+        };
+        let mut properties = BasicProperties::default()
             .with_message_id(short("the message id", &delivery.id.to_string())?)
-            .with_content_type(short("the content type", &self.config.content_type)?)
             .with_delivery_mode(mode)
             .with_headers(headers);
+        if let Some(content_type) = delivery.format.sent_as(configured) {
+            properties = properties.with_content_type(short("the content type", content_type)?);
+        }
         Ok(Message { exchange, routing_key, properties, header_bytes })
     }
 }
@@ -189,6 +196,8 @@ impl Destination for RabbitDestination {
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
+        let routing_key = delivery.routing_key.as_deref().unwrap_or(&self.config.routing_key);
+        delivery.demand_json_if(|| self.config.exchange.needs_payload() || routing_key.needs_payload())?;
         self.deliver(&delivery).await.map_err(|error| classify(&error))
     }
 

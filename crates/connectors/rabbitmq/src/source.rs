@@ -11,10 +11,11 @@
 //! another delivery, and a quorum queue drops a message after its delivery limit.
 //!
 //! Batches are handled one after the other, so rows are stored in the order of the queue. Meanwhile the broker sends up
-//! to `prefetch` messages, which also limits the memory.
+//! to `prefetch` messages, of which a [throttle](crate::throttle) lets in `prefetch_bytes`.
 //!
 //! A stream keeps acknowledged messages, so the source saves its position after each batch.
 
+mod backlog;
 mod subscribe;
 
 use std::{sync::Arc, time::Duration};
@@ -23,7 +24,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture};
 use lapin::{Channel, Consumer, message::Delivery, options::BasicAckOptions, types::ShortString};
-use parking_lot::Mutex;
 use queuebox_connect::{End, Health, Receive, STOP_GRACE, not_stored, run_source};
 use queuebox_core::{
     Fault, headers,
@@ -37,12 +37,14 @@ use queuebox_core::{
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use self::backlog::Backlog;
 use crate::{
     config::{CONNECT_TIMEOUT, SourceConfig},
     fault::{Error, classify},
     frames::UNDECODABLE,
     link::{Link, words},
     stream::Position,
+    throttle::Throttle,
     values,
 };
 
@@ -66,14 +68,13 @@ const DELIVERIES_MANY: u64 = 10;
 pub struct RabbitSource {
     config: SourceConfig,
     health: Health,
-    /// For asking how many messages wait, while a queue that is no stream is read.
-    counting: Mutex<Option<Channel>>,
+    backlog: Backlog,
 }
 
 impl RabbitSource {
     /// Creates a source that connects when it runs.
     pub fn new(config: SourceConfig) -> Self {
-        Self { health: Health::of("queue", &config.queue), config, counting: Mutex::default() }
+        Self { health: Health::of("queue", &config.queue), config, backlog: Backlog::default() }
     }
 
     async fn receive(
@@ -82,10 +83,12 @@ impl RabbitSource {
         intake: &Arc<dyn Intake>,
         stop: &CancellationToken,
         backoff: &mut Backoff,
+        held: &mut Vec<(Delivery, Received)>,
     ) -> End<Error> {
+        let subscribing = Box::pin(self.subscribe(link, intake.as_ref()));
         let mut subscription = tokio::select! {
             () = stop.cancelled() => return End::Stopped,
-            subscribed = self.subscribe(link, intake.as_ref()) => match subscribed {
+            subscribed = link.throttle().reading_for(self.config.prefetch_bytes, subscribing) => match subscribed {
                 Ok(subscription) => subscription,
                 Err(reason) => return End::Failed(self.lost(reason)),
             },
@@ -94,12 +97,11 @@ impl RabbitSource {
         // Of the last message that has arrived from a stream.
         let mut position = None;
         let mut pauses = Backoff::storing();
-        let mut held: Vec<(Delivery, Received)> = Vec::new();
         loop {
             let arrived = if held.is_empty() {
                 tokio::select! {
                     () = stop.cancelled() => return End::Stopped,
-                    batch = subscription.next_batch() => batch,
+                    batch = subscription.next_batch(link.throttle(), self.config.prefetch_bytes) => batch,
                 }
             } else {
                 subscription.arrived(BATCH_MAX.saturating_sub(held.len()))
@@ -109,19 +111,27 @@ impl RabbitSource {
                     let begin = held.len();
                     if subscription.is_stream {
                         position = batch.iter().rev().find_map(Position::of).or(position);
+                        position.iter().for_each(|position| self.backlog.read_up_to(position.offset));
                     }
                     held.extend(batch.into_iter().map(|mut delivery| {
                         let message = received(&mut delivery);
                         (delivery, message)
                     }));
                     self.warn_of_delivery_limit(held[begin..].iter().map(|(_, message)| message));
+                    // Messages that cannot be stored must not keep out all others.
+                    if begin > 0 && held.len() < BATCH_MAX {
+                        let bytes: usize = held.iter().map(|(_, message)| message.body.len()).sum();
+                        link.throttle().allow(self.config.prefetch_bytes.saturating_sub(bytes));
+                    }
                 }
                 Err(reason) => return End::Failed(self.lost(reason)),
             }
-            let fault = match self.store(link, &mut held, intake, stop).await {
+            self.backlog.holds(held.len());
+            let fault = match self.store(link, held, intake, stop).await {
                 Ok(fault) => fault,
                 Err(end) => return end,
             };
+            self.backlog.holds(held.len());
             let Some(fault) = fault else {
                 self.health.up();
                 pauses.reset();
@@ -137,6 +147,22 @@ impl RabbitSource {
             tokio::select! {
                 () = stop.cancelled() => return End::Stopped,
                 () = sleep(pause) => {}
+            }
+        }
+    }
+
+    /// A connection that is not read ends after a while. Each new one would count a delivery for the same messages, so
+    /// they are stored first. They come again, as duplicates.
+    async fn store_without_connection(&self, held: Vec<(Delivery, Received)>, intake: &Arc<dyn Intake>) {
+        let mut messages: Vec<Received> = held.into_iter().map(|(_, message)| message).collect();
+        let mut pauses = Backoff::storing();
+        while !messages.is_empty() {
+            let (mut admissions, mut first_fault) = (intake.admit(messages.clone()).await.into_iter(), None);
+            messages.retain(|_| not_stored(admissions.next()).map(|fault| first_fault.get_or_insert(fault)).is_some());
+            if let Some(fault) = first_fault {
+                let pause = pauses.pause();
+                self.health.cannot_store(pause, &fault);
+                sleep(pause).await;
             }
         }
     }
@@ -213,10 +239,10 @@ struct Subscription {
 impl Subscription {
     /// Everything that has arrived, at least one message. Then waits a little while more keeps coming, since one insert
     /// of several messages costs less than several inserts.
-    async fn next_batch(&mut self) -> Result<Vec<Delivery>, String> {
+    async fn next_batch(&mut self, throttle: &Throttle, prefetch_bytes: usize) -> Result<Vec<Delivery>, String> {
         let first = match self.end.take() {
             Some(reason) => return Err(reason),
-            None => self.next().await?,
+            None => throttle.reading_for(prefetch_bytes, self.next()).await?,
         };
         let mut bytes = first.data.len();
         let mut batch = vec![first];
@@ -303,6 +329,7 @@ fn received(delivery: &mut Delivery) -> Received {
         headers: properties.headers().as_ref().map(values::headers).unwrap_or_default(),
         correlation_id: text(properties.correlation_id()),
         message_id: text(properties.message_id()),
+        content_type: text(properties.content_type()),
         record_key: None,
         published_at_us: properties.timestamp().and_then(|seconds| i64::try_from(seconds).ok()?.checked_mul(1_000_000)),
         position: None,
@@ -339,10 +366,18 @@ impl Receive for Receiver<'_> {
         backoff: &mut Backoff,
         _: &mut (),
     ) -> End<Error> {
-        let end = self.0.receive(&link, intake, stop, backoff).await;
-        *self.0.counting.lock() = None;
+        let mut held = Vec::new();
+        let end = self.0.receive(&link, intake, stop, backoff, &mut held).await;
+        let was_throttled = link.throttle().has_stopped();
+        self.0.backlog.forget();
         // Closing the connection returns unacknowledged messages to the queue.
         link.close().await;
+        if was_throttled && !held.is_empty() && matches!(end, End::Failed(_)) {
+            self.0.backlog.holds(held.len());
+            let stored = stop.run_until_cancelled(self.0.store_without_connection(held, intake)).await;
+            self.0.backlog.forget();
+            return stored.map_or(End::Stopped, |()| end);
+        }
         end
     }
 
@@ -386,10 +421,7 @@ impl Source for RabbitSource {
         Err(classify(&self.lost(reason)))
     }
 
-    /// Unknown next to other consumers: with `x-single-active-consumer` or priorities, the messages may all be theirs.
     async fn backlog(&self) -> Option<BrokerBacklog> {
-        let channel = self.counting.lock().clone()?;
-        let queue = subscribe::look_up(&channel, self.queue().ok()?).await.ok()?;
-        (queue.consumer_count() <= 1).then(|| BrokerBacklog { waiting: queue.message_count().into(), position: None })
+        self.backlog.ask(self.queue().ok()?).await
     }
 }

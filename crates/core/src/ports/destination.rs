@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use crate::{Fault, template::Template};
+use crate::{Fault, message::Format, template::Template};
 
 /// One message on its way out. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -22,7 +22,9 @@ pub struct Delivery {
     pub aggregate_type: Option<String>,
     /// The body, after the transforms.
     pub payload: Bytes,
-    /// The payload that templates read, if the body is an envelope around it.
+    /// What the body is; [`Format::sent_as`] gives its content type.
+    pub format: Format,
+    /// The payload that templates read, if the body is an envelope around it. Empty if it is not JSON.
     pub data: Option<Bytes>,
     /// The row's headers, in order, names as written. A `traceparent` from the column stands here already.
     pub headers: Vec<(String, String)>,
@@ -35,6 +37,21 @@ pub struct Delivery {
     pub routing_key: Option<Arc<Template>>,
     /// The publish must end within this time: the worker's lease ends then.
     pub time_left: Duration,
+}
+
+impl Delivery {
+    /// Refuses a message that is not JSON if a template of its address or key has a placeholder for the payload.
+    ///
+    /// # Errors
+    /// The reason for the dead letter.
+    pub fn demand_json_if(&self, reads_payload: impl FnOnce() -> bool) -> Result<(), Fault> {
+        const READER: &str = "the placeholder {{ payload.<name> }}";
+        let problem = match &self.data {
+            Some(data) => data.is_empty().then(|| format!("{READER} needs JSON, but the payload is binary or missing")),
+            None => self.format.demand_json(READER).err(),
+        };
+        problem.filter(|_| reads_payload()).map_or(Ok(()), |problem| Err(Fault::refused("not_json", problem)))
+    }
 }
 
 /// Something that takes messages.

@@ -7,6 +7,7 @@ use uuid::Uuid;
 use super::{
     lanes::Scope,
     outbox::{Child, PruneRule},
+    undelivered::{Undelivered, UndeliveredFilter},
 };
 use crate::{
     Fault,
@@ -26,6 +27,8 @@ pub struct HistoryFilter {
     pub key: Option<String>,
     /// Inbox: sources.
     pub sources: Vec<String>,
+    /// Inbox: idempotency key.
+    pub idempotency_key: Option<String>,
     /// Inbox: event type.
     pub event_type: Option<String>,
     /// Inbox: consumption.
@@ -38,6 +41,8 @@ pub struct HistoryFilter {
     pub created_before_us: Option<i64>,
     /// Outbox: children of this parent.
     pub parent_id: Option<Uuid>,
+    /// Waits for rows that others have locked, where a page would skip them.
+    pub includes_locked: bool,
 }
 
 /// A place in the order of `(created_at, id)`.
@@ -111,10 +116,18 @@ pub struct HistoryRow {
 pub struct HistoryEntry {
     /// The row.
     pub row: HistoryRow,
-    /// JSON text.
+    /// JSON text; `null` unless `format` says JSON.
     pub payload: String,
+    /// Whether the message has JSON, bytes or no payload.
+    pub format: crate::message::Format,
+    /// The payload, if it is not JSON.
+    pub bytes: bytes::Bytes,
     /// JSON text.
     pub headers: String,
+    /// `trace_parent`.
+    pub trace_parent: Option<String>,
+    /// The column [`failed_attempts`](crate::attempts), empty for NULL. `None`: the table has no such column.
+    pub failed_attempts: Option<String>,
 }
 
 /// Order of a page.
@@ -144,11 +157,28 @@ pub struct Expansion {
     pub children: Vec<Child>,
 }
 
+/// A change of one row that a user asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Edit<'a> {
+    /// Replaces parts of a dead row, which stays dead. At least one is given.
+    Correct {
+        /// JSON text.
+        payload: Option<&'a str>,
+        /// JSON text.
+        headers: Option<&'a str>,
+    },
+    /// Outbox: deletes a pending row that was never tried and is due in more than a second. Workers read without locks, so one
+    /// might send a row that comes due while it is deleted.
+    Cancel,
+    /// Outbox: deletes a row that is `sent`. For a parent whose children were cancelled.
+    DeleteParent,
+}
+
 /// What [`MessageHistory::search`] looks for.
 #[derive(Debug, Clone, Default)]
 pub struct Search {
-    /// Rows whose topic, key, destination, source, event type or idempotency key is this text, or whose headers contain it, in
-    /// any case. Empty = every row.
+    /// Rows whose id begins with this text, or whose topic, key, destination, source, event type, idempotency key, last error,
+    /// trace context or headers contain it, in any case. Empty = every row.
     pub text: String,
     /// Also rows whose payload contains the text.
     pub in_payloads: bool,
@@ -163,18 +193,31 @@ pub struct Search {
 }
 
 impl Search {
-    /// A column of the row says that it is meant.
-    pub fn names(&self, row: &HistoryRow) -> bool {
-        let columns = [&row.topic, &row.key, &row.destination, &row.source, &row.event_type, &row.idempotency_key];
-        self.text.is_empty() || columns.into_iter().flatten().any(|column| *column == self.text)
+    /// The text to look for in JSON. Databases differ in the blank behind a name, so both sides are compared without it.
+    pub fn in_json(&self) -> String {
+        without_blanks(&self.text)
     }
 
-    /// Headers or payload say it.
-    pub fn is_in(&self, entry: &HistoryEntry) -> bool {
+    /// A column of the row says that it is meant.
+    pub fn names(&self, row: &HistoryRow) -> bool {
         let text = self.text.to_lowercase();
-        let holds = |json: &str| json.to_lowercase().contains(&text);
-        holds(&entry.headers) || (self.in_payloads && holds(&entry.payload))
+        let names = [&row.topic, &row.key, &row.destination, &row.source, &row.event_type, &row.idempotency_key];
+        row.id.to_string().starts_with(&text)
+            || names.into_iter().chain([&row.last_error]).flatten().any(|column| column.to_lowercase().contains(&text))
     }
+
+    /// Trace context, headers or payload say it.
+    pub fn is_in(&self, entry: &HistoryEntry) -> bool {
+        let text = self.in_json().to_lowercase();
+        let holds = |json: &str| without_blanks(json).to_lowercase().contains(&text);
+        entry.trace_parent.as_deref().is_some_and(holds)
+            || holds(&entry.headers)
+            || (self.in_payloads && holds(&entry.payload))
+    }
+}
+
+fn without_blanks(json: &str) -> String {
+    json.replace("\": ", "\":")
 }
 
 /// What a search found.
@@ -241,7 +284,7 @@ pub trait MessageHistory: Send + Sync + 'static {
         Ok(result)
     }
 
-    /// Moves rows that are in one of `states` (never `pending` or `processing`) and are no expanded parent back to `pending`, as
+    /// Moves rows that are in one of `states` (never `pending` or `processing`) and are neither erased nor an expanded parent back to `pending`, as
     /// contract 3.1 says. Returns the ids that moved. At most 1,000 ids a call, one transaction.
     async fn requeue(&self, table: Scope, ids: &[Uuid], states: &[State]) -> Result<Vec<Uuid>, Fault>;
 
@@ -252,6 +295,16 @@ pub trait MessageHistory: Send + Sync + 'static {
 
     /// Deletes rows that are dead. Returns the ids that went. At most 1,000 ids a call.
     async fn discard(&self, table: Scope, ids: &[Uuid]) -> Result<Vec<Uuid>, Fault>;
+
+    /// Changes one row, in one statement that repeats the condition of the [`Edit`]. Returns whether the row met it.
+    async fn edit(&self, table: Scope, id: Uuid, edit: Edit<'_>) -> Result<bool, Fault>;
+
+    /// [Erases](super::erasure) rows in any state, in one statement. An outcome that a worker or a handler writes later changes
+    /// nothing. With `onSent: Delete`, outbox rows are deleted instead. At most 1,000 ids a call.
+    async fn erase(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<(), Fault>;
+
+    /// Counts the committed rows that are `pending`, `processing` or `dead`, in one statement that skips no locked row.
+    async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault>;
 
     /// One step of deleting rows in the finished state `state` under `rule`, at most `batch` of them. Age is by `updated_at` in the
     /// outbox and by `created_at` in the inbox. A parent with open children stays. A step is short whatever the size of the table,

@@ -66,8 +66,10 @@ pub struct Finding {
 pub struct Hazard {
     /// What kind.
     pub kind: HazardKind,
-    /// What was found, then what to do after a semicolon. The same text for as long as it lasts.
+    /// What was found. The same text for as long as it lasts.
     pub detail: String,
+    /// What to do.
+    pub fix: String,
     /// Whether messages are known to be affected, or cannot be seen at all. The worker is then unhealthy. Otherwise
     /// `queuebox explain` only names it.
     pub is_blocking: bool,
@@ -113,6 +115,11 @@ pub trait Schema: Send + Sync + 'static {
     /// Checks version, columns and unique constraints. One fault names everything that is missing, with the statements that add it. Must
     /// run once before the other ports are used.
     async fn check(&self) -> Result<SchemaReport, Fault>;
+
+    /// After [`Schema::check`]: why an optional column of `outbox` or `inbox` cannot be used, and what adds it.
+    fn lack(&self, _table: &str, _column: &str) -> Option<String> {
+        None
+    }
 
     /// An SQL script that adds all that is missing to an application's own outbox table; empty if nothing is.
     async fn takeover(&self, _takeover: &Takeover) -> Result<String, Fault> {

@@ -8,6 +8,9 @@ use uuid::Uuid;
 
 use crate::Fault;
 
+/// What [`Received::undecodable`] says of a Kafka record without a value.
+pub const TOMBSTONE: &str = "the record is a tombstone: it has no value";
+
 /// A message as it came, before anything was read out of it.
 #[derive(Debug, Clone, Default)]
 pub struct Received {
@@ -19,6 +22,8 @@ pub struct Received {
     pub correlation_id: Option<String>,
     /// The broker's own id: AMQP `message_id`, `Nats-Msg-Id`. Or the source and id of a CloudEvent.
     pub message_id: Option<String>,
+    /// The content type, where the protocol has it outside of the headers.
+    pub content_type: Option<String>,
     /// Kafka's record key as text.
     pub record_key: Option<String>,
     /// The broker's own time of publishing, microseconds since 1970.

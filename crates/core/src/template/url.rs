@@ -56,6 +56,11 @@ pub enum UrlValueError {
 }
 
 impl UrlTemplate {
+    /// Rendering reads the payload.
+    pub fn needs_payload(&self) -> bool {
+        self.target.iter().any(|part| matches!(part, Part::Value(Placeholder::Payload(_))))
+    }
+
     /// Checks the placeholders of `text`. The caller checks [`origin`](Self::origin) as a URL.
     pub fn parse(text: &str) -> Result<Self, UrlTemplateError> {
         let mut target = Template::parse(text.trim(), Vocabulary::Address)?.parts;

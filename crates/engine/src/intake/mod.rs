@@ -14,6 +14,7 @@
 //! - Rows are stored in the order of the batch; behind one that cannot be stored now, those of its aggregate wait.
 
 pub mod admissions;
+mod binary;
 mod body_format;
 mod cloud_event;
 pub mod config;
@@ -25,6 +26,7 @@ mod split;
 mod storing;
 mod too_large;
 mod unpack;
+mod webhook_crashes;
 
 use std::{sync::Arc, time::Duration};
 
@@ -91,6 +93,7 @@ pub struct SourceIntake {
     warnings: Warnings,
     /// Limits the requests whose elements are held as rows.
     unpacking: Semaphore,
+    webhook_marks: webhook_crashes::WebhookMarks,
 }
 
 impl SourceIntake {
@@ -103,7 +106,15 @@ impl SourceIntake {
         let origins = [&config.idempotency_key, &config.aggregate_id, &config.event_type];
         let evaluates = config.transform.is_some() || origins.iter().any(|origins| origins.expression.is_some());
         let unpacking = Semaphore::new(unpack::REQUESTS_AT_ONCE);
-        Self { reader: Reader::new(&config), config, evaluates, parts, warnings: Warnings::default(), unpacking }
+        Self {
+            reader: Reader::new(&config),
+            config,
+            evaluates,
+            parts,
+            warnings: Warnings::default(),
+            unpacking,
+            webhook_marks: Default::default(),
+        }
     }
 
     /// The source as configured.
@@ -371,12 +382,16 @@ impl Intake for SourceIntake {
     }
 
     async fn admit(&self, batch: Vec<Received>) -> Vec<Admission> {
-        if self.config.body_mode != BodyMode::Whole {
+        if matches!(self.config.body_mode, BodyMode::Split | BodyMode::CloudEvents) {
             return futures::stream::iter(batch).then(|request| Box::pin(self.admit_request(request))).collect().await;
         }
         let began_at_us = self.parts.tracer.as_ref().map(|_| self.parts.ids.now_us());
         let prepared = if self.evaluates && batch.iter().any(|received| received.is_redelivered) {
             Box::pin(self.prepare_counting_crashes(batch)).await
+        } else if self.evaluates && !self.config.kind.is_broker() && batch.len() == 1 {
+            let body = batch[0].body.clone();
+            let prepared = Box::pin(self.unless_crashing(&body, Box::pin(self.prepare_all(batch)))).await;
+            prepared.unwrap_or_else(|refused| vec![Prepared::Answered(refused)])
         } else {
             self.prepare_all(batch).await
         };

@@ -4,7 +4,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use queuebox_core::{
     Fault, headers,
-    message::{Consumption, DeadCode, NewInboxRow},
+    message::{Consumption, DeadCode, Format, NewInboxRow},
     ports::{Admission, Received, source::Refusal},
     settings::BodyMode,
     template::{Template, TemplateContext},
@@ -55,6 +55,9 @@ impl SourceIntake {
         if self.is_too_large(&received) {
             return Prepared::TooLarge(Box::new(received));
         }
+        if config.body_mode == BodyMode::Bytes {
+            return Box::pin(self.prepare_bytes(received)).await;
+        }
         received.body = body_format::without_byte_order_mark(received.body);
         let undecodable = received.undecodable.take();
         let (code, prepared) = match self.reader.read(config, &received).await {
@@ -85,7 +88,7 @@ impl SourceIntake {
         }
     }
 
-    async fn with_attributes(&self, received: Received, mut attributes: Attributes) -> Prepared {
+    pub(super) async fn with_attributes(&self, received: Received, mut attributes: Attributes) -> Prepared {
         let config = self.config();
         let Some(key) = attributes.idempotency_key.take() else {
             return self.refuse(Refusal::BadAttribute, Rejection::ExtractionFailed, no_key(config));
@@ -150,6 +153,10 @@ impl SourceIntake {
         dead(self.row(&received, unread_key(&received), attributes, received.body.clone()), DeadCode::Rejected, reason)
     }
 
+    pub(super) fn bad_attribute(&self, reason: String) -> Prepared {
+        self.refuse(Refusal::BadAttribute, Rejection::ExtractionFailed, reason)
+    }
+
     fn refuse(&self, kind: Refusal, rejection: Rejection, reason: String) -> Prepared {
         self.count(&InboxEvent::Rejected(rejection));
         Prepared::Answered(Admission::Refused { kind, reason })
@@ -177,6 +184,7 @@ impl SourceIntake {
             aggregate_id: attributes.aggregate_id,
             event_type: attributes.event_type,
             payload,
+            format: Format::Json,
             headers: json::object_of_strings(&headers),
             correlation_id: Some(attributes::correlation_id(config.kind, received, ids)),
             consumption: config.consumption,
@@ -211,7 +219,7 @@ fn is_stored(config: &SourceConfig, name: &str) -> bool {
         || config.body_mode == BodyMode::CloudEvents && headers::has_prefix(name, cloud_event::PREFIX)
 }
 
-fn dead(mut row: Box<NewInboxRow>, code: DeadCode, reason: &str) -> Prepared {
+pub(super) fn dead(mut row: Box<NewInboxRow>, code: DeadCode, reason: &str) -> Prepared {
     row.dead = Some(code.because(reason));
     Prepared::Row(row)
 }
@@ -222,6 +230,7 @@ pub(super) fn reduced(mut row: NewInboxRow, fault: &Fault) -> Option<NewInboxRow
     match row.dead.take() {
         None => {
             row.payload = wrapped(&row.payload);
+            row.format = Format::Json;
             row.dead = Some(DeadCode::NotJson.because(&fault.detail));
         }
         Some(error) if row.idempotency_key.starts_with(DIGEST) && error.starts_with(DeadCode::BadKey.as_str()) => {

@@ -5,10 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use queuebox_core::{
     Fault,
     cloud_events::{Binding, attribute, problem},
+    message::Format,
     ports::Delivery,
     settings::{CloudEventsMode, HeaderPrecedence},
     template::{Template, TemplateContext},
@@ -28,7 +30,7 @@ pub struct CloudEvents {
     pub source: String,
     /// The attribute `type`.
     pub event_type: Template,
-    /// The attribute `datacontenttype`. The connector sends the content type of the body itself.
+    /// The attribute `datacontenttype` of JSON. The connector sends the content type of the body itself.
     pub data_content_type: String,
     /// The attributes in the Destination's `headers`.
     pub attributes: Vec<(String, String)>,
@@ -39,6 +41,11 @@ pub struct CloudEvents {
 impl CloudEvents {
     /// Replaces the attributes among the headers of `delivery` by those of this mode and binding.
     pub(super) fn apply(&self, delivery: &mut Delivery, created_at_us: i64) -> Result<(), Fault> {
+        delivery.demand_json_if(|| self.event_type.needs_payload())?;
+        // The content type of the Destination is that of JSON, so bytes must not fall back to it.
+        if delivery.format == Format::Bytes(None) {
+            delivery.format = Format::Bytes(delivery.format.sent_as(None).map(str::to_owned));
+        }
         let attributes = self.take_attributes(delivery, created_at_us)?;
         match self.mode {
             CloudEventsMode::Binary => {
@@ -47,8 +54,10 @@ impl CloudEvents {
                 delivery.headers.extend(headers.map(|(name, value)| self.binding.header(name, value)));
             }
             CloudEventsMode::Structured => {
-                let envelope = envelope(&attributes, &delivery.payload)?;
-                delivery.data = Some(std::mem::replace(&mut delivery.payload, envelope));
+                let envelope = envelope(&attributes, &delivery.payload, &delivery.format)?;
+                let data = std::mem::replace(&mut delivery.payload, envelope);
+                delivery.data = Some(if delivery.format.is_json() { data } else { Bytes::new() });
+                delivery.format = Format::Json;
             }
         }
         Ok(())
@@ -76,7 +85,10 @@ impl CloudEvents {
             attributes.extend(self.attributes.iter().cloned());
         }
         attributes.insert("specversion".to_owned(), "1.0".to_owned());
-        attributes.insert("datacontenttype".to_owned(), self.data_content_type.clone());
+        match delivery.format.sent_as(Some(&self.data_content_type)) {
+            Some(content_type) => attributes.insert("datacontenttype".to_owned(), content_type.to_owned()),
+            None => attributes.remove("datacontenttype"),
+        };
         for (name, value) in &mut attributes {
             if let Some(problem) = problem(name, value) {
                 return Err(invalid(name, problem));
@@ -95,15 +107,22 @@ fn invalid(name: &str, problem: &str) -> Fault {
     Fault::refused("cloud_event", format!("invalid CloudEvents attribute {name:?}: {problem}"))
 }
 
-/// The JSON event format. The payload goes in as it is, so that numbers keep their digits.
-fn envelope(attributes: &BTreeMap<String, String>, payload: &[u8]) -> Result<Bytes, Fault> {
-    // Not every table makes sure of JSON, and other text could add members to the envelope.
-    let data: &RawValue = serde_json::from_slice(payload).map_err(|error| {
-        Fault::refused("cloud_event", format!("the payload of a structured CloudEvent must be JSON: {error}"))
-    })?;
-    let members: String =
-        attributes.iter().map(|(name, value)| format!("\"{name}\":{},", serde_json::Value::from(&**value))).collect();
-    Ok(["{", &members, "\"data\":", data.get(), "}"].concat().into())
+/// The JSON event format. JSON goes in as it is, so that numbers keep their digits.
+fn envelope(attributes: &BTreeMap<String, String>, payload: &[u8], format: &Format) -> Result<Bytes, Fault> {
+    let members: Vec<String> =
+        attributes.iter().map(|(name, value)| format!("\"{name}\":{}", serde_json::Value::from(&**value))).collect();
+    let mut event = format!("{{{}", members.join(","));
+    if format.is_json() {
+        // Not every table makes sure of JSON, and other text could add members to the envelope.
+        let data: &RawValue = serde_json::from_slice(payload).map_err(|error| {
+            Fault::refused("cloud_event", format!("the payload of a structured CloudEvent must be JSON: {error}"))
+        })?;
+        event.extend([",\"data\":", data.get()]);
+    } else if *format != Format::Absent {
+        event.extend([",\"data_base64\":\"", &BASE64.encode(payload), "\""]);
+    }
+    event.push('}');
+    Ok(event.into())
 }
 
 #[cfg(test)]
@@ -120,6 +139,16 @@ mod tests {
         headers: &[(&str, &str)],
         payload: &str,
     ) -> Result<Delivery, Fault> {
+        event_of(Format::Json, mode, binding, headers, payload)
+    }
+
+    fn event_of(
+        format: Format,
+        mode: CloudEventsMode,
+        binding: Binding,
+        headers: &[(&str, &str)],
+        payload: &str,
+    ) -> Result<Delivery, Fault> {
         let mut delivery = Delivery {
             id: Uuid::nil(),
             topic: "order.created".to_owned(),
@@ -127,6 +156,7 @@ mod tests {
             aggregate_type: None,
             payload: payload.to_owned().into(),
             data: None,
+            format,
             headers: headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
             attempt: 0,
             scheduled_at: 0,
@@ -184,6 +214,25 @@ mod tests {
         assert!(sent.headers.is_empty());
         let template = Template::parse("{{ payload.total }}", Vocabulary::Address).unwrap();
         assert_eq!(template.render(&TemplateContext::from(&sent)), "1.10");
+    }
+
+    #[test]
+    fn bytes_keep_their_content_type_and_no_payload_is_no_data() {
+        let structured = |format, payload| {
+            let sent = event_of(format, CloudEventsMode::Structured, Binding::Http, &[], payload).unwrap();
+            assert_eq!(sent.format, Format::Json);
+            assert!(sent.demand_json_if(|| true).is_err());
+            let event: serde_json::Value = serde_json::from_slice(&sent.payload).unwrap();
+            ["datacontenttype", "data_base64", "data"].map(|name| event.get(name).map(ToString::to_string))
+        };
+        let text = |text: &str| Some(format!("{text:?}"));
+        let avro = Format::Bytes(Some("avro/binary".to_owned()));
+        assert_eq!(structured(avro, "\0\u{1}"), [text("avro/binary"), text("AAE="), None]);
+        assert_eq!(structured(Format::Absent, ""), [None, None, None]);
+
+        let sent = event_of(Format::Bytes(None), CloudEventsMode::Binary, Binding::Nats, &[], "\0").unwrap();
+        assert_eq!((&sent.payload[..], sent.format.content_type()), (&b"\0"[..], Some("application/octet-stream")));
+        assert!(sent.headers.contains(&("ce-datacontenttype".to_owned(), "application/octet-stream".to_owned())));
     }
 
     #[test]

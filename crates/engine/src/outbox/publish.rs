@@ -5,12 +5,12 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use futures::FutureExt;
 use queuebox_core::{
     Fault, headers,
-    message::{DeadCode, OutboxRow, Payload},
+    message::{DeadCode, Format, OutboxRow, Payload},
     ports::Delivery,
 };
 use tokio::time::Instant;
 
-use super::{copies, scheduler::Failure};
+use super::{condition, copies, routing, scheduler::Failure};
 use crate::{
     config::{DestinationConfig, RelayConfig, Route},
     memory::MemoryLimit,
@@ -27,6 +27,8 @@ pub struct Publisher {
     pub name: String,
     pub destination: DestinationConfig,
     pub relay: Arc<RelayConfig>,
+    /// A route with a condition leads to this destination.
+    pub has_conditions: bool,
     pub metrics: Arc<Metrics>,
     pub tracer: Tracer,
 }
@@ -39,7 +41,7 @@ impl Publisher {
 
     pub async fn publish(&self, mut row: OutboxRow, route: usize) -> Result<(), Failure> {
         let span = self.span(&mut row);
-        let attempt = AssertUnwindSafe(self.attempt(row, &self.relay.routes[route])).catch_unwind().await;
+        let attempt = AssertUnwindSafe(self.attempt(row, route)).catch_unwind().await;
         let result = attempt.unwrap_or_else(|_| Err(Failure::Attempt(panicked())));
         match &result {
             Ok(()) => spans::end(span, None),
@@ -48,8 +50,24 @@ impl Publisher {
         result
     }
 
-    async fn attempt(&self, row: OutboxRow, route: &Route) -> Result<(), Failure> {
-        let delivery = self.prepare(row, route).await?;
+    /// The row only tells its destination. If several routes with conditions lead there, they are tested again to find the
+    /// transform and the routing key.
+    async fn among_conditions(&self, row: &OutboxRow, first: usize) -> Result<usize, Failure> {
+        let mut routes = routing::conditions(&self.relay.routes, &row.topic, Some(&self.name));
+        let changes = |route: &Route| route.transform.is_some() || route.routing_key.is_some();
+        if !routes.iter().any(|(route, _)| changes(&self.relay.routes[*route])) {
+            return Ok(first);
+        }
+        let last = routes.pop().map_or(first, |(route, _)| route);
+        let found = condition::first_match(&routes, &row.into()).await;
+        Ok(found.map_err(|why| Failure::Dead(DeadCode::Condition, why))?.unwrap_or(last))
+    }
+
+    async fn attempt(&self, row: OutboxRow, mut route: usize) -> Result<(), Failure> {
+        if self.has_conditions {
+            route = Box::pin(self.among_conditions(&row, route)).await?;
+        }
+        let delivery = self.prepare(row, &self.relay.routes[route]).await?;
         let (port, began) = (&self.destination.port, Instant::now());
         let outcome = port.publish(delivery).await;
         self.metrics.publish_took(port.kind(), began.elapsed());
@@ -79,8 +97,20 @@ impl Publisher {
 
     async fn prepare(&self, row: OutboxRow, route: &Route) -> Result<Delivery, Failure> {
         let (id, scheduled_at) = (copies::message_id(row.id, row.parent_id), copies::scheduled_at(&row));
+        let mut format = row.format;
         let mut payload = match row.payload {
             Payload::Loaded(bytes) => bytes,
+            // Only Kafka gives NULL a meaning. Elsewhere it is more likely a mistake than an empty message.
+            Payload::Null if self.destination.port.kind() == "kafka" => {
+                format = Format::Absent;
+                bytes::Bytes::new()
+            }
+            Payload::Null => {
+                return Err(Failure::Dead(
+                    DeadCode::Refused,
+                    queuebox_core::message::unreadable("the payload is NULL"),
+                ));
+            }
             Payload::Unreadable(reason) => {
                 return Err(Failure::Dead(DeadCode::Refused, queuebox_core::message::unreadable(&reason)));
             }
@@ -106,6 +136,7 @@ impl Publisher {
             headers::set(&mut headers, "traceparent", trace);
         }
         for stage in [&route.transform, &self.destination.transform].into_iter().flatten() {
+            format.demand_json("the transform").map_err(|why| Failure::Dead(DeadCode::Transform, why))?;
             let variables = transform::variables(id, &row.topic, row.attempt, row.created_at_us);
             // Boxed: most messages have no transform, and each would carry the room for one.
             let staged = Box::pin(stage.run(payload, variables)).await;
@@ -125,6 +156,7 @@ impl Publisher {
             key: row.key,
             aggregate_type: row.aggregate_type,
             payload,
+            format,
             data: None,
             headers,
             attempt: row.attempt,

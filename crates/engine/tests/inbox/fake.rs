@@ -15,9 +15,10 @@ use queuebox_core::{
     message::{Consumption, Forward, NewInboxRow, PushRow, State},
     ports::{
         Admitted, Fence, Inbox, MessageHistory, Scope,
-        history::{Direction, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
+        history::{Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
         inbox::{Forwarded, SourceBacklog, StoredMessage},
         outbox::PruneRule,
+        undelivered::{Undelivered, UndeliveredFilter},
     },
 };
 use queuebox_engine::inbox_observer::{InboxEvent, InboxObserver};
@@ -67,6 +68,8 @@ pub struct FakeInbox {
     pub waiting_calls: AtomicUsize,
     /// A trigger refuses to change inbox rows by themselves.
     pub refuses_updates: AtomicBool,
+    /// A trigger sets the rows of this topic back to pending after they were forwarded.
+    pub reset_topic: Mutex<Option<String>>,
     /// Every position that was saved, whatever its source.
     pub positions: Mutex<Vec<String>>,
     started: Mutex<Option<Instant>>,
@@ -141,6 +144,7 @@ pub fn push_row(key: &str) -> NewInboxRow {
         aggregate_id: None,
         event_type: None,
         payload: "{}".into(),
+        format: Default::default(),
         headers: "{}".into(),
         correlation_id: None,
         consumption: Consumption::Push,
@@ -282,7 +286,9 @@ impl Inbox for FakeInbox {
                 rows.iter_mut().find(|stored| stored.row.id == forward.inbox_id && stored.state == State::Pending);
             match row {
                 Some(stored) if !stolen => {
-                    stored.state = State::Processed;
+                    if lock(&self.reset_topic).as_ref() != Some(&forward.topic) {
+                        stored.state = State::Processed;
+                    }
                     lock(&self.outbox).push(forward.clone());
                 }
                 Some(stored) => {
@@ -362,6 +368,18 @@ impl MessageHistory for FakeLedger {
     }
 
     async fn discard(&self, _: Scope, _: &[Uuid]) -> Result<Vec<Uuid>, Fault> {
+        unimplemented!("not used here")
+    }
+
+    async fn edit(&self, _: Scope, _: Uuid, _: Edit<'_>) -> Result<bool, Fault> {
+        unreachable!("only users edit rows")
+    }
+
+    async fn erase(&self, _: Scope, _: &[Uuid], _: &str) -> Result<(), Fault> {
+        unimplemented!("not used here")
+    }
+
+    async fn undelivered(&self, _: Scope, _: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {
         unimplemented!("not used here")
     }
 

@@ -14,7 +14,8 @@ use queuebox_core::{
     ports::{
         Fence, Scope,
         outbox::{
-            DeadLetter, Destinations, DuePlace, FoundRow, KeyQueue, Outcome, Polled, Read, Recovered, Routing, Settle,
+            DeadLetter, DeadOfKey, Destinations, DuePlace, FoundRow, KeyQueue, Outcome, Polled, Read, Recovered,
+            Routing, Settle,
         },
     },
 };
@@ -317,6 +318,7 @@ impl Database {
             destination: row.destination.clone(),
             parent_id: row.parent_id,
             payload: Payload::Loaded(Bytes::from_static(PAYLOAD)),
+            format: Default::default(),
             headers: "{}".to_owned(),
             aggregate_type: None,
             trace_parent: None,
@@ -327,6 +329,18 @@ impl Database {
             due_in_us: row.scheduled_at - now,
             created_at_us: row.created_at,
         }
+    }
+
+    pub fn dead_letters(&self, keys: &[&str]) -> Vec<DeadOfKey> {
+        let (tables, keys) = (self.lock(), keys.iter().copied().collect::<std::collections::HashSet<_>>());
+        let dead =
+            tables.rows.values().filter(|row| row.state == State::Dead && self.sabotage != Sabotage::DeadLettersHidden);
+        let of_key = |row: &Row| {
+            let key = row.key.as_deref().filter(|key| keys.contains(key))?.to_owned();
+            let (destination, is_child) = (row.destination.clone(), row.parent_id.is_some());
+            Some(DeadOfKey { position: row.position(), key, topic: row.topic.clone(), destination, is_child })
+        };
+        dead.filter_map(of_key).collect()
     }
 
     pub fn claim(&self, fence: &Fence, rows: &[(Position, RowVersion)]) -> Result<Vec<Uuid>, Fault> {

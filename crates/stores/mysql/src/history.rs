@@ -8,11 +8,13 @@ use queuebox_core::{
     message::{EXPANDED_PREFIX, State},
     ports::{
         MessageHistory, Scope,
-        history::{Direction, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
+        history::{Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
         outbox::PruneRule,
+        undelivered::{Undelivered, UndeliveredFilter},
     },
 };
 use queuebox_sql::{
+    edit::{self, Dialect},
     history::{Condition, column, conditions, finished_states, order},
     rows::{history_entry, history_row},
 };
@@ -44,9 +46,10 @@ const INBOX_ROW: &str = "
 /// A parent that was expanded stays: its id stands for its children.
 const OUTBOX_FINISHED: &str = "SELECT o.{o.id} FROM {outbox_by_id}
  WHERE o.{o.state} IN (?, ?) AND NOT (o.{o.state} = 'sent' AND LEFT(COALESCE(o.{o.last_error}, ''), CHAR_LENGTH(?)) = ?)
-   AND NOT EXISTS ({children}){for_update o}";
+   AND {not_erased o.{o.last_error}} AND NOT EXISTS ({children}){for_update o}";
 
-const INBOX_FINISHED: &str = "SELECT i.{i.id} FROM {inbox_by_id} WHERE i.{i.state} IN (?, ?){for_update i}";
+const INBOX_FINISHED: &str = "SELECT i.{i.id} FROM {inbox_by_id}
+ WHERE i.{i.state} IN (?, ?) AND {not_erased i.{i.last_error}}{for_update i}";
 
 const OUTBOX_REQUEUE: &str = "UPDATE {outbox_by_id}
    SET o.{o.state} = 'pending', o.{o.attempt} = 0, o.{o.scheduled_at} = UTC_TIMESTAMP(6), o.{o.updated_at} = UTC_TIMESTAMP(6),
@@ -145,13 +148,18 @@ impl MysqlStore {
     async fn whole(&self, table: Scope, id: Uuid) -> Result<Option<HistoryEntry>, Error> {
         let sql = match table {
             Scope::Outbox => {
-                format!("SELECT {OUTBOX_ROW}, o.{{o.payload}}, o.{{o.headers}} FROM {{outbox}} o WHERE o.{{o.id}} = ?")
+                format!("SELECT {OUTBOX_ROW}, {{payload_format o}}, {{payload_bytes o}}, {{payload_text o}}, o.{{o.headers}}, o.{{o.trace_parent}}
+       , COALESCE(o.{{o.failed_attempts}}, '') --if o.failed_attempts
+       , NULL --unless o.failed_attempts
+  FROM {{outbox}} o WHERE o.{{o.id}} = ?")
             }
             Scope::Inbox => {
-                format!("SELECT {INBOX_ROW}, i.{{i.payload}}, i.{{i.headers}} FROM {{inbox}} i WHERE i.{{i.id}} = ?")
+                format!(
+                    "SELECT {INBOX_ROW}, {{payload_format i}}, {{payload_bytes i}}, {{payload_text i}}, i.{{i.headers}}, i.{{i.trace_parent}}, NULL FROM {{inbox}} i WHERE i.{{i.id}} = ?"
+                )
             }
         };
-        let rows = self.db.rows_once(&self.names.render(&sql, &[]), Args::new().uuid(id)).await?;
+        let rows = self.db.rows_once(&self.names.render(&sql, &self.words()), Args::new().uuid(id)).await?;
         rows.first().map(|row| history_entry(&mut RowReader::of(row))).transpose()
     }
 
@@ -231,6 +239,26 @@ impl MessageHistory for MysqlStore {
 
     async fn discard(&self, table: Scope, ids: &[Uuid]) -> Result<Vec<Uuid>, Fault> {
         Ok(transaction!(self.db, |tx| self.discard_within(tx, table, ids))?)
+    }
+
+    async fn edit(&self, table: Scope, id: Uuid, edit: Edit<'_>) -> Result<bool, Fault> {
+        let dialect = Dialect {
+            parameter: |_| "?".to_owned(),
+            as_json: "",
+            from_hex: "UNHEX({1})",
+            soon: "UTC_TIMESTAMP(6) + INTERVAL 1 SECOND",
+        };
+        let (sql, texts) = edit::statement(&dialect, &self.names, table, edit);
+        let args = texts.into_iter().fold(Args::new(), Args::bind).uuid(id);
+        Ok(self.db.write(&self.names.render(&sql, &[]).into(), args).await?.rows_affected() > 0)
+    }
+
+    async fn erase(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<(), Fault> {
+        queuebox_sql::erasure::erase(self, table, ids, caller).await
+    }
+
+    async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {
+        queuebox_sql::undelivered::count(self, table, filter).await
     }
 
     async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault> {

@@ -6,6 +6,7 @@
 use std::collections::HashSet;
 
 use async_trait::async_trait;
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use queuebox_core::{
     Fault, LaneSet, Uuid,
     message::{Forward, NewInboxRow, PushRow},
@@ -17,6 +18,7 @@ use queuebox_core::{
 use queuebox_sql::{
     Admission,
     admission::{PlainInsert, insert_new, insert_together, parts},
+    payload,
     rows::{Cells, consumption, push_row, stored_message},
     template::fill,
 };
@@ -44,8 +46,10 @@ const FORWARDS: usize = 64;
 /// fit is refused by the table and never cut.
 const ADMIT: &str = "
 INSERT INTO {inbox} ({i.id}, {i.source}, {i.idempotency_key}, {i.aggregate_id}, {i.event_type}, {i.correlation_id}, {i.consumption},
+                     {i.payload_bytes}, {i.content_type}, --if i.payload_bytes
                      {i.topic}, {i.trace_parent}, {i.last_error}, {i.headers}, {i.payload}, {i.state}, {i.created_at}, {i.scheduled_at})
 SELECT r.id, r.source, r.idempotency_key, r.aggregate_id, r.event_type, r.correlation_id, r.consumption,
+       FROM_BASE64(r.payload_bytes), r.content_type, --if i.payload_bytes
        r.topic, r.trace_parent, r.error, r.headers, r.payload, IF(r.error IS NULL, 'pending', 'dead'),
        UTC_TIMESTAMP(6) + INTERVAL r.place MICROSECOND,
        LEAST(UTC_TIMESTAMP(6) + INTERVAL r.place MICROSECOND,
@@ -58,7 +62,8 @@ SELECT r.id, r.source, r.idempotency_key, r.aggregate_id, r.event_type, r.correl
            event_type LONGTEXT CHARACTER SET utf8mb4 PATH '$[8]', correlation_id LONGTEXT CHARACTER SET utf8mb4 PATH '$[9]',
            topic LONGTEXT CHARACTER SET utf8mb4 PATH '$[10]', trace_parent LONGTEXT CHARACTER SET utf8mb4 PATH '$[11]',
            error LONGTEXT CHARACTER SET utf8mb4 PATH '$[12]', headers LONGTEXT CHARACTER SET utf8mb4 PATH '$[13]',
-           payload LONGTEXT CHARACTER SET utf8mb4 PATH '$[14]')) r";
+           content_type LONGTEXT CHARACTER SET utf8mb4 PATH '$[14][0]', payload_bytes LONGTEXT CHARACTER SET ascii PATH '$[14][1]',
+           payload LONGTEXT CHARACTER SET utf8mb4 PATH '$[15]')) r";
 
 const STORED_MESSAGE: &str = "
 SELECT i.{i.id}, i.{i.payload}, i.{i.headers} FROM {inbox} i WHERE i.{i.source} = ? AND i.{i.idempotency_key} = ?";
@@ -91,9 +96,11 @@ const MARKABLE: &str =
 /// kept pending is left out, or it would be forwarded again and again.
 const FORWARD: &str = "
 INSERT INTO {outbox} ({o.id}, {o.topic}, {o.key}, {o.payload}, {o.headers},
+                      {o.payload_bytes}, {o.content_type}, --if i.payload_bytes
                       {o.max_attempts}, --if attempts
                       {o.trace_parent})
 SELECT f.outbox_id, f.topic, i.{i.aggregate_id}, i.{i.payload}, f.headers,
+       i.{i.payload_bytes}, i.{i.content_type}, --if i.payload_bytes
        ?, --if attempts
        i.{i.trace_parent}
   FROM JSON_TABLE(?, '$[*]' COLUMNS (
@@ -255,7 +262,7 @@ fn rows_json(rows: &[(usize, &NewInboxRow)]) -> Result<String, Error> {
     let mut values = Vec::with_capacity(rows.len());
     for (place, row) in rows {
         // The intake never lets another one through.
-        let payload = std::str::from_utf8(&row.payload).map_err(|error| sqlx::Error::Encode(error.into()))?;
+        let text = std::str::from_utf8(payload::json(row)).map_err(|error| sqlx::Error::Encode(error.into()))?;
         values.push((
             place,
             row.id,
@@ -271,7 +278,8 @@ fn rows_json(rows: &[(usize, &NewInboxRow)]) -> Result<String, Error> {
             &row.trace_parent,
             &row.dead,
             &row.headers,
-            payload,
+            (payload::content_type(row), payload::bytes(row).map(|bytes| BASE64.encode(bytes))),
+            text,
         ));
     }
     json(&values)
@@ -280,6 +288,7 @@ fn rows_json(rows: &[(usize, &NewInboxRow)]) -> Result<String, Error> {
 #[async_trait]
 impl Inbox for MysqlStore {
     async fn admit(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
+        self.names.demand_place(batch)?;
         let mut admission = Admission::new(parts(batch, usize::MAX));
         while let Some(part) = admission.next_part() {
             admission.record(part, insert_new(self, part).await)?;
@@ -288,6 +297,7 @@ impl Inbox for MysqlStore {
     }
 
     async fn admit_together(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
+        self.names.demand_place(batch)?;
         insert_together(self, batch).await
     }
 

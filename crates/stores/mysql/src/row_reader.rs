@@ -72,6 +72,10 @@ impl Cells for RowReader<'_> {
         Ok(flaw.text(column, self.bytes()?))
     }
 
+    fn binary(&mut self) -> Result<Option<Vec<u8>>, Error> {
+        Ok(self.bytes()?.map(<[u8]>::to_vec))
+    }
+
     fn optional_id(&mut self) -> Result<Option<Uuid>, Error> {
         Ok(self.id()?.ok())
     }

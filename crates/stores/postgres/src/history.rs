@@ -12,12 +12,15 @@ use queuebox_core::{
     ports::{
         MessageHistory, Scope,
         history::{
-            Direction, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned, Search, SearchResult,
+            Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned, Search,
+            SearchResult,
         },
         outbox::PruneRule,
+        undelivered::{Undelivered, UndeliveredFilter},
     },
 };
 use queuebox_sql::{
+    edit::{self, Dialect},
     retention::applies,
     rows::{history_entry, history_row},
     template::fill,
@@ -60,6 +63,7 @@ const INBOX_FILTER: &str = "
    AND (cardinality($5::text[]) = 0 OR i.{i.source} = ANY ($5::text[]))
    AND ($6::text IS NULL OR i.{i.event_type} = $6)
    AND ($7::text IS NULL OR i.{i.consumption} = $7)
+   AND ($15::text IS NULL OR i.{i.idempotency_key} = $15)
    AND ($8::text IS NULL OR starts_with(i.{i.last_error}, $8 || ':'))
    AND ($9::timestamptz IS NULL OR i.{i.created_at} > $9)
    AND ($10::timestamptz IS NULL OR i.{i.created_at} < $10)";
@@ -70,9 +74,13 @@ const PAGE: &str = "SELECT {row}{filter}
  ORDER BY {t}.{{t}.created_at} {order}, {t}.{{t}.id} {order} LIMIT $14";
 
 const OUTBOX_ENTRY: &str = "
-SELECT {row}, convert_to(o.{o.payload}::text, {encoding}), convert_to(o.{o.headers}::text, {encoding}) FROM {outbox} o WHERE o.{o.id} = $1";
+SELECT {row}, {payload_format o}::text, {payload_bytes o}::bytea, convert_to({payload_text o}::text, {encoding}), convert_to(o.{o.headers}::text, {encoding}),
+       convert_to(o.{o.trace_parent}::text, {encoding})
+       , coalesce(o.{o.failed_attempts}::text, '') --if o.failed_attempts
+       , NULL::text --unless o.failed_attempts
+  FROM {outbox} o WHERE o.{o.id} = $1";
 
-const INBOX_ENTRY: &str = "SELECT {row}, i.{i.payload}::text, i.{i.headers}::text FROM {inbox} i WHERE i.{i.id} = $1";
+const INBOX_ENTRY: &str = "SELECT {row}, {payload_format i}::text, {payload_bytes i}::bytea, i.{i.payload}::text, i.{i.headers}::text, i.{i.trace_parent}::text, NULL::text FROM {inbox} i WHERE i.{i.id} = $1";
 
 /// Locked in the order of `sequence`, like every write. A parent that was expanded stays: its id stands for its children.
 const OUTBOX_REQUEUE: &str = "
@@ -81,6 +89,7 @@ WITH locked AS MATERIALIZED (
      WHERE o.{o.id} = ANY ($1::uuid[]) AND o.{o.state} = ANY ($2::text[]) AND o.{o.state} IN ('sent', 'dead')
        AND NOT (o.{o.state} = 'sent' AND starts_with(coalesce(o.{o.last_error}, ''), $3::text))
        AND NOT EXISTS (SELECT FROM {outbox} c WHERE c.{o.parent_id} = o.{o.id})
+       AND {not_erased o.{o.last_error}}
      ORDER BY o.{o.sequence}, o.{o.id} FOR UPDATE
 )
 UPDATE {outbox} o
@@ -95,6 +104,7 @@ const INBOX_REQUEUE: &str = "
 WITH locked AS MATERIALIZED (
     SELECT i.{i.id} AS id FROM {inbox} i
      WHERE i.{i.id} = ANY ($1::uuid[]) AND i.{i.state} = ANY ($2::text[]) AND i.{i.state} IN ('processed', 'dead')
+       AND {not_erased i.{i.last_error}}
      ORDER BY i.{i.id} FOR UPDATE
 )
 UPDATE {inbox} i
@@ -154,7 +164,8 @@ impl PostgresStore {
             .bind(filter.parent_id)
             .bind(after.map(|cursor| Ticks(cursor.created_at)))
             .bind(after.map(|cursor| cursor.id))
-            .bind(i64::from(limit));
+            .bind(i64::from(limit))
+            .bind(filter.idempotency_key.as_deref());
         self.db.rows_planned(&sql, args).await?.iter().map(|row| history_row(&mut RowReader::of(row))).collect()
     }
 
@@ -205,7 +216,7 @@ impl MessageHistory for PostgresStore {
         let states: Vec<&str> = states.iter().map(|state| state.as_str()).collect();
         let args = Args::new().bind(ids).bind(states);
         let args = if table == Scope::Outbox { args.bind(EXPANDED_PREFIX) } else { args };
-        Ok(self.ids(&sql, args).await?)
+        Ok(self.wake_for(self.ids(&sql, args).await?).await)
     }
 
     async fn expand_finished(&self, rows: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
@@ -214,7 +225,29 @@ impl MessageHistory for PostgresStore {
 
     async fn discard(&self, table: Scope, ids: &[Uuid]) -> Result<Vec<Uuid>, Fault> {
         let sql = self.sql(if table == Scope::Outbox { OUTBOX_DISCARD } else { INBOX_DISCARD });
-        Ok(self.ids(&sql, Args::new().bind(ids)).await?)
+        Ok(self.wake_for(self.ids(&sql, Args::new().bind(ids)).await?).await)
+    }
+
+    async fn edit(&self, table: Scope, id: Uuid, edit: Edit<'_>) -> Result<bool, Fault> {
+        let soon = "clock_timestamp() + interval '1 second'";
+        let dialect = Dialect {
+            parameter: |number| format!("${number}"),
+            as_json: "::text::jsonb",
+            from_hex: "decode({1}, 'hex')",
+            soon,
+        };
+        let (sql, texts) = edit::statement(&dialect, &self.names, table, edit);
+        let sql = self.names.render(&format!("{sql} RETURNING 1"), &[]).into();
+        let args = texts.into_iter().fold(Args::new(), Args::bind).bind(id);
+        Ok(!self.db.rows(&sql, args).await?.is_empty())
+    }
+
+    async fn erase(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<(), Fault> {
+        queuebox_sql::erasure::erase(self, table, ids, caller).await
+    }
+
+    async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {
+        queuebox_sql::undelivered::count(self, table, filter).await
     }
 
     async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault> {

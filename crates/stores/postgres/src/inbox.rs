@@ -16,7 +16,7 @@ use queuebox_core::{
     },
 };
 use queuebox_sql::{
-    Admission,
+    Admission, payload,
     rows::{Cells, consumption, push_row, stored_message},
 };
 
@@ -29,16 +29,19 @@ const ADMIT: &str = r#"
 WITH clock AS MATERIALIZED (SELECT clock_timestamp() AS now), input AS MATERIALIZED (
     SELECT r.*, clock.now + (r.ord - 1) * interval '1 microsecond' AS receipt
       FROM clock, unnest($1::uuid[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[], $7::text[], $8::text[],
-                         $9::text[], $10::text[], $11::text[], $12::bigint[], $13::timestamptz[], $14::text[])
+                         $9::text[], $10::text[], $11::text[], $12::bigint[], $13::timestamptz[], $14::text[], $15::bytea[], $16::text[])
            WITH ORDINALITY AS r(id, source, idempotency_key, aggregate_id, event_type, payload, headers, correlation_id,
-                                consumption, topic, trace_parent, delay_us, published_at, error, ord)
+                                consumption, topic, trace_parent, delay_us, published_at, error, payload_bytes, content_type, ord)
 ), stored AS (
     INSERT INTO {inbox} ({i.id}, {i.source}, {i.idempotency_key}, {i.aggregate_id}, {i.event_type}, {i.payload}, {i.headers},
                          {i.correlation_id}, {i.consumption}, {i.state}, {i.last_error}, {i.created_at}, {i.topic},
+                         {i.payload_bytes}, {i.content_type}, --if i.payload_bytes
                          {i.trace_parent}, {i.scheduled_at})
     SELECT r.id, r.source, r.idempotency_key, r.aggregate_id, r.event_type, r.payload::jsonb, r.headers::jsonb,
            r.correlation_id, r.consumption, CASE WHEN r.error IS NULL THEN 'pending' ELSE 'dead' END, r.error, r.receipt,
-           r.topic, r.trace_parent,
+           r.topic,
+           r.payload_bytes, r.content_type, --if i.payload_bytes
+           r.trace_parent,
            least(r.published_at, r.receipt) + r.delay_us * interval '1 microsecond'
       FROM input r
      ORDER BY r.source COLLATE "C", r.idempotency_key COLLATE "C", r.ord
@@ -84,6 +87,8 @@ ORDER BY 11";
 
 /// The outbox row is made from what the mark returned: a mark that changes nothing makes no row, so a second row with another id
 /// cannot appear. The payload never leaves the server. Rows are inserted in the order given, so `sequence` follows it.
+///
+/// The CASE leaves only the primary key: where the statistics show no pending rows, each batch would walk an index of all of them.
 const FORWARD: &str = "
 {fence}, marked AS (
     UPDATE {inbox} i
@@ -91,14 +96,20 @@ const FORWARD: &str = "
            {i.claimed_at} = NULL, {i.claim_token} = NULL, {i.lease_expires_at} = NULL
       FROM unnest($3::uuid[], $4::uuid[], $5::text[], $6::text[]) WITH ORDINALITY AS f(inbox_id, outbox_id, topic, headers, ord)
      WHERE EXISTS (SELECT FROM fence)
-       AND i.{i.id} = f.inbox_id AND i.{i.consumption} = 'push' AND i.{i.state} = 'pending'
+       AND i.{i.id} = f.inbox_id AND CASE WHEN i.{i.consumption} = 'push' AND i.{i.state} = 'pending' THEN TRUE END
     RETURNING i.{i.id} AS id, f.ord, f.outbox_id, f.topic, f.headers, i.{i.payload} AS payload, i.{i.aggregate_id} AS aggregate_id,
+              i.{i.payload_bytes} AS payload_bytes, i.{i.content_type} AS content_type, --if i.payload_bytes
               i.{i.trace_parent} AS trace_parent, i.{i.state} <> 'pending' AS is_marked
 ), inserted AS (
     INSERT INTO {outbox} ({o.id}, {o.topic}, {o.key}, {o.payload}, {o.headers},
-                          {o.max_attempts}, --if attempts
+                          {o.payload_bytes}, {o.content_type}, --if i.payload_bytes
+                      {o.max_attempts}, --if attempts
                           {o.trace_parent})
-    SELECT m.outbox_id, m.topic{as_topic}, m.aggregate_id{as_key}, m.payload, m.headers::jsonb,
+    SELECT m.outbox_id, m.topic{as_topic}, m.aggregate_id{as_key},
+           m.payload, --unless binary_payload
+           convert_to(m.payload::text, 'UTF8'), --if binary_payload
+           m.headers::jsonb,
+           m.payload_bytes, m.content_type, --if i.payload_bytes
            $7::integer, --if attempts
            m.trace_parent
       FROM marked m WHERE m.is_marked ORDER BY m.ord
@@ -142,7 +153,8 @@ impl PostgresStore {
         if rows.is_empty() {
             return Ok(Vec::new());
         }
-        let Some(payloads) = rows.iter().map(|row| std::str::from_utf8(&row.payload).ok()).collect::<Option<Vec<_>>>()
+        let Some(payloads) =
+            rows.iter().map(|row| std::str::from_utf8(payload::json(row)).ok()).collect::<Option<Vec<_>>>()
         else {
             return self.admit_around_bad_utf8(rows).await;
         };
@@ -163,9 +175,11 @@ impl PostgresStore {
             .bind(nullable(|row| row.trace_parent.as_deref()))
             .bind(rows.iter().map(|row| row.delay_us).collect::<Vec<_>>())
             .bind(published)
-            .bind(nullable(|row| row.dead.as_deref()));
+            .bind(nullable(|row| row.dead.as_deref()))
+            .bind(rows.iter().map(payload::bytes).collect::<Vec<_>>())
+            .bind(nullable(payload::content_type));
         let mut stored = HashSet::with_capacity(rows.len());
-        for row in &self.db.rows(&self.sql(ADMIT), args).await? {
+        for row in &self.insert_surviving(&self.sql(ADMIT), args).await? {
             stored.insert(RowReader::of(row).next::<Uuid>()?);
         }
         let mut answers: Vec<Admitted> = rows
@@ -182,7 +196,7 @@ impl PostgresStore {
     async fn admit_around_bad_utf8(&self, rows: &[NewInboxRow]) -> Result<Vec<Admitted>, Error> {
         let mut answers = Vec::with_capacity(rows.len());
         for row in rows {
-            if std::str::from_utf8(&row.payload).is_ok() {
+            if std::str::from_utf8(payload::json(row)).is_ok() {
                 answers.extend(Box::pin(self.admit_rows(std::slice::from_ref(row))).await?);
             } else {
                 answers.push(Admitted::Refused(Fault::refused("value", "the payload is not UTF-8 text")));
@@ -286,6 +300,7 @@ impl PostgresStore {
 #[async_trait]
 impl Inbox for PostgresStore {
     async fn admit(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
+        self.names.demand_place(batch)?;
         let mut admission = Admission::new(vec![batch]);
         while let Some(part) = admission.next_part() {
             admission.record(part, self.admit_rows(part).await)?;
@@ -294,6 +309,7 @@ impl Inbox for PostgresStore {
     }
 
     async fn admit_together(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
+        self.names.demand_place(batch)?;
         Ok(self.admit_rows(batch).await?)
     }
 

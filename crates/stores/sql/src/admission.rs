@@ -199,6 +199,7 @@ mod tests {
             aggregate_id: None,
             event_type: None,
             payload: "{}".into(),
+            format: Default::default(),
             headers: "{}".to_owned(),
             correlation_id: None,
             consumption: Consumption::Push,

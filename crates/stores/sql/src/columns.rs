@@ -98,10 +98,14 @@ pub const INTRODUCED: [(u32, &str, &str); 26] = [
 ];
 
 /// The placeholders `{attributes PATTERN}` and `{content PATTERN}`: the pattern once for each column, with its name for `*`.
-pub fn list(name: &str, pattern: &str) -> Option<String> {
+/// `words` name the [optional columns](crate::optional) that are there.
+pub fn list(words: &[&str], name: &str, pattern: &str) -> Option<String> {
     let columns = match name {
         "attributes" => ATTRIBUTES.to_vec(),
-        "content" => CONTENT.concat(),
+        "content" => {
+            let optional = ["o.payload_bytes", "o.content_type"].into_iter().filter(|word| words.contains(word));
+            CONTENT.concat().into_iter().chain(optional.map(|word| &word[2..])).collect()
+        }
         _ => return None,
     };
     Some(columns.iter().map(|column| pattern.replace('*', column)).collect::<Vec<_>>().join(", "))

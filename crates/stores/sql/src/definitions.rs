@@ -17,6 +17,9 @@ pub fn with_placeholders(sql: &str, table: &str) -> String {
         "{inbox}" => (&INBOX_COLUMNS, "i"),
         _ => return sql.to_owned(),
     };
+    let is_column = |word: &str| {
+        columns.contains(&word) || crate::optional::columns_of(table.trim_matches(['{', '}'])).any(|it| it == word)
+    };
     let is_word = |character: char| character.is_ascii_alphanumeric() || character == '_';
     let mut out = String::with_capacity(sql.len());
     let (mut rest, mut quoted) = (sql, false);
@@ -25,7 +28,7 @@ pub fn with_placeholders(sql: &str, table: &str) -> String {
         let taken = if word.is_empty() { first.len_utf8() } else { word.len() };
         quoted ^= first == '\'';
         // Placeholders and texts stay as they are, and so does a type or function of the same name.
-        let is_name = !quoted && !out.ends_with(['{', '.']) && columns.contains(&word.as_str());
+        let is_name = !quoted && !out.ends_with(['{', '.']) && is_column(&word);
         if is_name {
             out.push_str(&format!("{{{letter}.{word}}}"));
         } else {

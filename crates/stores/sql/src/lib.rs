@@ -2,12 +2,13 @@
 //!
 //! | Task | Modules |
 //! |---|---|
-//! | Write statements | [`template`], [`names`], [`columns`] |
-//! | Read rows | [`rows`], [`unreadable`], [`loaded`] |
+//! | Write statements | [`template`], [`names`], [`columns`], [`optional`] |
+//! | Read rows | [`rows`], [`payload`], [`unreadable`], [`loaded`], [`dead_keys`] |
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`definitions`], [`takeover`] |
 //! | Store received messages | [`admission`] |
-//! | List and delete finished rows | [`history`], [`retention`], [`cutoff`] |
+//! | List, change and delete finished rows | [`history`], [`edit`], [`retention`], [`cutoff`] |
+//! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
 //! | `queuebox doctor` | [`findings`], [`hazards`] |
 //!
 //! Invariants:
@@ -19,16 +20,23 @@ pub mod cleanup_progress;
 pub mod columns;
 pub mod connection_string;
 pub mod cutoff;
+pub mod dead_keys;
 pub mod definitions;
+pub mod edit;
+pub mod erasure;
 pub mod errors;
 pub mod findings;
 mod forwarded_attempts;
 pub mod hazards;
 pub mod history;
+mod insert;
 pub mod loaded;
 pub mod migrations;
 pub mod names;
+pub mod optional;
+pub mod payload;
 pub mod pool;
+pub mod portable;
 pub mod retention;
 pub mod rows;
 pub mod schema;
@@ -36,6 +44,7 @@ pub mod server;
 pub mod sqlx_pool;
 pub mod takeover;
 pub mod template;
+pub mod undelivered;
 pub mod unreadable;
 
 use std::sync::Arc;

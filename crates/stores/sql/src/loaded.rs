@@ -10,7 +10,7 @@ use queuebox_core::{
     ports::outbox::{Polled, Read},
 };
 
-use crate::unreadable::Flaw;
+use crate::payload::checked;
 
 /// A row that was read.
 pub struct Loaded {
@@ -47,7 +47,7 @@ pub fn hand_out(rows: Vec<Loaded>, payloads: &HashMap<Uuid, Payload>, read: &Rea
         if loaded.lacks_payload(read) {
             // Another process has finished the row a moment ago.
             let Some(payload) = payloads.get(&loaded.row.id) else { continue };
-            loaded.row.payload = Flaw::default().payload(Some(payload.clone()));
+            (loaded.row.payload, loaded.row.format) = checked(payload.clone(), loaded.row.format);
         }
         match loaded.queue.and_then(|queue| polled.queues.get_mut(queue)) {
             Some(queue) => queue.push(loaded.row),

@@ -11,6 +11,7 @@ use std::{collections::BTreeMap, fmt::Write as _};
 use queuebox_core::ports::Scope;
 
 pub use crate::columns::{INBOX_COLUMNS, OUTBOX_COLUMNS};
+use crate::optional;
 
 /// The column of the inbox that only tables of the original QueueBox 0.9 have. It may be renamed, but is never required.
 const INBOX_UPDATED_AT: &str = "updated_at";
@@ -148,6 +149,7 @@ pub struct Names {
     /// Only the renamed ones.
     outbox_columns: BTreeMap<&'static str, String>,
     inbox_columns: BTreeMap<&'static str, String>,
+    pub(crate) optional: optional::Found,
 }
 
 impl Names {
@@ -160,6 +162,7 @@ impl Names {
             inbox: "inbox".to_owned(),
             outbox_columns: BTreeMap::new(),
             inbox_columns: BTreeMap::new(),
+            optional: optional::Found::default(),
         }
     }
 
@@ -190,6 +193,7 @@ impl Names {
             inbox: raw.inbox_table_name.clone(),
             outbox_columns,
             inbox_columns,
+            optional: optional::Found::default(),
         })
     }
 
@@ -260,9 +264,14 @@ impl Names {
 
     /// Renders a template, see the head of this module.
     pub fn render(&self, template: &str, features: &[&str]) -> String {
+        let template = &crate::template::expand(template, &crate::erasure::not_erased);
         let mut sql = String::with_capacity(template.len() + template.len() / 4);
-        for line in crate::template::expand(template, &crate::columns::list).lines() {
-            let Some(line) = conditional(line, features) else { continue };
+        let features = [features, &self.optional.words()].concat();
+        let fragment = |name: &str, argument: &str| {
+            crate::columns::list(&features, name, argument).or_else(|| optional::fragment(&features, name, argument))
+        };
+        for line in crate::template::expand(template, &fragment).lines() {
+            let Some(line) = conditional(line, &features) else { continue };
             self.render_line(line, &mut sql);
             sql.push('\n');
         }
@@ -291,10 +300,13 @@ impl Names {
 
     fn placeholder(&self, name: &str) -> Option<String> {
         if let Some(column) = name.strip_prefix("o.") {
-            return OUTBOX_COLUMNS.contains(&column).then(|| self.quote.apply(self.outbox_column(column)));
+            let is_known = OUTBOX_COLUMNS.contains(&column) || optional::columns_of("outbox").any(|it| it == column);
+            return is_known.then(|| self.quote.apply(self.outbox_column(column)));
         }
         if let Some(column) = name.strip_prefix("i.") {
-            let is_known = INBOX_COLUMNS.contains(&column) || column == INBOX_UPDATED_AT;
+            let is_known = INBOX_COLUMNS.contains(&column)
+                || column == INBOX_UPDATED_AT
+                || optional::columns_of("inbox").any(|it| it == column);
             return is_known.then(|| self.quote.apply(self.inbox_column(column)));
         }
         let table = match name {
@@ -350,6 +362,9 @@ fn check_columns(
     raw: &BTreeMap<String, String>,
     problems: &mut Vec<NameError>,
 ) -> BTreeMap<&'static str, String> {
+    // An optional column claims its name only if the mapping has it.
+    let mapped = optional::columns_of(table).filter(|column| raw.contains_key(&camel_case(column)));
+    let known: &[&str] = &known.iter().copied().chain(mapped).collect::<Vec<_>>();
     let mut columns = BTreeMap::new();
     for (key, name) in raw {
         let field = format!("columnMapping.{table}.{key}");

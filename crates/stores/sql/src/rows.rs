@@ -3,7 +3,7 @@
 
 use queuebox_core::{
     Uuid,
-    message::{Consumption, DeadCode, OutboxRow, Payload, PushRow, State},
+    message::{Consumption, DeadCode, Format, OutboxRow, Payload, PushRow, State},
     ports::{
         history::{HistoryCursor, HistoryEntry, HistoryRow},
         inbox::StoredMessage,
@@ -12,7 +12,7 @@ use queuebox_core::{
     },
 };
 
-use crate::{Applied, errors::Misconfigured, takeover::with_row_id, unreadable::Flaw};
+use crate::{Applied, errors::Misconfigured, payload, takeover::with_row_id, unreadable::Flaw};
 
 /// The values of a row, one after the other. `None` is NULL.
 pub trait Cells {
@@ -24,6 +24,9 @@ pub trait Cells {
 
     /// A text of a message. Bytes that are not UTF-8 are a flaw of `column`.
     fn checked_text(&mut self, column: &str, flaw: &mut Flaw) -> Result<Option<String>, Self::Error>;
+
+    /// Bytes.
+    fn binary(&mut self) -> Result<Option<Vec<u8>>, Self::Error>;
 
     /// An id; also `None` if the column holds something else.
     fn optional_id(&mut self) -> Result<Option<Uuid>, Self::Error>;
@@ -55,16 +58,19 @@ pub struct Content {
     aggregate_type: Option<String>,
     headers: String,
     trace_parent: Option<String>,
+    format: Format,
     flaw: Flaw,
 }
 
 impl Content {
-    /// Columns: the [attributes](crate::columns::ATTRIBUTES), `headers`, `trace_parent`. `flaw` is that of the columns before.
+    /// Columns: the [attributes](crate::columns::ATTRIBUTES), `headers`, `trace_parent`, `{payload_format o}`. `flaw` is that
+    /// of the columns before.
     pub fn read<C: Cells>(cells: &mut C, mut flaw: Flaw) -> Result<Self, C::Error> {
         Ok(Self {
             aggregate_type: cells.checked_text("aggregate type", &mut flaw)?,
             headers: headers(cells, &mut flaw)?,
             trace_parent: cells.checked_text("trace context", &mut flaw)?,
+            format: payload::declared(cells.checked_text("content type", &mut flaw)?),
             flaw,
         })
     }
@@ -78,6 +84,7 @@ impl Content {
         payload: Option<Payload>,
         row_id: Option<&[u8]>,
     ) -> OutboxRow {
+        let (payload, format) = payload::checked(self.flaw.payload(payload), self.format);
         OutboxRow {
             id: found.position.id,
             sequence: found.position.sequence,
@@ -86,7 +93,8 @@ impl Content {
             key: found.key,
             destination: found.destination,
             parent_id: found.parent_id,
-            payload: self.flaw.payload(payload),
+            payload,
+            format,
             headers: with_row_id(self.headers, row_id),
             aggregate_type: self.aggregate_type,
             trace_parent: self.trace_parent,
@@ -206,12 +214,24 @@ pub fn history_row<C: Cells>(cells: &mut C) -> Result<HistoryRow, C::Error> {
     })
 }
 
-/// The columns of [`history_row`], then `payload` and `headers`.
+/// The columns of [`history_row`], then `{payload_format}`, `{payload_bytes}`, `{payload_text}`, `headers`, `trace_parent` and `failed_attempts`.
 pub fn history_entry<C: Cells>(cells: &mut C) -> Result<HistoryEntry, C::Error> {
+    let row = history_row(cells)?;
+    let (declared, bytes, text) = (payload::declared(cells.text()?), cells.binary()?, cells.text()?);
+    let format = bytes.as_ref().map_or(Format::Json, |bytes| payload::format_of(declared, bytes));
+    let (text, bytes) = match bytes {
+        Some(bytes) if format == Format::Json => (String::from_utf8(bytes).ok(), Vec::new()),
+        Some(bytes) => (None, bytes),
+        None => (text, Vec::new()),
+    };
     Ok(HistoryEntry {
-        row: history_row(cells)?,
-        payload: cells.text()?.unwrap_or_else(|| "null".to_owned()),
+        row,
+        payload: text.unwrap_or_else(|| "null".to_owned()),
+        format,
+        bytes: bytes.into(),
         headers: cells.text()?.unwrap_or_else(|| "{}".to_owned()),
+        trace_parent: cells.text()?,
+        failed_attempts: cells.text()?,
     })
 }
 

@@ -44,11 +44,6 @@ pub trait ColumnType {
 
     /// The type that `column` needs, if this one would make statements fail or change a message.
     fn needed(&self, table: &str, column: &str) -> Option<&'static str>;
-
-    /// Advice that ends in a statement which changes the type, as a template.
-    fn conversion(&self, _table: &str, _column: &str) -> Option<&'static str> {
-        None
-    }
 }
 
 /// The columns and unique indexes in a database. `C` is what the store knows about a column.
@@ -221,11 +216,7 @@ impl<C> Tables<C> {
         let wrong = |table, name: &str| {
             let column = self.column(names, table, name)?;
             let is = format!("has type {}", column.type_name());
-            let text = takeover::unusable(names, table, name, &is, column.needed(table, name)?);
-            Some(match column.conversion(table, name) {
-                Some(advice) => format!("{text}. {}", names.render(advice, &[]).trim()),
-                None => text,
-            })
+            Some(takeover::unusable(names, table, name, &is, column.needed(table, name)?))
         };
         let columns =
             MESSAGE_TABLES.into_iter().flat_map(|(table, columns)| columns.iter().map(move |name| (table, name)));

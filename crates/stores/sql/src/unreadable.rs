@@ -72,15 +72,9 @@ impl Flaw {
         (!key.is_empty()).then(|| key.to_owned())
     }
 
-    /// The payload (`None` = NULL), unless something is wrong with it or with the columns before.
-    pub fn payload(mut self, payload: Option<Payload>) -> Payload {
-        if matches!(&payload, Some(Payload::Loaded(bytes)) if std::str::from_utf8(bytes).is_err()) {
-            self.note("payload", "is not UTF-8 text");
-        }
-        match (self.0, payload) {
-            (None, Some(payload)) => payload,
-            (reason, _) => Payload::Unreadable(reason.unwrap_or_else(|| "the payload is NULL".to_owned())),
-        }
+    /// The payload (`None` = NULL), unless something is wrong with the other columns.
+    pub(crate) fn payload(self, payload: Option<Payload>) -> Payload {
+        self.0.map_or_else(|| payload.unwrap_or(Payload::Null), Payload::Unreadable)
     }
 }
 

@@ -10,13 +10,16 @@ use queuebox_core::{
     ports::{
         MessageHistory, Scope,
         history::{
-            Direction, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned, Search, SearchResult,
+            Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned, Search,
+            SearchResult,
         },
         outbox::PruneRule,
+        undelivered::{Undelivered, UndeliveredFilter},
     },
 };
 use queuebox_sql::{
     columns::placeholder,
+    edit::{self, Dialect},
     history::{Condition, conditions},
     retention::applies,
     rows::{history_entry, history_row},
@@ -35,12 +38,22 @@ const INBOX_ROW: &str = "t.{i.id}, t.{i.state}, t.{i.topic}, t.{i.aggregate_id},
   NULL, t.{i.source}, t.{i.idempotency_key}, t.{i.event_type}, t.{i.consumption}, t.{i.attempt}, t.{i.crashes},
   t.{i.last_error}, t.{i.created_at}, t.{i.scheduled_at}, t.{i.processed_at}";
 
+/// Further columns of a whole row.
+const OUTBOX_ENTRY: &str =
+    "{payload_format o | t}, {payload_bytes o | t}, {payload_text o | t}, t.{o.headers}, t.{o.trace_parent}
+  , coalesce(t.{o.failed_attempts}, '') --if o.failed_attempts
+  , NULL --unless o.failed_attempts
+";
+
+const INBOX_ENTRY: &str =
+    "{payload_format i | t}, {payload_bytes i | t}, {payload_text i | t}, t.{i.headers}, t.{i.trace_parent}, NULL";
+
 /// `?2` ids, `?3` states, `?1` now. An expanded parent (`?4`) is never moved: its id stands for its children.
 const REQUEUE_OUTBOX: &str = "
 UPDATE {outbox} SET {o.state} = 'pending', {o.attempt} = 0, {o.crashes} = 0, {o.scheduled_at} = ?1, {o.updated_at} = ?1,
        {o.last_error} = NULL, {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
  WHERE {o.id} IN (SELECT value FROM json_each(?2)) AND {o.state} IN (SELECT value FROM json_each(?3))
-   AND {o.state} NOT IN ('pending', 'processing')
+   AND {o.state} NOT IN ('pending', 'processing') AND {not_erased {o.last_error}}
    AND NOT ({o.state} = 'sent' AND coalesce({o.last_error}, '') GLOB ?4)
    AND NOT EXISTS (SELECT 1 FROM {outbox} AS c WHERE c.{o.parent_id} = {outbox}.{o.id})
 RETURNING {o.id}";
@@ -49,7 +62,7 @@ const REQUEUE_INBOX: &str = "
 UPDATE {inbox} SET {i.state} = 'pending', {i.attempt} = 0, {i.crashes} = 0, {i.scheduled_at} = ?1, {i.processed_at} = NULL,
        {i.last_error} = NULL, {i.claimed_at} = NULL, {i.claim_token} = NULL, {i.lease_expires_at} = NULL
  WHERE {i.id} IN (SELECT value FROM json_each(?2)) AND {i.state} IN (SELECT value FROM json_each(?3))
-   AND {i.state} NOT IN ('pending', 'processing')
+   AND {i.state} NOT IN ('pending', 'processing') AND {not_erased {i.last_error}}
 RETURNING {i.id}";
 
 const DISCARD_OUTBOX: &str = "
@@ -193,7 +206,7 @@ impl MessageHistory for SqliteStore {
 
     async fn entry(&self, table: Scope, id: Uuid) -> Result<Option<HistoryEntry>, Fault> {
         let (columns, from) = row_of(table);
-        let more = if table == Scope::Outbox { "t.{o.payload}, t.{o.headers}" } else { "t.{i.payload}, t.{i.headers}" };
+        let more = if table == Scope::Outbox { OUTBOX_ENTRY } else { INBOX_ENTRY };
         let sql = format!("SELECT {columns}, {more} FROM {from} AS t WHERE t.{} = ?1", order(table).1);
         let mut session = self.read(None).await?;
         let row = sqlx::query(self.sql_text(&sql))
@@ -234,6 +247,27 @@ impl MessageHistory for SqliteStore {
         let sql = if table == Scope::Outbox { DISCARD_OUTBOX } else { DISCARD_INBOX };
         let query = sqlx::query(self.sql(sql)).bind(ids(rows));
         self.returned_ids(query, session).await
+    }
+
+    async fn edit(&self, table: Scope, id: Uuid, edit: Edit<'_>) -> Result<bool, Fault> {
+        let dialect =
+            Dialect { parameter: |number| format!("?{number}"), as_json: "", from_hex: "unhex({1})", soon: "?2" };
+        let (sql, texts) = edit::statement(&dialect, self.names(), table, edit);
+        let session = self.write(None).await?;
+        let query = sqlx::query(self.sql_text(&format!("{sql} RETURNING {}", order(table).1)));
+        let mut query = texts.into_iter().fold(query, |query, text| query.bind(text)).bind(id.to_string());
+        if edit == Edit::Cancel {
+            query = query.bind(session.later(1_000_000));
+        }
+        Ok(!self.returned_ids(query, session).await?.is_empty())
+    }
+
+    async fn erase(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<(), Fault> {
+        queuebox_sql::erasure::erase(self, table, ids, caller).await
+    }
+
+    async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {
+        queuebox_sql::undelivered::count(self, table, filter).await
     }
 
     async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault> {

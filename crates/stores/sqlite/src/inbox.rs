@@ -11,7 +11,10 @@ use queuebox_core::{
         inbox::{Forwarded, SourceBacklog, StoredMessage},
     },
 };
-use queuebox_sql::rows::{consumption, push_row, stored_message};
+use queuebox_sql::{
+    payload,
+    rows::{consumption, push_row, stored_message},
+};
 use serde_json::{Value, json};
 use sqlx::{Row as _, Sqlite, query::Query, sqlite::SqliteArguments};
 
@@ -27,10 +30,16 @@ use crate::{
 
 const COLUMNS: &str = "INSERT INTO {inbox} ({i.id}, {i.source}, {i.idempotency_key}, {i.aggregate_id}, {i.event_type},
   {i.payload}, {i.headers}, {i.correlation_id}, {i.consumption}, {i.topic}, {i.trace_parent}, {i.state}, {i.last_error},
-  {i.created_at}, {i.scheduled_at}) VALUES ";
+  {i.created_at}, {i.scheduled_at}
+  , {i.payload_bytes}, {i.content_type} --if i.payload_bytes
+  ) VALUES ";
 const VALUES: &str = "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+const VALUES_WITH_BYTES: &str = "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
 /// No target: a batch that is sent again meets its own ids as well.
 const NEW_ONES: &str = " ON CONFLICT DO NOTHING RETURNING {i.id}";
+
+/// The insert returns a row that a trigger has deleted all the same, so it also says whether the inbox has one.
+const HAS_TRIGGER: &str = "EXISTS (SELECT 1 FROM sqlite_master WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE)";
 
 const NO_ROWS: &str = "INSERT INTO {inbox} ({i.source}) SELECT NULL WHERE 0";
 
@@ -61,9 +70,11 @@ SELECT {i.id}, {i.source}, {i.idempotency_key}, {i.aggregate_id}, {i.event_type}
 /// `?1` is an array of `[inbox id, outbox id, topic, headers]`. `row_no`, and with it `sequence`, follows its order.
 pub(crate) const FORWARD: &str = "
 INSERT INTO {outbox} ({o.id}, {o.topic}, {o.key}, {o.payload}, {o.headers}, {o.trace_parent},
+                      {o.payload_bytes}, {o.content_type}, --if i.payload_bytes
                       {o.max_attempts}, --if attempts
                       {o.scheduled_at}, {o.created_at}, {o.updated_at})
 SELECT j.value ->> 1, j.value ->> 2, i.{i.aggregate_id}, i.{i.payload}, j.value ->> 3, i.{i.trace_parent},
+       i.{i.payload_bytes}, i.{i.content_type}, --if i.payload_bytes
        ?3, --if attempts
        ?2, ?2, ?2
   FROM json_each(?1) AS j CROSS JOIN {inbox} AS i ON i.{i.id} = j.value ->> 0
@@ -126,13 +137,25 @@ impl SqliteStore {
     }
 
     async fn insert(&self, session: &mut Session, rows: &[Receipt<'_>]) -> Result<HashSet<Uuid>, sqlx::Error> {
-        let values = vec![VALUES; rows.len()].join(", ");
-        let mut query = sqlx::query(self.sql_text(&format!("{COLUMNS}{values}{NEW_ONES}")));
+        let has_bytes = self.names().has("i.payload_bytes");
+        let values = vec![if has_bytes { VALUES_WITH_BYTES } else { VALUES }; rows.len()].join(", ");
+        let mut query = sqlx::query(self.sql_text(&format!("{COLUMNS}{values}{NEW_ONES}, {HAS_TRIGGER}")));
         for row in rows {
             query = bind_row(query, row);
+            if has_bytes {
+                query = query.bind(payload::bytes(row.message)).bind(payload::content_type(row.message));
+            }
         }
-        let new = query.fetch_all(session.connection()).await?;
-        new.iter().map(|row| row.try_get::<String, _>(0).map(|id| id.parse().unwrap_or(Uuid::nil()))).collect()
+        let mut new = HashSet::with_capacity(rows.len());
+        for row in query.bind(self.names().inbox()).fetch_all(session.connection()).await? {
+            let (id, has_trigger): (String, bool) = (row.try_get(0)?, row.try_get(1)?);
+            if !has_trigger
+                || sqlx::query(self.sql(WITH_ID)).bind(&id).fetch_optional(session.connection()).await?.is_some()
+            {
+                new.insert(id.parse().unwrap_or(Uuid::nil()));
+            }
+        }
+        Ok(new)
     }
 
     /// Inserts what the database takes, and commits nothing.
@@ -141,7 +164,7 @@ impl SqliteStore {
         let first = self.receipts(session.now_us, batch.len());
         let mut rows = Vec::with_capacity(batch.len());
         for (place, message) in batch.iter().enumerate() {
-            match std::str::from_utf8(&message.payload) {
+            match std::str::from_utf8(payload::json(message)) {
                 Ok(payload) => rows.push(Receipt { place, message, payload, received_us: first + place as i64 }),
                 Err(_) => {
                     answers[place] = Some(Admitted::Refused(Fault::refused("not_utf8", "the body is not UTF-8 text")))
@@ -264,6 +287,7 @@ impl SqliteStore {
 #[async_trait]
 impl Inbox for SqliteStore {
     async fn admit(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
+        self.names().demand_place(batch)?;
         let mut session = self.write(None).await?;
         let answers = self.insert_batch(&mut session, batch).await?;
         session.commit().await?;
@@ -271,6 +295,7 @@ impl Inbox for SqliteStore {
     }
 
     async fn admit_together(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
+        self.names().demand_place(batch)?;
         let mut session = self.write(None).await?;
         let answers = self.insert_batch(&mut session, batch).await?;
         for answer in &answers {

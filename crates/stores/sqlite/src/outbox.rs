@@ -8,7 +8,7 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{OutboxBacklog, Outcome, Polled, Read, Recovered, Routing, Settle},
+        outbox::{DeadOfKey, OutboxBacklog, Outcome, Polled, Read, Recovered, Routing, Settle},
     },
 };
 use queuebox_sql::rows::dead_letter;
@@ -53,13 +53,15 @@ SELECT DISTINCT {o.parent_id} FROM {outbox}
 
 pub(crate) const RELEASE: &str = "UPDATE {outbox} SET {o.state} = 'pending', {unclaimed} WHERE rowid IN (SELECT r.rowid FROM {as_read}) RETURNING {o.id}";
 
-/// Further elements of the array: `scheduled_at`, `last_error`. MATERIALIZED, since SQLite otherwise pulls the search into the
+/// Further elements of the array: `scheduled_at`, `last_error`, a failed attempt. MATERIALIZED, since SQLite otherwise pulls the search into the
 /// update and, bound by its CROSS JOIN, begins with a scan of the whole outbox (measured by its plan).
-pub(crate) const RETRY: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS at, j.value ->> 5 AS error FROM {as_read}) UPDATE {outbox} AS o SET {o.state} = 'pending', {o.attempt} = o.{o.attempt} + 1, {o.crashes} = 0,
+pub(crate) const RETRY: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS at, j.value ->> 5 AS error, j.value ->> 6 AS line FROM {as_read}) UPDATE {outbox} AS o SET {o.state} = 'pending', {o.attempt} = o.{o.attempt} + 1, {o.crashes} = 0,
+       {o.failed_attempts} = {with_attempt w.line | char(10)}, --if o.failed_attempts
        {o.scheduled_at} = w.at, {o.last_error} = w.error, {unclaimed} FROM w WHERE o.rowid = w.row RETURNING {o.id}";
 
-/// Further elements of the array: what to add to `attempt`, `last_error`.
-pub(crate) const DEAD: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS counted, j.value ->> 5 AS error FROM {as_read}) UPDATE {outbox} AS o SET {o.state} = 'dead', {o.attempt} = o.{o.attempt} + w.counted, {o.crashes} = 0,
+/// Further elements of the array: what to add to `attempt`, `last_error`, a failed attempt.
+pub(crate) const DEAD: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS counted, j.value ->> 5 AS error, j.value ->> 6 AS line FROM {as_read}) UPDATE {outbox} AS o SET {o.state} = 'dead', {o.attempt} = o.{o.attempt} + w.counted, {o.crashes} = 0,
+       {o.failed_attempts} = {with_attempt w.line | char(10)}, --if o.failed_attempts
        {o.last_error} = w.error, {unclaimed} FROM w WHERE o.rowid = w.row RETURNING {o.id}";
 
 /// Until the worker's own lease ends. A row that bears our token already is claimed again: the reply may have been lost.
@@ -136,15 +138,16 @@ impl Batches {
         let mut batches = Self::default();
         for settle in settles {
             let row = |more: Vec<Value>| row_as_read(settle.position, settle.version, more);
+            let line = || json!(settle.failed_attempt.as_deref().unwrap_or_default());
             match &settle.outcome {
                 Outcome::Sent => batches.sent.push(row(vec![])),
                 Outcome::Release if !writes(settle) => {}
                 Outcome::Release => batches.release.push(row(vec![])),
                 Outcome::Retry { delay_us, error } => {
-                    batches.retry.push(row(vec![json!(session.later(*delay_us)), json!(error)]));
+                    batches.retry.push(row(vec![json!(session.later(*delay_us)), json!(error), line()]));
                 }
                 Outcome::Dead { error, counted } => {
-                    batches.dead.push(row(vec![json!(i32::from(*counted)), json!(error)]));
+                    batches.dead.push(row(vec![json!(i32::from(*counted)), json!(error), line()]));
                 }
             }
         }
@@ -359,6 +362,17 @@ impl Outbox for SqliteStore {
         let backlog = self.backlog(&mut session, bound).await.map_err(|error| classify(&error))?;
         session.commit().await?;
         Ok(backlog)
+    }
+
+    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
+        self.dead_of_keys(keys).await
+    }
+
+    async fn now_us(&self) -> Result<i64, Fault> {
+        let session = self.read(None).await?;
+        let now_us = session.now_us;
+        session.commit().await?;
+        Ok(now_us)
     }
 
     async fn woken(&self) {

@@ -28,7 +28,7 @@ pub(crate) const PENDING: &str = "o.{o.state} = 'pending' AND o.{o.id} NOT IN (S
 /// The rows are picked first, by an index and a limit, and only then numbered and summed. `octet_length` of a plain column is read from
 /// the record's head, so that a large payload is not touched before it is known to fit. `?5` now, `?6` `payload_max`, `?7` `bytes_max`.
 pub(crate) const LOADED: &str = "WITH picked AS (
-    SELECT k.key AS place, o.rowid AS r, o.{o.sequence} AS a, o.{o.id} AS b, octet_length(o.{o.payload}) AS size,
+    SELECT k.key AS place, o.rowid AS r, o.{o.sequence} AS a, o.{o.id} AS b, coalesce(octet_length({payload_bytes o}), octet_length({payload_text o})) AS size,
            min(coalesce(octet_length(o.{o.headers}), 0), 1048576) AS more
       FROM json_each(?2) AS k CROSS JOIN {outbox} AS o WHERE o.rowid IN (
         SELECT o.rowid FROM {outbox} AS o
@@ -36,7 +36,7 @@ pub(crate) const LOADED: &str = "WITH picked AS (
            AND (k.value ->> 1 IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = k.value ->> 1)
          ORDER BY o.{o.sequence}, o.{o.id} LIMIT ?3)
     UNION ALL
-    SELECT json_array_length(?2) + i.key, o.rowid, o.{o.sequence}, o.{o.id}, octet_length(o.{o.payload}),
+    SELECT json_array_length(?2) + i.key, o.rowid, o.{o.sequence}, o.{o.id}, coalesce(octet_length({payload_bytes o}), octet_length({payload_text o})),
            min(coalesce(octet_length(o.{o.headers}), 0), 1048576)
       FROM json_each(?4) AS i CROSS JOIN {outbox} AS o ON o.{o.id} = i.value WHERE {pending}),
 summed AS (
@@ -46,15 +46,15 @@ summed AS (
            COUNT(*) OVER () AS found
       FROM picked)
 SELECT {found}, s.place, s.found, o.{o.max_attempts}, o.{o.created_at}, {attributes o.{o.*}},
-       CASE WHEN octet_length(o.{o.headers}) > 1048576 THEN 'too large' ELSE o.{o.headers} END, o.{o.trace_parent}, s.size,
-       CASE WHEN s.size > ?6 THEN NULL ELSE o.{o.payload} END
+       CASE WHEN octet_length(o.{o.headers}) > 1048576 THEN 'too large' ELSE o.{o.headers} END, o.{o.trace_parent}, {payload_format o}, s.size,
+       CASE WHEN s.size > ?6 THEN NULL ELSE coalesce({payload_bytes o}, {payload_text o}) END
        , json_quote(CAST(coalesce((SELECT p.id FROM {outbox} AS p WHERE p.{o.id} = o.{o.parent_id}), o.id) AS TEXT)) --if row_id
   FROM summed AS s CROSS JOIN {outbox} AS o ON o.rowid = s.r
  WHERE s.before < ?7
  ORDER BY s.place, s.a, s.b";
 
 /// The column of [`LOADED`] with the size of the payload. The payload and the application's id follow it.
-const SIZE: usize = 17 + ATTRIBUTES.len();
+const SIZE: usize = 18 + ATTRIBUTES.len();
 
 pub(crate) const SCAN: &str = "SELECT {found} FROM {outbox} AS o WHERE {pending} AND o.{o.sequence} >= ?2 AND (o.{o.sequence} > ?2 OR o.{o.id} > ?3)
       ORDER BY o.{o.sequence}, o.{o.id} LIMIT ?4";

@@ -39,6 +39,10 @@ impl Cells for RowReader<'_> {
         Ok(flaw.text(column, self.bytes()))
     }
 
+    fn binary(&mut self) -> Result<Option<Vec<u8>>, Fault> {
+        Ok(self.bytes().map(<[u8]>::to_vec))
+    }
+
     fn optional_id(&mut self) -> Result<Option<Uuid>, Fault> {
         Ok(self.bytes().and_then(|text| Uuid::try_parse_ascii(text).ok()))
     }

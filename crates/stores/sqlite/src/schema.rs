@@ -30,12 +30,20 @@ pub static CATALOG: Catalog = Catalog {
         sql: include_str!("../migrations/0014_create.sql"),
         min_reader: 14,
     },
-    steps: &[Migration {
-        version: 15,
-        name: "pauses_and_indexes",
-        sql: include_str!("../migrations/0015_pauses_and_indexes.sql"),
-        min_reader: 14,
-    }],
+    steps: &[
+        Migration {
+            version: 15,
+            name: "pauses_and_indexes",
+            sql: include_str!("../migrations/0015_pauses_and_indexes.sql"),
+            min_reader: 14,
+        },
+        Migration {
+            version: 16,
+            name: "bytes_and_attempts",
+            sql: include_str!("../migrations/0016_bytes_and_attempts.sql"),
+            min_reader: 14,
+        },
+    ],
     earlier_checksums: &[(14, "create", "490e2fb68bab15f12306614b73de14fe4a5b74d7fab635d4fec6169064f1b7ca")],
 };
 
@@ -412,10 +420,12 @@ impl Schema for SqliteStore {
             }
         }
         for statement in plan.statements(HISTORY) {
-            sqlx::query(self.sql_text(&statement))
-                .execute(session.connection())
-                .await
-                .map_err(|error| classify(&error))?;
+            match sqlx::query(self.sql_text(&statement)).execute(session.connection()).await {
+                // SQLite has no ADD COLUMN IF NOT EXISTS.
+                Err(sqlx::Error::Database(error)) if error.message().starts_with("duplicate column name") => {}
+                Err(error) => return Err(classify(&error)),
+                Ok(_) => {}
+            }
         }
         session.commit().await?;
         let name = |step: &Step| if let Step::Run(file) = step { Some(file.name.to_owned()) } else { None };
@@ -438,6 +448,7 @@ impl Schema for SqliteStore {
             .map_err(|error| Fault::misconfigured("migrate", error.to_string()))?;
         let (missing, mut notes) = self.missing(session.connection()).await.map_err(|error| classify(&error))?;
         let outbox = self.outbox_columns(session.connection()).await.map_err(|error| classify(&error))?;
+        let inbox = self.columns(session.connection(), self.names().inbox()).await.map_err(|error| classify(&error))?;
         let push_index = self.has_push_index(session.connection()).await.map_err(|error| classify(&error))?;
         let attempts_default = self.attempts_default(session.connection()).await.map_err(|error| classify(&error))?;
         let version = recorded.max(CATALOG.base());
@@ -447,6 +458,7 @@ impl Schema for SqliteStore {
         if let Some(fault) = missing.into_fault() {
             return Err(self.with_hint(&outbox, fault));
         }
+        self.find_optional(&outbox, &inbox)?;
         self.inner.has_attempts_default.store(attempts_default.is_some(), Ordering::Relaxed);
         let features = [
             ("row_id", self.row_id(&outbox).is_some()),
@@ -462,6 +474,10 @@ impl Schema for SqliteStore {
             ));
         }
         Ok(SchemaReport { version, notes })
+    }
+
+    fn lack(&self, table: &str, column: &str) -> Option<String> {
+        self.names().lack(table, column)
     }
 
     /// SQLite knows no roles: who may write the file may do everything.

@@ -11,6 +11,7 @@ use queuebox_sql::{
     definitions::one_line,
     findings,
     names::OUTBOX_COLUMNS,
+    optional::Kind,
     takeover::{self, Script},
 };
 use sqlx::{Row as _, SqliteConnection};
@@ -53,12 +54,32 @@ pub(crate) struct Column {
 
 impl SqliteStore {
     pub(crate) async fn outbox_columns(&self, connection: &mut SqliteConnection) -> Result<Vec<Column>, sqlx::Error> {
+        self.columns(connection, self.names().outbox()).await
+    }
+
+    pub(crate) async fn columns(
+        &self,
+        connection: &mut SqliteConnection,
+        table: &str,
+    ) -> Result<Vec<Column>, sqlx::Error> {
         let rows: Vec<(String, String, bool, Option<String>)> =
-            sqlx::query_as(COLUMNS).bind(self.names().outbox()).fetch_all(connection).await?;
+            sqlx::query_as(COLUMNS).bind(table).fetch_all(connection).await?;
         Ok(rows
             .into_iter()
             .map(|(name, type_name, is_required, default)| Column { name, type_name, is_required, default })
             .collect())
+    }
+
+    /// Notes which of the columns that workers can run without are there.
+    pub(crate) fn find_optional(&self, outbox: &[Column], inbox: &[Column]) -> Result<(), Fault> {
+        let kind_of = |table: &str, column: &str| {
+            let (columns, name) = (if table == "outbox" { outbox } else { inbox }, self.names().column(table, column));
+            let declared = &columns.iter().find(|own| own.name.eq_ignore_ascii_case(name))?.type_name;
+            let is = |parts: &[&str]| parts.iter().any(|part| declared.contains(part));
+            let text = is(&["TEXT", "CHAR", "CLOB"]).then_some(Kind::LongText);
+            Some(is(&["BLOB", "BINARY"]).then_some(Kind::Binary).or(text).unwrap_or(Kind::Other))
+        };
+        Ok(self.names().find_optional(["BLOB", "TEXT", "TEXT"], kind_of)?)
     }
 
     fn column<'a>(&self, outbox: &'a [Column], column: &str) -> Option<&'a Column> {

@@ -8,11 +8,13 @@ use queuebox_core::{
     message::{EXPANDED_PREFIX, State},
     ports::{
         MessageHistory, Scope,
-        history::{Direction, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
+        history::{Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
         outbox::PruneRule,
+        undelivered::{Undelivered, UndeliveredFilter},
     },
 };
 use queuebox_sql::{
+    edit::{self, Dialect},
     history::{Condition, column, conditions, finished_states, order},
     rows::{history_entry, history_row},
 };
@@ -47,6 +49,7 @@ UPDATE o
 OUTPUT inserted.{o.id} INTO @moved (id)
   FROM OPENJSON(?1) WITH (id UNIQUEIDENTIFIER '$') s JOIN {outbox} o WITH (ROWLOCK) ON o.{o.id} = s.id
  WHERE o.{o.state} IN (?2, ?3) AND NOT (o.{o.state} = N'sent' AND LEFT(COALESCE(o.{o.last_error}, N''), LEN(?4)) = ?4)
+   AND {not_erased o.{o.last_error}}
    AND NOT EXISTS (SELECT 1 FROM {outbox} c WHERE c.{o.parent_id} = o.{o.id});
 SELECT m.id FROM @moved m";
 
@@ -58,7 +61,7 @@ UPDATE i
        {i.last_error} = NULL, {i.claimed_at} = NULL, {i.claim_token} = NULL, {i.lease_expires_at} = NULL
 OUTPUT inserted.{i.id} INTO @moved (id)
   FROM OPENJSON(?1) WITH (id UNIQUEIDENTIFIER '$') s JOIN {inbox} i WITH (ROWLOCK) ON i.{i.id} = s.id
- WHERE i.{i.state} IN (?2, ?3);
+ WHERE i.{i.state} IN (?2, ?3) AND {not_erased i.{i.last_error}};
 SELECT m.id FROM @moved m";
 
 /// With `onSent: Delete` a parent goes with the last of its children.
@@ -130,6 +133,7 @@ impl SqlServerStore {
             Scope::Outbox => (OUTBOX_ROW, "{outbox} o {read}", "o.{o.created_at}", "o.{o.id}"),
             Scope::Inbox => (INBOX_ROW, "{inbox} i {read}", "i.{i.created_at}", "i.{i.id}"),
         };
+        let from = if filters.includes_locked { from.trim_end_matches("{read}") } else { from };
         let (than, order) = order(direction);
         let (mut sql, mut args) = filter(table, filters)?;
         if let Some(HistoryCursor { created_at, id: last }) = after {
@@ -151,12 +155,16 @@ impl SqlServerStore {
         let sql = match table {
             Scope::Outbox => {
                 format!(
-                    "SELECT {OUTBOX_ROW}, o.{{o.payload}}, o.{{o.headers}} FROM {{outbox}} o {{read}} WHERE o.{{o.id}} = ?1"
+                    "SELECT {OUTBOX_ROW}, {{payload_format o}}, {{bytes o}}, CONVERT(NVARCHAR(MAX), {{payload_text o}}), o.{{o.headers}}, o.{{o.trace_parent}}
+       , COALESCE(o.{{o.failed_attempts}}, N'') --if o.failed_attempts
+       , CONVERT(NVARCHAR(1), NULL) --unless o.failed_attempts
+  FROM {{outbox}} o {{read}} WHERE o.{{o.id}} = ?1"
                 )
             }
             Scope::Inbox => {
                 format!(
-                    "SELECT {INBOX_ROW}, i.{{i.payload}}, i.{{i.headers}} FROM {{inbox}} i {{read}} WHERE i.{{i.id}} = ?1"
+                    "SELECT {INBOX_ROW}, {{payload_format i}}, {{bytes i}}, CONVERT(NVARCHAR(MAX), {{payload_text i}}), i.{{i.headers}}, i.{{i.trace_parent}}, CONVERT(NVARCHAR(1), NULL)
+  FROM {{inbox}} i {{read}} WHERE i.{{i.id}} = ?1"
                 )
             }
         };
@@ -209,6 +217,28 @@ impl MessageHistory for SqlServerStore {
         let sql = if table == Scope::Outbox { OUTBOX_DISCARD } else { INBOX_DISCARD };
         let args = Args::new().text(id_list(ids.iter().copied())?);
         Ok(in_order(ids, self.db.rows(&self.sql(sql), args).await?)?)
+    }
+
+    async fn edit(&self, table: Scope, id: Uuid, edit: Edit<'_>) -> Result<bool, Fault> {
+        let soon = "DATEADD(SECOND, 1, SYSUTCDATETIME())";
+        let dialect = Dialect {
+            parameter: |number| format!("?{number}"),
+            as_json: "",
+            from_hex: "CONVERT(VARBINARY(MAX), {1}, 2)",
+            soon,
+        };
+        let (sql, texts) = edit::statement(&dialect, &self.names, table, edit);
+        let sql = self.templates.render(&format!("{sql};\nSELECT CONVERT(INT, @@ROWCOUNT)"));
+        let args = texts.into_iter().fold(Args::new(), Args::text).uuid(id);
+        Ok(self.db.row(&sql, args).await?.next::<i32>()? > 0)
+    }
+
+    async fn erase(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<(), Fault> {
+        queuebox_sql::erasure::erase(self, table, ids, caller).await
+    }
+
+    async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {
+        queuebox_sql::undelivered::count(self, table, filter).await
     }
 
     async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault> {

@@ -17,6 +17,7 @@ use queuebox_core::{
 use queuebox_sql::{
     Admission,
     admission::{PlainInsert, insert_new, insert_together, key, parts},
+    payload,
     rows::{Cells, consumption, push_row, stored_message},
 };
 use tiberius::Row;
@@ -25,7 +26,7 @@ use crate::{
     SqlServerStore,
     error::{Error, SqlServer},
     fence_args,
-    values::{Args, RowReader, Ticks, id_list, json, json_value, ticks, time_text, us},
+    values::{Args, RowReader, Ticks, hex, id_list, json, json_value, ticks, time_text, us},
 };
 
 /// Rows that the backlog looks at for each row that it may count per source.
@@ -39,14 +40,18 @@ const ROWS_MAX: usize = 1_000;
 ///
 /// The server's clock may stand still for 16 ms, so a batch begins behind the last row that still waits. A time more than a second ahead is
 /// not from the same tick, and must not postpone every new message.
+///
+/// An insert counts the rows that a trigger has dropped, so with a trigger they are looked up.
 const ADMIT: &str = "
 DECLARE @clock DATETIME2 = SYSUTCDATETIME(), @now DATETIME2;
 SELECT @now = ISNULL(DATEADD(MICROSECOND, 1, MAX(i.{i.created_at})), @clock)
   FROM {inbox} i {peek idx_inbox_state_created}
  WHERE i.{i.state} = N'pending' AND i.{i.created_at} >= @clock AND i.{i.created_at} < DATEADD(SECOND, 1, @clock);
 INSERT INTO {inbox} ({i.id}, {i.source}, {i.idempotency_key}, {i.aggregate_id}, {i.event_type}, {i.correlation_id}, {i.consumption},
+                     {i.payload_bytes}, {i.content_type}, --if i.payload_bytes
                      {i.topic}, {i.trace_parent}, {i.last_error}, {i.headers}, {i.payload}, {i.state}, {i.created_at}, {i.scheduled_at})
 SELECT r.id, {text r.source}, {text r.idempotency_key}, {text r.aggregate_id}, {text r.event_type}, {text r.correlation_id}, r.consumption,
+       CONVERT(VARBINARY(MAX), r.payload_bytes, 2), {text r.content_type}, --if i.payload_bytes
        {text r.topic}, r.trace_parent, {text r.error}, {json r.headers}, {json r.payload}, CASE WHEN r.error IS NULL THEN N'pending' ELSE N'dead' END,
        DATEADD(MICROSECOND, r.place, @now),
        DATEADD(MICROSECOND, CONVERT(INT, r.delay_us % 1000000), DATEADD(SECOND, CONVERT(INT, r.delay_us / 1000000),
@@ -56,8 +61,13 @@ SELECT r.id, {text r.source}, {text r.idempotency_key}, {text r.aggregate_id}, {
            source NVARCHAR(MAX) '$[5]', idempotency_key NVARCHAR(MAX) '$[6]', aggregate_id NVARCHAR(MAX) '$[7]',
            event_type NVARCHAR(MAX) '$[8]', correlation_id NVARCHAR(MAX) '$[9]', topic NVARCHAR(MAX) '$[10]',
            trace_parent NVARCHAR(MAX) '$[11]', error NVARCHAR(MAX) '$[12]', headers NVARCHAR(MAX) '$[13]' AS JSON,
-           payload NVARCHAR(MAX) '$[14]' AS JSON) r
-OPTION (MAXDOP 1)";
+           payload NVARCHAR(MAX) '$[14]' AS JSON, content_type NVARCHAR(MAX) '$[15][0]', payload_bytes VARCHAR(MAX) '$[15][1]') r
+OPTION (MAXDOP 1);
+IF EXISTS (SELECT 1 FROM sys.triggers t WHERE t.parent_id = OBJECT_ID(N'{inbox}') AND t.is_disabled = 0)
+    IF EXISTS (SELECT 1 FROM OPENJSON(?1) WITH (source NVARCHAR(255) '$[5]', name NVARCHAR(255) '$[6]') k
+                WHERE NOT EXISTS (SELECT 1 FROM {inbox} i
+                                   WHERE i.{i.source} = {text k.source} {is SOURCE} AND i.{i.idempotency_key} = {text k.name} {is IDEMPOTENCY_KEY}))
+        THROW 50000, 'the inbox did not store a message; look for a trigger that skips inserts or deletes new rows', 1";
 
 const STORED_MESSAGE: &str = "
 SELECT i.{i.id}, i.{i.payload}, i.{i.headers}
@@ -124,9 +134,14 @@ BEGIN
     RETURN;
 END;
 INSERT INTO {outbox} ({o.id}, {o.topic}, {o.key}, {o.payload}, {o.headers},
+                      {o.payload_bytes}, {o.content_type}, --if i.payload_bytes
                       {o.max_attempts}, --if attempts
                       {o.trace_parent})
-SELECT f.outbox_id, f.topic, i.{i.aggregate_id}, i.{i.payload}, f.headers,
+SELECT f.outbox_id, f.topic, i.{i.aggregate_id},
+       i.{i.payload}, --unless binary_payload
+       CONVERT(VARBINARY(MAX), CONVERT(VARCHAR(MAX), i.{i.payload} COLLATE Latin1_General_100_BIN2_UTF8)), --if binary_payload
+       f.headers,
+       i.{i.payload_bytes}, i.{i.content_type}, --if i.payload_bytes
        ?5, --if attempts
        i.{i.trace_parent}
   FROM @forwards f JOIN {inbox} i ON i.{i.id} = f.inbox_id
@@ -331,7 +346,8 @@ fn rows_json(rows: &[(usize, &NewInboxRow)]) -> Result<String, Error> {
             &row.trace_parent,
             &row.dead,
             json_value(row.headers.as_bytes())?,
-            json_value(&row.payload)?,
+            json_value(payload::json(row))?,
+            (payload::content_type(row), payload::bytes(row).map(hex)),
         ));
     }
     json(&values)
@@ -340,6 +356,7 @@ fn rows_json(rows: &[(usize, &NewInboxRow)]) -> Result<String, Error> {
 #[async_trait]
 impl Inbox for SqlServerStore {
     async fn admit(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
+        self.names.demand_place(batch)?;
         let mut admission = Admission::new(parts(batch, ROWS_MAX));
         while let Some(part) = admission.next_part() {
             let stored = async {
@@ -352,6 +369,7 @@ impl Inbox for SqlServerStore {
     }
 
     async fn admit_together(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
+        self.names.demand_place(batch)?;
         check_values(batch)?;
         insert_together(self, batch).await
     }

@@ -4,6 +4,7 @@
 //! - `?1`, `?2`, … are its parameters, by number. Several templates may be run in one text: each has its own numbers.
 //! - `{read}` and `{read INDEX}` behind a table are the hints of a read that must not wait for anybody.
 //! - `{peek INDEX}` are those of a read that also sees rows which are locked or not committed.
+//! - `{dead_by_key}` are those of a read of dead letters that waits for their locks, and passes no other rows.
 //! - `{json COLUMN}` is a JSON text that came in brackets, since `OPENJSON` gives arrays and objects as they are, and nothing else.
 //! - `{text COLUMN}` is any other text of `OPENJSON` that may have a quote, a backslash or a line end.
 //! - `{is OUTBOX_KEY}` and its like behind a text that is compared with a column: both have the column's collation then, and its index is used.
@@ -34,6 +35,7 @@ const INBOX_LANE: &str =
 /// Parts that statements share, by the names of their placeholders.
 const FRAGMENTS: &[(&str, &str)] = &[
     ("as_read", settle::AS_READ),
+    ("bytes", "CONVERT(VARBINARY(MAX), {payload_bytes {1}})"),
     ("commit", COMMIT),
     ("found", read::FOUND),
     ("has_key", read::HAS_KEY),
@@ -49,6 +51,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("unchanged", settle::UNCHANGED),
     ("waiting", inbox::WAITING_ROWS),
     ("whole", read::WHOLE),
+    ("with_attempt", queuebox_sql::history::WITH_ATTEMPT),
     ("o.lane", OUTBOX_LANE),
     ("i.lane", INBOX_LANE),
 ];
@@ -67,15 +70,23 @@ COMMIT TRANSACTION;";
 /// The collation of tables that QueueBox makes.
 pub const BINARY: &str = "Latin1_General_100_BIN2";
 
-/// Babelfish leaves the escapes of JSON texts as they are.
-const UNESCAPED: &str = r#"REPLACE(REPLACE(REPLACE(REPLACE(REPLACE(@, N'\\', NCHAR(57344)), N'\"', N'"'), N'\n', NCHAR(10)),
-        N'\t', NCHAR(9)), NCHAR(57344), N'\')"#;
+/// Types of keys that are not text. Each value has one text, and that text gives the value back.
+pub const KEY_TYPES: [&str; 5] = ["uniqueidentifier", "bigint", "int", "smallint", "tinyint"];
+
+/// The application's own id. A copy for a destination has that of its parent, which never changes.
+const ROW_ID: &str =
+    "COALESCE((SELECT TOP (1) p.[id] FROM {outbox} p {peek} WHERE p.{o.id} = o.{o.parent_id}), o.[id])";
+
+/// Babelfish leaves the escapes of JSON texts as they are. One line, so that `--if` can drop it.
+const UNESCAPED: &str = r#"REPLACE(REPLACE(REPLACE(REPLACE(REPLACE(@, N'\\', NCHAR(57344)), N'\"', N'"'), N'\n', NCHAR(10)), N'\t', NCHAR(9)), NCHAR(57344), N'\')"#;
 
 /// What the check at start found out about database and tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Features {
     /// The tables have the indexes that statements name; a table made manually may lack them.
     pub has_indexes: bool,
+    /// The outbox has the index of dead letters by key.
+    pub has_dead_key_index: bool,
     /// Reads see the last commit and never wait (`READ_COMMITTED_SNAPSHOT`).
     pub has_versions: bool,
     /// The server is Babelfish, a PostgreSQL that speaks the protocol: hints do not lock, and texts are UTF-8. Tests run on it.
@@ -90,12 +101,17 @@ pub struct Features {
     pub forwarded_attempts: Option<i32>,
     /// Collations of `outbox.key`, `inbox.source` and `inbox.idempotency_key`.
     pub collations: [String; 3],
+    /// The type of `outbox.key`, if it is one of [`KEY_TYPES`].
+    pub key_type: Option<&'static str>,
+    /// The type of the application's column `id`, if that is not QueueBox's id.
+    pub row_id_type: Option<String>,
 }
 
 impl Default for Features {
     fn default() -> Self {
         Self {
             has_indexes: true,
+            has_dead_key_index: false,
             has_versions: false,
             is_babelfish: false,
             builds_online: false,
@@ -103,6 +119,8 @@ impl Default for Features {
             has_inbox_updated_at: false,
             forwarded_attempts: None,
             collations: [BINARY; 3].map(str::to_owned),
+            key_type: None,
+            row_id_type: None,
         }
     }
 }
@@ -114,10 +132,21 @@ impl Features {
                 let column = ["OUTBOX_KEY", "SOURCE", "IDEMPOTENCY_KEY"].iter().position(|known| *known == argument)?;
                 format!("COLLATE {}", self.collations[column])
             }
+            // In brackets, so that it stays the column, and its index is used.
+            "has_key" if self.key_type.is_some() => {
+                format!("[o].{{o.key}} = TRY_CONVERT({}, k.name)", self.key_type?)
+            }
+            "row_id" => match self.row_id_type.as_deref() {
+                Some("uniqueidentifier") => format!("LOWER(CONVERT(NVARCHAR(36), {ROW_ID}))"),
+                Some("binary" | "varbinary") => format!("CONVERT(NVARCHAR(4000), {ROW_ID}, 2)"),
+                _ => format!("CONVERT(NVARCHAR(4000), {ROW_ID})"),
+            },
             "json" => format!("SUBSTRING({argument}, 2, LEN({argument}) - 2)"),
             "text" if self.is_babelfish => UNESCAPED.replace('@', argument),
             "text" => argument.to_owned(),
             "read" => self.hints(argument, (!self.has_versions).then_some("ROWLOCK, READPAST, READCOMMITTEDLOCK")),
+            "dead_by_key" if self.has_dead_key_index => "WITH (INDEX (idx_outbox_dead_key))".to_owned(),
+            "dead_by_key" => self.hints("idx_outbox_state_updated", None),
             "peek" => self.hints(argument, Some("READUNCOMMITTED")),
             _ => fragment(FRAGMENTS, name, argument)?,
         })
@@ -189,11 +218,15 @@ impl Templates {
     }
 
     fn render_with(&self, template: &str, features: &Features) -> String {
-        let sql = expand(template, &|name, argument| features.fragment(name, argument));
+        let mut sql = expand(template, &|name, argument| features.fragment(name, argument));
+        if features.key_type.is_some() {
+            sql = sql.replace("o.{o.key}", "LOWER(CONVERT(NVARCHAR(255), o.{o.key}))");
+        }
         let words = [
             (self.on_sent_delete, "delete"),
             (features.builds_online, "online"),
             (features.has_identity, "identity"),
+            (features.row_id_type.is_some(), "row_id"),
             (features.has_inbox_updated_at, "updated_at"),
             (features.forwarded_attempts.is_some(), "attempts"),
         ];
@@ -247,6 +280,17 @@ mod tests {
             }
         }
         assert!(statements > 50, "{statements}");
+    }
+
+    #[test]
+    fn a_key_that_is_no_text_is_read_as_text_and_found_by_its_value() {
+        let templates = Templates::new(Names::new(Quote::Bracket), true);
+        let row_id_type = Some("bigint".to_owned());
+        templates.set_features(Features { key_type: Some("int"), row_id_type, ..Features::default() });
+        let sql = templates.render("{queues {whole} | {read} | {has_key}}");
+        assert!(sql.contains("o.[topic], LOWER(CONVERT(NVARCHAR(255), o.[key])), "), "{sql}");
+        assert!(sql.contains("WHERE [o].[key] = TRY_CONVERT(int, k.name) AND"), "{sql}");
+        assert!(sql.contains(", CONVERT(NVARCHAR(4000), COALESCE((SELECT TOP (1) p.[id] FROM [outbox] p"), "{sql}");
     }
 
     #[test]

@@ -62,6 +62,12 @@ pub fn json_value(text: &[u8]) -> Result<[&RawValue; 1], Error> {
     serde_json::from_slice(text).map(|value| [value]).map_err(|error| Error::Value(format!("invalid JSON: {error}")))
 }
 
+/// Bytes within a list, as `CONVERT` takes them with style 2.
+pub fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+}
+
 /// A JSON array of ids.
 pub fn id_list(ids: impl IntoIterator<Item = Uuid>) -> Result<String, Error> {
     json(&ids.into_iter().collect::<Vec<_>>())
@@ -92,6 +98,12 @@ impl Args {
     #[must_use]
     pub fn text(self, value: impl Into<String>) -> Self {
         self.push(ColumnData::String(Some(Cow::Owned(value.into()))))
+    }
+
+    /// The next one, bytes.
+    #[must_use]
+    pub fn binary(self, value: &[u8]) -> Self {
+        self.push(ColumnData::Binary(Some(Cow::Owned(value.to_vec()))))
     }
 
     /// The next one, a number. What is too large for the server becomes its largest one.
@@ -180,6 +192,10 @@ impl Cells for RowReader {
         self.text()
     }
 
+    fn binary(&mut self) -> Result<Option<Vec<u8>>, Error> {
+        self.next()
+    }
+
     fn optional_id(&mut self) -> Result<Option<Uuid>, Error> {
         self.next()
     }
@@ -260,6 +276,15 @@ impl Cell for String {
     }
 }
 
+impl Cell for Vec<u8> {
+    fn read(value: ColumnData<'static>) -> Option<Self> {
+        match value {
+            ColumnData::Binary(bytes) => bytes.map(Cow::into_owned),
+            _ => None,
+        }
+    }
+}
+
 impl Cell for Uuid {
     fn read(value: ColumnData<'static>) -> Option<Self> {
         match value {
@@ -278,6 +303,7 @@ impl<T: Cell> Cell for Option<T> {
             ColumnData::I64(value) => value.is_none(),
             ColumnData::Bit(value) => value.is_none(),
             ColumnData::String(value) => value.is_none(),
+            ColumnData::Binary(value) => value.is_none(),
             ColumnData::Guid(value) => value.is_none(),
             ColumnData::DateTime2(value) => value.is_none(),
             _ => false,

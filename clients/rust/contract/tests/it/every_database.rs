@@ -293,6 +293,15 @@ async fn contract_13_a_message_is_published_with_the_transaction_or_not_at_all<D
         AND trace_parent = '00-1-1-01' AND scheduled_at = '2030-01-02T03:04:05.678000Z'
         AND CAST(headers AS text) LIKE '%x-tenant%acme%' AND CAST(payload AS text) LIKE '{\"order\":%7}'";
     assert_eq!(database.text(&full.replace("{key}", key)).await, ID);
+
+    let mut tx = begin().await;
+    publish(&mut *tx, OutboxMessage::bytes("bytes", [8, 0, 255], "avro/binary")).await.unwrap();
+    publish(&mut *tx, OutboxMessage::tombstone("tombstone")).await.unwrap();
+    pool.commit(tx).await.unwrap();
+    let bytes = if D::DIALECT == Dialect::PostgreSql { r"'\x0800ff'" } else { "X'0800ff'" };
+    let topic = async |condition: &str| database.text(&format!("SELECT topic FROM outbox WHERE {condition}")).await;
+    assert_eq!(topic(&format!("payload_bytes = {bytes} AND content_type = 'avro/binary'")).await, "bytes");
+    assert_eq!(topic("length(payload_bytes) = 0 AND content_type IS NULL").await, "tombstone");
 }
 
 #[tokio::test]

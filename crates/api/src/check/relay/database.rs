@@ -8,6 +8,7 @@ use super::{SECOND, duration};
 use crate::{
     check::{Case, Target},
     checked::{self, Database, DatabaseLogin, DatabaseServer, DatabaseTls, Server, Setting, WakeUp},
+    connectors::aws::AwsIamSpec,
     crd::DATABASES,
     problem::Reason,
     spec::{
@@ -45,6 +46,9 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
     case.exactly_one(at, &members);
     let mut found = None;
     if let Some(it) = &spec.sqlserver {
+        if it.aws_iam.is_some() {
+            case.error(&format!("{at}.sqlserver.awsIam"), "supported only on PostgreSQL and MySQL");
+        }
         let server = server(case, &format!("{at}.sqlserver"), it, 1433, TlsMode::VerifyFull);
         found = Some(DatabaseServer::SqlServer(server));
     }
@@ -141,7 +145,12 @@ fn check_tables(case: &Case<'_>, spec: &DatabaseSpec) {
     for (table, entries, columns) in tables {
         renamed.extend(columns.keys().map(|column| format!("columnMapping.{table}.{}", camel_case(column))));
         // Only the inbox of the original QueueBox 0.9 has `updated_at`. Elsewhere another column may have that name.
-        let entries = entries.into_iter().flatten().filter(|entry| (table, *entry) != ("inbox", ("updated_at", None)));
+        // The same holds for the columns that workers can run without.
+        let is_optional = |column: &str| {
+            (table, column) == ("inbox", "updated_at")
+                || matches!(column, "payload_bytes" | "content_type" | "failed_attempts")
+        };
+        let entries = entries.into_iter().flatten().filter(|(column, name)| name.is_some() || !is_optional(column));
         let names: Vec<(&str, &str)> = entries.map(|(column, name)| (column, name.unwrap_or(column))).collect();
         for (index, (column, name)) in names.iter().enumerate() {
             if let Some((other, _)) = names[..index].iter().find(|(_, earlier)| earlier.eq_ignore_ascii_case(name)) {
@@ -176,8 +185,35 @@ fn camel_case(column: &str) -> String {
 }
 
 fn server(case: &Case<'_>, at: &str, spec: &ServerSpec, port: u16, mode: TlsMode) -> Server {
+    let mode = if spec.aws_iam.is_some() { TlsMode::VerifyFull } else { mode };
     let tls = database_tls(case, &format!("{at}.tls"), spec.tls.as_ref(), mode);
-    Server { login: login(case, at, spec, port), schema: spec.schema.clone(), tls }
+    let login = login(case, at, spec, port);
+    let login = spec.aws_iam.as_ref().and_then(|iam| aws_login(case, at, iam, &login)).unwrap_or(login);
+    let server = Server { login, schema: spec.schema.clone(), tls };
+    check_token_is_encrypted(case, at, &server);
+    server
+}
+
+fn aws_login(case: &Case<'_>, at: &str, iam: &AwsIamSpec, login: &DatabaseLogin) -> Option<DatabaseLogin> {
+    let at = format!("{at}.awsIam");
+    let DatabaseLogin::Parts { host, port, database, username, password: None } = login else {
+        let hint = "set host, database and username, and no passwordFrom, secretRef or urlFrom";
+        case.error_with_hint(&at, "replaces the password", hint);
+        return None;
+    };
+    let host = host.value()?.clone();
+    let identity = iam.check(case, &at, "host", AwsIamSpec::region_of_host(&host))?;
+    let (port, database) = (*port.value()?, database.value()?.clone());
+    Some(DatabaseLogin::AwsIam { host, port, database, username: username.clone(), identity })
+}
+
+/// The token is sent as it is, and anyone who reads it can log in.
+fn check_token_is_encrypted(case: &Case<'_>, at: &str, server: &Server) {
+    if matches!(server.login, DatabaseLogin::AwsIam { .. })
+        && matches!(server.tls.mode, TlsMode::Disable | TlsMode::Prefer)
+    {
+        case.error_with_hint(&format!("{at}.tls.mode"), "awsIam requires TLS", "use VerifyFull");
+    }
 }
 
 fn login(case: &Case<'_>, at: &str, spec: &ServerSpec, port: u16) -> DatabaseLogin {
@@ -268,7 +304,7 @@ pub(super) fn wake_up(case: &Case<'_>, spec: Option<&WakeUpSpec>, database: Opti
 fn wake_up_connection(case: &Case<'_>, spec: &WakeUpConnectionSpec, database: Option<&Database>) -> Option<Server> {
     let at = "spec.wakeUp.connection";
     let password = case.optional_reference(&format!("{at}.passwordFrom"), spec.password_from.as_ref());
-    let tls = database_tls(case, &format!("{at}.tls"), spec.tls.as_ref(), TlsMode::Prefer);
+    let mut tls = database_tls(case, &format!("{at}.tls"), spec.tls.as_ref(), TlsMode::Prefer);
     let Some(DatabaseServer::Postgres(server)) = database.map(|database| &database.server) else {
         if database.is_some() {
             case.warning(at, "has an effect only on PostgreSQL");
@@ -283,6 +319,18 @@ fn wake_up_connection(case: &Case<'_>, spec: &WakeUpConnectionSpec, database: Op
             username: spec.username.clone().map_or_else(|| username.clone(), Setting::Value),
             password: password.or_else(|| own.clone()),
         },
+        DatabaseLogin::AwsIam { host, port, database, username, identity } => {
+            let (host, port) = (spec.host.as_ref().unwrap_or(host).clone(), spec.port.unwrap_or(*port));
+            let database = spec.database.as_ref().unwrap_or(database).clone();
+            let username = spec.username.clone().map_or_else(|| username.clone(), Setting::Value);
+            if password.is_some() {
+                let (host, port, database) = (Setting::Value(host), Setting::Value(port), Setting::Value(database));
+                DatabaseLogin::Parts { host, port, database, username, password }
+            } else {
+                tls.mode = if tls.has_mode { tls.mode } else { TlsMode::VerifyFull };
+                DatabaseLogin::AwsIam { host, port, database, username, identity: identity.clone() }
+            }
+        }
         DatabaseLogin::Url(url) => match (&spec.host, &spec.database, &spec.username) {
             (Some(host), Some(database), Some(username)) => DatabaseLogin::Parts {
                 host: Setting::Value(host.clone()),
@@ -299,5 +347,9 @@ fn wake_up_connection(case: &Case<'_>, spec: &WakeUpConnectionSpec, database: Op
         },
     };
     let tls = if spec.tls.is_some() { tls } else { server.tls.clone() };
-    Some(Server { login, schema: server.schema.clone(), tls })
+    let direct = Server { login, schema: server.schema.clone(), tls };
+    if spec.tls.is_some() {
+        check_token_is_encrypted(case, at, &direct);
+    }
+    Some(direct)
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
 use crate::{
+    connectors::aws::AwsIamSpec,
     crd::{DATABASES, Rules, exactly_one, rule, together},
     spec::common::{CaRef, NameRef, SecretRef},
     value::{DurationText, POSITIVE_DURATION_PATTERN},
@@ -15,7 +16,8 @@ use crate::{
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = exactly_one(&DATABASES)))]
+#[schemars(extend("x-kubernetes-validations" = exactly_one(&DATABASES)
+    .and(rule("!has(self.sqlserver) || !has(self.sqlserver.awsIam)", "awsIam is supported only on PostgreSQL and MySQL"))))]
 pub struct DatabaseSpec {
     /// PostgreSQL 14 and later.
     pub postgres: Option<ServerSpec>,
@@ -87,6 +89,8 @@ pub struct ServerSpec {
     pub username_from: Option<SecretRef>,
     /// Password.
     pub password_from: Option<SecretRef>,
+    /// Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of a password. Not for sqlserver.
+    pub aws_iam: Option<AwsIamSpec>,
     /// Schema of the tables. Default: the search path of the user, dbo for sqlserver. MySQL has none.
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[A-Za-z0-9_][A-Za-z0-9_-]*$"))]
     pub schema: Option<String>,
@@ -108,6 +112,10 @@ fn server_rule() -> Rules {
         ),
         "set host, database and username or usernameFrom, or only secretRef or urlFrom",
     )
+    .and(rule(
+        &format!("!has(self.awsIam) || !({})", has(&["passwordFrom", "secretRef", "urlFrom"])),
+        "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom",
+    ))
 }
 
 /// Encryption of a connection to a database.
@@ -116,7 +124,7 @@ fn server_rule() -> Rules {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = together("certFrom", "keyFrom")))]
 pub struct DatabaseTlsSpec {
-    /// How strictly the server is verified. Default VerifyFull if caFrom is set and for sqlserver, otherwise Prefer.
+    /// How strictly the server is verified. Default VerifyFull if caFrom or awsIam is set and for sqlserver, otherwise Prefer.
     pub mode: Option<TlsMode>,
     /// CA certificates that are trusted, instead of those of the system.
     pub ca_from: Option<CaRef>,
@@ -178,7 +186,7 @@ columns! {
     OutboxColumns {
         id, topic, key, payload, headers, aggregate_type, state, attempt, max_attempts, scheduled_at, created_at,
         updated_at, claimed_at, lease_expires_at, claim_token, last_error, sequence, destination, parent_id,
-        trace_parent, crashes,
+        trace_parent, crashes, payload_bytes, content_type, failed_attempts,
     }
 }
 
@@ -187,7 +195,7 @@ columns! {
     InboxColumns {
         id, source, idempotency_key, aggregate_id, event_type, payload, headers, correlation_id, consumption, state,
         created_at, processed_at, scheduled_at, attempt, last_error, claimed_at, lease_expires_at, claim_token,
-        trace_parent, crashes, topic, updated_at,
+        trace_parent, crashes, topic, updated_at, payload_bytes, content_type,
     }
 }
 

@@ -140,6 +140,7 @@ impl Endpoint {
 
     /// Path and query for one message.
     pub(super) fn target(&self, delivery: &Delivery) -> Result<Uri, Fault> {
+        delivery.demand_json_if(|| self.template.as_ref().is_some_and(UrlTemplate::needs_payload))?;
         let Some(template) = &self.template else { return Ok(self.client.target().clone()) };
         let refused = |error: &dyn std::fmt::Display| Fault::refused("url", format!("http.url: {error}"));
         let target = template.render(&delivery.into()).map_err(|error| refused(&error))?;

@@ -1,9 +1,9 @@
 //! Headers of a request, in this order: those of the destination, of the row, the destination's credential, and the
-//! standard ones, which always win (contract 7.4). Only the destination can choose `Content-Type`: that of a forwarded
+//! standard ones, which always win (contract 7.4). A row's header cannot choose `Content-Type`: that of a forwarded
 //! webhook describes a body that may have been transformed since.
 
 use http::{HeaderMap, HeaderName, HeaderValue, header};
-use queuebox_core::ports::Delivery;
+use queuebox_core::{message::Format, ports::Delivery};
 
 const MESSAGE_ID: HeaderName = HeaderName::from_static("x-message-id");
 const TOPIC: HeaderName = HeaderName::from_static("x-topic");
@@ -25,6 +25,9 @@ pub enum HeaderError {
     /// A control character.
     #[error("the value of header {0} contains a character that HTTP does not allow")]
     Value(String),
+    /// A control character in a column that is sent as a header.
+    #[error("the {0} contains a control character, such as a line break, which HTTP does not allow in a header")]
+    Column(&'static str),
     /// More headers than any server accepts.
     #[error("the message has {0} headers, and at most {HEADERS_MAX} can be sent; remove some from the headers column")]
     TooMany(usize),
@@ -32,7 +35,11 @@ pub enum HeaderError {
 
 /// The parts that all requests of a destination share.
 #[derive(Debug)]
-pub(super) struct Base(HeaderMap);
+pub(super) struct Base {
+    headers: HeaderMap,
+    /// `Content-Type` of the destination, if it has one.
+    content_type: Option<String>,
+}
 
 impl Base {
     pub(super) fn new(host: &HeaderValue, configured: &[(String, String)]) -> Result<Self, HeaderError> {
@@ -47,7 +54,7 @@ impl Base {
                 headers.insert(name, value);
             }
         }
-        Ok(Self(headers))
+        Ok(Self { headers, content_type: queuebox_core::headers::last(configured, "content-type").map(str::to_owned) })
     }
 
     pub(super) fn of(
@@ -58,7 +65,13 @@ impl Base {
         if delivery.headers.len() > HEADERS_MAX {
             return Err(HeaderError::TooMany(delivery.headers.len()));
         }
-        let mut headers = self.0.clone();
+        let mut headers = self.headers.clone();
+        if delivery.format != Format::Json {
+            match delivery.format.sent_as(self.content_type.as_deref()) {
+                Some(content_type) => headers.insert(header::CONTENT_TYPE, value("Content-Type", content_type)?),
+                None => headers.remove(header::CONTENT_TYPE),
+            };
+        }
         for (name, value) in &delivery.headers {
             let (name, value) = parse(name, value)?;
             if !is_framing(&name) && name != header::CONTENT_TYPE {
@@ -78,10 +91,10 @@ fn standard(headers: &mut HeaderMap, delivery: &Delivery) -> Result<(), HeaderEr
     let mut id = uuid::Uuid::encode_buffer();
     let id = delivery.id.hyphenated().encode_lower(&mut id);
     headers.insert(MESSAGE_ID, value(MESSAGE_ID.as_str(), id)?);
-    headers.insert(TOPIC, value("X-Topic", &delivery.topic)?);
+    headers.insert(TOPIC, column("topic", &delivery.topic)?);
     headers.insert(ATTEMPT, HeaderValue::from(delivery.attempt));
     match &delivery.key {
-        Some(key) => headers.insert(MESSAGE_KEY, value("X-Message-Key", key)?),
+        Some(key) => headers.insert(MESSAGE_KEY, column("key", key)?),
         // A forwarded webhook may contain this header. Without a key the request has none.
         None => headers.remove(MESSAGE_KEY),
     };
@@ -96,6 +109,10 @@ fn parse(name: &str, text: &str) -> Result<(HeaderName, HeaderValue), HeaderErro
 fn value(name: &str, text: &str) -> Result<HeaderValue, HeaderError> {
     // UTF-8 is sent unchanged: RFC 9110 calls such bytes opaque, and all common frameworks can read them.
     HeaderValue::from_bytes(text.as_bytes()).map_err(|_| HeaderError::Value(name.to_owned()))
+}
+
+fn column(name: &'static str, text: &str) -> Result<HeaderValue, HeaderError> {
+    value(name, text).map_err(|_| HeaderError::Column(name))
 }
 
 /// Framing and hop-by-hop headers. They describe the connection on which they arrived, never the message.
@@ -117,6 +134,7 @@ mod tests {
             aggregate_type: None,
             payload: bytes::Bytes::from_static(b"{}"),
             data: None,
+            format: Default::default(),
             headers: headers.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect(),
             attempt: 3,
             scheduled_at: 0,
@@ -137,7 +155,7 @@ mod tests {
         let error = base(&[]).of(&delivery(&[("x note", "v")], None), None).unwrap_err();
         assert_eq!(error, HeaderError::Name("x note".to_owned()));
         let error = base(&[]).of(&delivery(&[], Some("k\0")), None).unwrap_err();
-        assert_eq!(error, HeaderError::Value("X-Message-Key".to_owned()));
+        assert_eq!(error, HeaderError::Column("key"));
     }
 
     #[test]

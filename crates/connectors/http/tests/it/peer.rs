@@ -144,6 +144,7 @@ pub fn delivery() -> Delivery {
         aggregate_type: None,
         payload: Bytes::from_static(br#"{"n":1}"#),
         data: None,
+        format: Default::default(),
         headers: Vec::new(),
         attempt: 0,
         scheduled_at: 0,

@@ -181,6 +181,8 @@ impl Destination for KafkaDestination {
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
+        let key = delivery.routing_key.as_deref().unwrap_or(&self.config.key);
+        delivery.demand_json_if(|| self.config.topic.needs_payload() || key.needs_payload())?;
         self.deliver(&delivery).await.map_err(|fault| classify(&fault))
     }
 

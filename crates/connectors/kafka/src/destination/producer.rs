@@ -424,9 +424,10 @@ fn start(config: &ClientConfig, reports: Reports, servers: &str) -> Result<Nativ
 async fn hand_over(producer: &Native, record: &Record<'_>, deadline: Instant) -> Result<(), Undelivered> {
     let receive = {
         let (answer, receive) = oneshot::channel();
-        let mut wire = BaseRecord::with_opaque_to(&record.topic, Box::new(answer))
-            .payload(record.payload)
-            .headers(record.wire_headers());
+        let mut wire = BaseRecord::with_opaque_to(&record.topic, Box::new(answer)).headers(record.wire_headers());
+        if let Some(payload) = record.payload {
+            wire = wire.payload(payload);
+        }
         if let Some(key) = &record.key {
             wire = wire.key(key.as_str());
         }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use queuebox_core::{headers, ports::Delivery, template::TemplateContext};
+use queuebox_core::{headers, message::Format, ports::Delivery, template::TemplateContext};
 use rdkafka::message::{Header, OwnedHeaders};
 
 use crate::{config::DestinationConfig, fault::KafkaFault};
@@ -15,7 +15,8 @@ const OVERHEAD_BYTES: u64 = 61 + 21;
 pub(super) struct Record<'a> {
     pub topic: Cow<'a, str>,
     pub key: Option<String>,
-    pub payload: &'a [u8],
+    /// `None` is a tombstone.
+    pub payload: Option<&'a [u8]>,
     headers: Vec<(&'a str, Cow<'a, str>)>,
 }
 
@@ -41,7 +42,7 @@ impl<'a> Record<'a> {
         Ok(Self {
             topic,
             key: Some(key).filter(|key| !key.is_empty()),
-            payload: &delivery.payload,
+            payload: (delivery.format != Format::Absent).then_some(&delivery.payload),
             headers: headers_of(config, delivery),
         })
     }
@@ -49,7 +50,7 @@ impl<'a> Record<'a> {
     /// Size of key, body, headers and the overhead of a batch with one record, in bytes.
     pub(super) fn size(&self) -> u64 {
         let headers: usize = self.headers.iter().map(|(name, value)| name.len() + value.len() + 10).sum();
-        let bytes = self.payload.len() + self.key.as_ref().map_or(0, String::len) + headers;
+        let bytes = self.payload.map_or(0, <[u8]>::len) + self.key.as_ref().map_or(0, String::len) + headers;
         u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(OVERHEAD_BYTES)
     }
 
@@ -73,7 +74,10 @@ fn headers_of<'a>(config: &'a DestinationConfig, delivery: &'a Delivery) -> Vec<
     ];
     let given = delivery.headers.iter().filter(|(name, _)| !headers::is_hop_by_hop(name));
     let given = config.headers.iter().chain(given).map(|(name, value)| (name.as_str(), value.as_str().into()));
-    headers::merge(given.chain(standard))
+    let given =
+        given.filter(|(name, _)| delivery.format != Format::Absent || !name.eq_ignore_ascii_case("content-type"));
+    let content_type = delivery.format.content_type().map(|value| ("content-type", value.into()));
+    headers::merge(given.chain(content_type).chain(standard))
 }
 
 /// Kafka's own rule for topic names.
@@ -117,6 +121,7 @@ mod tests {
             aggregate_type: None,
             payload: Bytes::from_static(br#"{"region":"eu"}"#),
             data: None,
+            format: Default::default(),
             headers: vec![
                 ("x-team".into(), "row".into()),
                 ("X-Topic".into(), "forged".into()),

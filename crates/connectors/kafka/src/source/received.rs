@@ -6,12 +6,12 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use queuebox_core::{
     headers::{RECEIVED_TOMBSTONE, RECEIVED_TOPIC},
-    ports::Received,
+    ports::{Received, source::TOMBSTONE},
 };
 use rdkafka::message::{BorrowedMessage, Header, Headers, Message};
 
 /// What the intake gets. A record without a body (a tombstone) has an empty one, which is no JSON and so becomes a dead row
-/// (contract 6.4).
+/// (contract 6.4), unless the Source stores bytes.
 pub(super) fn received(record: &BorrowedMessage<'_>) -> Received {
     let is_tombstone = record.payload().is_none();
     let (headers, problem) = record.headers().map(|all| headers(all.count(), |at| all.try_get(at))).unwrap_or_default();
@@ -21,7 +21,7 @@ pub(super) fn received(record: &BorrowedMessage<'_>) -> Received {
         record_key: record.key().filter(|key| !key.is_empty()).map(text),
         published_at_us: record.timestamp().to_millis().filter(|ms| *ms >= 0).map(|ms| ms.saturating_mul(1000)),
         position: Some(format!("{}/{}/{}", record.topic(), record.partition(), record.offset())),
-        undecodable: is_tombstone.then(|| "the record is a tombstone: it has no value".to_owned()).or(problem),
+        undecodable: problem.or(is_tombstone.then(|| TOMBSTONE.to_owned())),
         ..Received::default()
     };
     received.set_origin(RECEIVED_TOPIC, record.topic());

@@ -26,7 +26,7 @@ fn config(subject: &str) -> DestinationConfig {
     }
 }
 
-pub(super) fn delivery() -> Delivery {
+fn delivery() -> Delivery {
     Delivery {
         id: Uuid::from_u128(7),
         topic: "order.created".to_owned(),
@@ -34,6 +34,7 @@ pub(super) fn delivery() -> Delivery {
         aggregate_type: None,
         payload: Bytes::from_static(br#"{"a":1}"#),
         data: None,
+        format: Default::default(),
         headers: vec![
             ("x-env".to_owned(), "row".to_owned()),
             ("nats-expected-stream".to_owned(), "other".to_owned()),

@@ -39,6 +39,7 @@ fn delivery() -> Delivery {
         aggregate_type: None,
         payload: Bytes::from_static(br#"{"a":{"b":12345678901234567890}}"#),
         data: None,
+        format: Default::default(),
         headers: vec![
             ("x-env".to_owned(), "row".to_owned()),
             ("Content-Length".to_owned(), "3".to_owned()),

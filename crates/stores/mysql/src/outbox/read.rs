@@ -33,8 +33,10 @@ pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, {o.lane}, CONCAT(o.{o.
 
 /// The rest, for rows that are to be published. Payloads above the parameter are fetched later, once it is known that they fit.
 pub(crate) const WHOLE: &str = "{found}, o.{o.max_attempts}, {us o.{o.created_at}}, {attributes CONCAT(o.{o.*})},
-       CASE WHEN OCTET_LENGTH(o.{o.headers}) > 1048576 THEN 'too large' ELSE o.{o.headers} END, o.{o.trace_parent}, OCTET_LENGTH(o.{o.payload}),
-       CASE WHEN OCTET_LENGTH(o.{o.payload}) <= ? THEN o.{o.payload} END
+       CASE WHEN OCTET_LENGTH(o.{o.headers}) > 1048576 THEN 'too large' ELSE o.{o.headers} END, o.{o.trace_parent}, {payload_format o},
+       COALESCE(OCTET_LENGTH({payload_bytes o}), OCTET_LENGTH({payload_text o})),
+       CASE WHEN COALESCE(OCTET_LENGTH({payload_bytes o}), OCTET_LENGTH({payload_text o})) <= ?
+            THEN COALESCE({payload_bytes o}, CAST(CONVERT({payload_text o} USING utf8mb4) AS BINARY)) END
        , JSON_QUOTE(CONVERT({text_of_id}(COALESCE((SELECT p.id FROM {outbox} p WHERE p.{o.id} = o.{o.parent_id} LIMIT 1), o.id)) USING utf8mb4)) --if row_id
 ";
 
@@ -99,7 +101,7 @@ pub(crate) const BY_ID: &str = "SELECT s.place, {whole}
  WHERE o.{o.state} = 'pending'";
 
 const PAYLOADS: &str = "
-SELECT o.{o.id}, o.{o.payload}
+SELECT o.{o.id}, {payload_bytes o}, {payload_text o}
   FROM JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT PATH '$[0]', id CHAR(36) CHARACTER SET ascii PATH '$[1]')) s
   {by_position}
  WHERE o.{o.state} = 'pending'";
@@ -270,7 +272,8 @@ impl MysqlStore {
             for row in &self.db.rows(&self.sql(PAYLOADS), Args::new().bind(json(&bare)?)).await? {
                 let mut cells = RowReader::of(row);
                 let id = cells.uuid()?;
-                payloads.extend(payload(&mut cells)?.map(|payload| (id, Payload::Loaded(payload))));
+                let (bytes, text) = (payload(&mut cells)?, payload(&mut cells)?);
+                payloads.extend(bytes.or(text).map(|payload| (id, Payload::Loaded(payload))));
             }
         }
         hand_out(loaded, &payloads, read, polled);

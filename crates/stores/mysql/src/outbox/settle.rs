@@ -45,17 +45,18 @@ const SENT_AT: &str = "SELECT o.{o.id} FROM {as_read} WHERE o.{o.state} = 'sent'
 /// Locks the rows that are still as they were read.
 const LOCK: &str = "SELECT o.{o.id}, o.{o.parent_id} FROM {as_read} WHERE {unchanged}{for_update o}";
 
-/// Rows by position; further elements of the array: kind, what to add to `attempt`, microseconds from now, `last_error`.
+/// Rows by position; further elements of the array: kind, what to add to `attempt`, microseconds from now, `last_error`, a failed attempt.
 const OUTCOMES: &str = "
 UPDATE JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT PATH '$[0]', id CHAR(36) CHARACTER SET ascii PATH '$[1]',
                                      kind VARCHAR(10) CHARACTER SET ascii PATH '$[2]', counted INT PATH '$[3]', delay_us BIGINT PATH '$[4]',
-                                     error MEDIUMTEXT CHARACTER SET utf8mb4 PATH '$[5]')) s
+                                     error MEDIUMTEXT CHARACTER SET utf8mb4 PATH '$[5]', line TEXT CHARACTER SET ascii PATH '$[6]')) s
   {by_position}
    SET o.{o.state} = CASE s.kind WHEN 'sent' THEN 'sent' WHEN 'dead' THEN 'dead' ELSE 'pending' END,
        o.{o.attempt} = o.{o.attempt} + s.counted,
        o.{o.scheduled_at} = CASE s.kind WHEN 'retry' THEN TIMESTAMPADD(MICROSECOND, s.delay_us, UTC_TIMESTAMP(6))
                                         ELSE o.{o.scheduled_at} END,
        o.{o.last_error} = CASE WHEN s.kind IN ('retry', 'dead') THEN s.error ELSE o.{o.last_error} END,
+       o.{o.failed_attempts} = {with_attempt s.line | CHAR(10 USING ascii)}, --if o.failed_attempts
        o.{o.crashes} = CASE s.kind WHEN 'release' THEN o.{o.crashes} ELSE 0 END,
        o.{o.updated_at} = UTC_TIMESTAMP(6), o.{o.claimed_at} = NULL, o.{o.claim_token} = NULL, o.{o.lease_expires_at} = NULL";
 
@@ -83,7 +84,8 @@ fn outcome(settle: &Settle) -> Value {
         Outcome::Dead { error, counted } => ("dead", i32::from(*counted), 0, Some(error)),
         Outcome::Release => ("release", 0, 0, None),
     };
-    json!([settle.position.sequence, settle.position.id, kind, counted, delay_us, error])
+    let line = settle.failed_attempt.as_deref().unwrap_or_default();
+    json!([settle.position.sequence, settle.position.id, kind, counted, delay_us, error, line])
 }
 
 impl MysqlStore {

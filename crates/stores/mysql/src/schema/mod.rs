@@ -38,7 +38,15 @@ pub static CATALOG: Catalog = Catalog {
         sql: include_str!("../../migrations/0014_create.sql"),
         min_reader: 14,
     },
-    steps: &[Migration { version: 15, name: "indexes", sql: INDEXES_15, min_reader: 14 }],
+    steps: &[
+        Migration { version: 15, name: "indexes", sql: INDEXES_15, min_reader: 14 },
+        Migration {
+            version: 16,
+            name: "bytes_and_attempts",
+            sql: include_str!("../../migrations/0016_bytes_and_attempts.sql"),
+            min_reader: 14,
+        },
+    ],
     earlier_checksums: &[],
 };
 
@@ -140,6 +148,7 @@ impl MysqlStore {
         self.has_history.store(look.has("history"), Ordering::Relaxed);
         // MariaDB finds no rows when it reads the index of a virtual column backwards over partitions (10.11).
         self.has_dead_index.store(self.finds_dead_index(&look) && !look.is_partitioned, Ordering::Relaxed);
+        self.find_optional(&look)?;
         *self.layout() = self.layout_of(&look);
         self.set_features(missing_indexes(&look).is_empty(), server.is_mariadb);
         let merging = self.merging_columns(&look);
@@ -186,6 +195,10 @@ impl Schema for MysqlStore {
         Ok(self.check_all().await?)
     }
 
+    fn lack(&self, table: &str, column: &str) -> Option<String> {
+        self.names.lack(table, column)
+    }
+
     fn grants(&self, role: &str, purpose: Purpose) -> Vec<String> {
         let rights: &[&str] = match purpose {
             Purpose::Worker => &[
@@ -215,6 +228,10 @@ impl Schema for MysqlStore {
 
     async fn examine(&self) -> Result<Vec<Finding>, Fault> {
         Ok(self.examine_all().await?)
+    }
+
+    async fn hazards(&self) -> Result<Vec<queuebox_core::ports::schema::Hazard>, Fault> {
+        Ok(self.unserved_outboxes().await?)
     }
 
     fn pool(&self) -> (u32, u32, u32) {

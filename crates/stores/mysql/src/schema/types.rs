@@ -1,9 +1,9 @@
 //! Which types the columns may have, and what follows from them for the statements.
 
-use queuebox_sql::{columns::ATTRIBUTES, schema::ColumnType};
+use queuebox_sql::{columns::ATTRIBUTES, optional::Kind, schema::ColumnType};
 
 use super::look::{Column, Look};
-use crate::{MysqlStore, layout::Layout};
+use crate::{MysqlStore, error::Error, layout::Layout};
 
 impl ColumnType for Column {
     fn type_name(&self) -> &str {
@@ -34,7 +34,24 @@ impl ColumnType for Column {
     }
 }
 
+impl Column {
+    fn kind(&self) -> Kind {
+        match self.length {
+            _ if self.base_type().ends_with("blob") || self.base_type().ends_with("binary") => Kind::Binary,
+            Some(16_000..) => Kind::LongText,
+            Some(_) => Kind::Text,
+            None => Kind::Other,
+        }
+    }
+}
+
 impl MysqlStore {
+    /// Notes which of the columns that workers can run without are there.
+    pub(super) fn find_optional(&self, look: &Look) -> Result<(), Error> {
+        let kind_of = |table: &str, column: &str| look.column(&self.names, table, column).map(Column::kind);
+        Ok(self.names.find_optional(["LONGBLOB", "VARCHAR(255)", "MEDIUMTEXT"], kind_of)?)
+    }
+
     pub(super) fn layout_of(&self, look: &Look) -> Layout {
         let finds_a_row = |index: &str| {
             let is = |column| {

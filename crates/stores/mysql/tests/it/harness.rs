@@ -167,6 +167,10 @@ impl<const MARIADB: bool> StoreHarness for MysqlHarness<MARIADB> {
         ]
     }
 
+    fn loosens_payload_to_binary(&self) -> bool {
+        true
+    }
+
     fn not_utf8(&self) -> Option<&'static str> {
         Some("x'22ff22'")
     }

@@ -54,7 +54,7 @@ SELECT 0 AS part, 0::bigint AS ord, NULL::uuid AS id, NULL::bigint AS sequence, 
        NULL::text AS key, NULL::text AS destination, NULL::uuid AS parent_id,
        (current_setting('transaction_read_only') = 'on')::integer AS attempt, NULL::integer AS crashes,
        {next_due} AS scheduled_at, NULL::boolean AS is_scheduled, NULL::integer AS max_attempts, clock.now AS created_at, {attributes NULL::text AS *},
-       NULL::text AS headers, NULL::text AS trace_parent, NULL::text AS body, NULL::integer AS size, {lost} AS lost
+       NULL::text AS headers, NULL::text AS trace_parent, NULL::text AS format, NULL::bytea AS body, NULL::integer AS size, {lost} AS lost
        , NULL::text AS row_id --if row_id
   FROM fence, clock";
 
@@ -62,7 +62,7 @@ SELECT 0 AS part, 0::bigint AS ord, NULL::uuid AS id, NULL::bigint AS sequence, 
 const AS_BYTES: &str = "
 SELECT part, ord, id, sequence, lane, convert_to(topic, {encoding}), convert_to(key, {encoding}), convert_to(destination, {encoding}),
        parent_id, attempt, crashes, scheduled_at, is_scheduled, max_attempts, created_at, {attributes convert_to(*, {encoding})},
-       convert_to(headers, {encoding}), convert_to(trace_parent, {encoding}), convert_to(body, {encoding}), size, lost
+       convert_to(headers, {encoding}), convert_to(trace_parent, {encoding}), convert_to(format, {encoding}), body, size, lost
        , convert_to(row_id, {encoding}) --if row_id
   FROM (";
 
@@ -160,7 +160,7 @@ impl PostgresStore {
 }
 
 /// The column of the head row that has the ids of lost settles.
-const LOST_IDS: usize = 19 + ATTRIBUTES.len();
+const LOST_IDS: usize = 20 + ATTRIBUTES.len();
 /// The column that only the answers for a table with an id of its own have.
 const ROW_ID: usize = LOST_IDS + 1;
 

@@ -17,7 +17,8 @@ pub(crate) const FOUND: &str = "o.{o.id} AS id, o.{o.sequence} AS sequence, {o.l
 /// The rest, for rows that are to be published.
 pub(crate) const WHOLE: &str =
     "o.{o.max_attempts} AS max_attempts, o.{o.created_at} AS created_at, {attributes o.{o.*}::text AS *},
-           o.{o.headers} AS headers, o.{o.trace_parent} AS trace_parent, o.{o.payload} AS payload
+           o.{o.headers} AS headers, o.{o.trace_parent} AS trace_parent, {payload_format o}::text AS format,
+           {payload_bytes o}::bytea AS payload_bytes, {payload_text o} AS payload
            , to_json(coalesce((SELECT p.id FROM {outbox} p WHERE p.{o.id} = o.{o.parent_id} LIMIT 1), o.id)::text)::text AS row_id --if row_id
 ";
 
@@ -50,11 +51,16 @@ const QUEUES: &str = "
            AND (q.destination IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = q.destination)
          ORDER BY o.{o.key}::text COLLATE \"C\", o.{o.sequence} LIMIT $18) r";
 
+/// Through the primary key. The CASE hides the state from the planner: where its statistics show no pending rows, it would walk the index
+/// of all of them for each read.
 const SINGLE: &str = "
-    SELECT 2 AS part, a.ord, {found}, {whole}
+    SELECT 2 AS part, a.ord, r.*
       FROM unnest($19::uuid[]) WITH ORDINALITY AS a(id, ord)
-      JOIN {outbox} o ON o.{o.id} = a.id
-     WHERE {pending $3}";
+     CROSS JOIN LATERAL (
+        SELECT {found}, {whole}
+          FROM {outbox} o
+         WHERE o.{o.id} = a.id AND CASE WHEN {pending $3} THEN TRUE END
+        OFFSET 0) r";
 
 /// Ends the read once the payloads and headers before a row reach $21 bytes: the rows behind it come without a size, and a NULL has the size -1. What counts is the stored size, since
 /// a batch of 500 rows of 16 MiB must not become 8 GiB of text in the server; a compressed payload may be a hundred times as long, and none
@@ -64,23 +70,24 @@ const LOADED_ROWS: &str = "
 UNION ALL
 SELECT l.part, l.ord, l.id, l.sequence, l.lane, l.topic, l.key, l.destination, l.parent_id, l.attempt, l.crashes, l.scheduled_at,
        l.is_scheduled, l.max_attempts, l.created_at, {attributes l.*},
-       CASE WHEN octet_length(l.header_text) > 1048576 THEN 'too large' ELSE l.header_text END, l.trace_parent,
+       CASE WHEN octet_length(l.header_text) > 1048576 THEN 'too large' ELSE l.header_text END, l.trace_parent, l.format,
        CASE WHEN octet_length(l.body) <= $20 THEN l.body END, CASE WHEN l.before < $21 THEN coalesce(octet_length(l.body), -1) END, NULL
        , l.row_id --if row_id
-  FROM (SELECT b.*, CASE WHEN b.before < $21 THEN b.payload::text END AS body,
+  FROM (SELECT b.*, CASE WHEN b.before < $21 THEN coalesce(b.payload_bytes, convert_to(b.payload::text, {encoding})) END AS body,
                CASE WHEN b.before < $21 THEN b.headers::text END AS header_text
           FROM (SELECT p.*, sum({size}) OVER (ROWS UNBOUNDED PRECEDING) - {size} AS before
                   FROM ({parts}) p) b
         OFFSET 0) l";
 
 pub(crate) const SIZE: &str = "(
-    least(coalesce(pg_column_size(p.payload), 0) * CASE WHEN pg_column_compression(p.payload) IS NULL THEN 1 ELSE 100::bigint END, $20)
+    least(coalesce(pg_column_size(p.payload_bytes), pg_column_size(p.payload), 0)
+          * CASE WHEN coalesce(pg_column_compression(p.payload_bytes), pg_column_compression(p.payload)) IS NULL THEN 1 ELSE 100::bigint END, $20)
   + least(coalesce(pg_column_size(p.headers), 0) * CASE WHEN pg_column_compression(p.headers) IS NULL THEN 1 ELSE 100::bigint END, 1048576))";
 
 /// Through the index on (sequence). The first condition on `sequence` is for the index, the second for rows that share it.
 const SCAN: &str = "
 UNION ALL
-(SELECT 3, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL, NULL
+(SELECT 3, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL, NULL, NULL
         , NULL --if row_id
    FROM {outbox} o
   WHERE {pending $22}
@@ -90,7 +97,7 @@ UNION ALL
 /// Through `idx_outbox_later`, whose predicate stands here word for word.
 const DUE: &str = "
 UNION ALL
-(SELECT 4, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL, NULL
+(SELECT 4, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL, NULL, NULL
         , NULL --if row_id
    FROM {outbox} o
   WHERE {pending $3}

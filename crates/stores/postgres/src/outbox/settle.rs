@@ -32,11 +32,13 @@ failed AS (
            {o.scheduled_at} = CASE s.kind WHEN 'retry' THEN clock_timestamp() + s.delay_us * interval '1 microsecond'
                                           ELSE o.{o.scheduled_at} END,
            {o.last_error} = CASE s.kind WHEN 'release' THEN o.{o.last_error} ELSE s.error END,
+           {o.failed_attempts} = {with_attempt s.line | chr(10)}, --if o.failed_attempts
            {o.crashes} = CASE s.kind WHEN 'release' THEN o.{o.crashes} ELSE 0 END,
            {o.updated_at} = clock_timestamp(),
            {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
       FROM unnest($8::uuid[], $9::boolean[], $10::integer[], $11::timestamptz[], $12::text[], $13::integer[], $14::bigint[],
-                  $15::text[]) AS s(id, claimed, attempt, scheduled_at, kind, counted, delay_us, error)
+                  ($15::text[])[:cardinality($8)], ($15::text[])[cardinality($8) + 1:])
+           AS s(id, claimed, attempt, scheduled_at, kind, counted, delay_us, error, line)
      WHERE EXISTS (SELECT FROM fence){condition}
     RETURNING o.{o.id} AS id
     , CASE WHEN o.{o.state} = 'dead' THEN o.{o.parent_id} END AS parent_id --if delete
@@ -77,7 +79,7 @@ impl<'a> Settles<'a> {
         split
     }
 
-    /// `$4` to `$15`.
+    /// `$4` to `$15`. The last one has the errors and then the lines for `failed_attempts`: deliveries pay for each parameter.
     pub fn bind(&self, args: Args) -> Args {
         let versions = |args: Args, settles: &[&Settle]| {
             args.bind(settles.iter().map(|settle| settle.position.id).collect::<Vec<_>>())
@@ -97,6 +99,7 @@ impl<'a> Settles<'a> {
             delays.push(delay);
             errors.push(error);
         }
+        errors.extend(self.failed.iter().map(|settle| Some(settle.failed_attempt.as_deref().unwrap_or_default())));
         let args = versions(versions(args, &self.sent), &self.failed);
         args.bind(kinds).bind(counted).bind(delays).bind(errors)
     }

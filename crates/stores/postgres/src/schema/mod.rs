@@ -45,7 +45,7 @@ macro_rules! migration {
     };
 }
 
-static STEPS: [Migration; 15] = [
+static STEPS: [Migration; 16] = [
     migration!(1, "outbox", "0001_outbox.sql", 1),
     migration!(2, "inbox", "0002_inbox.sql", 1),
     migration!(3, "claimed_at", "0003_claimed_at.sql", 1),
@@ -61,6 +61,7 @@ static STEPS: [Migration; 15] = [
     migration!(13, "indexes", "0013_indexes.sql", 11),
     migration!(14, "workers_and_lanes", "0014_workers_and_lanes.sql", 11),
     migration!(15, "pauses_indexes_updated_at", "0015_pauses_indexes_updated_at.sql", 14),
+    migration!(16, "bytes_and_attempts", "0016_bytes_and_attempts.sql", 14),
 ];
 
 /// The migrations of PostgreSQL.
@@ -140,12 +141,14 @@ impl PostgresStore {
         }
         let look = self.look(&self.names).await?;
         let version = self.verify(&look).await?;
+        self.find_optional(&look)?;
         self.set_layout(self.layout_of(&look));
         self.merging_keys.store(self.merges_keys(&look), Ordering::Relaxed);
         self.has_pause_table.store(look.has("pause"), Ordering::Relaxed);
         let attempts = look.column(&self.names, "outbox", "max_attempts");
         self.has_attempts_default.store(attempts.is_some_and(|column| column.default.is_some()), Ordering::Relaxed);
         self.objects.set(self.objects(&look).await?).ok();
+        self.look_for_inbox_triggers().await?;
         self.plan_wake(&look, mode);
         Ok(report(version, self.notes(&look, version, mode)))
     }
@@ -192,6 +195,10 @@ impl Schema for PostgresStore {
 
     async fn check(&self) -> Result<SchemaReport, Fault> {
         Ok(self.check_all().await?)
+    }
+
+    fn lack(&self, table: &str, column: &str) -> Option<String> {
+        self.names.lack(table, column)
     }
 
     fn grants(&self, role: &str, purpose: Purpose) -> Vec<String> {

@@ -1,9 +1,9 @@
 //! Which types the columns may have, and what follows from them for the statements.
 
-use queuebox_sql::{columns::ATTRIBUTES, schema::ColumnType};
+use queuebox_sql::{columns::ATTRIBUTES, optional::Kind, schema::ColumnType};
 
 use super::look::{Column, Look};
-use crate::{PostgresStore, layout::Layout};
+use crate::{PostgresStore, error::Error, layout::Layout};
 
 impl ColumnType for Column {
     fn type_name(&self) -> &str {
@@ -14,6 +14,7 @@ impl ColumnType for Column {
         let type_name = self.type_name.as_str();
         let (fits, needed) = match (table, name) {
             (_, "id" | "parent_id" | "claim_token") => (type_name == "uuid", "uuid"),
+            ("outbox", "payload") if type_name == "bytea" => return None,
             (_, "payload" | "headers") => {
                 (self.is_text() || matches!(type_name, "json" | "jsonb"), "jsonb, json or text")
             }
@@ -32,15 +33,26 @@ impl ColumnType for Column {
         };
         (!fits).then_some(needed)
     }
+}
 
-    fn conversion(&self, table: &str, name: &str) -> Option<&'static str> {
-        ((table, name, self.type_name()) == ("outbox", "payload", "bytea")).then_some(
-            "If it holds JSON: ALTER TABLE {outbox} ALTER COLUMN {o.payload} TYPE jsonb USING convert_from({o.payload}, 'UTF8')::jsonb",
-        )
+impl Column {
+    fn kind(&self) -> Kind {
+        match self.type_name.as_str() {
+            "bytea" => Kind::Binary,
+            "text" => Kind::LongText,
+            _ if self.is_text() => Kind::Text,
+            _ => Kind::Other,
+        }
     }
 }
 
 impl PostgresStore {
+    /// Notes which of the columns that workers can run without are there.
+    pub(super) fn find_optional(&self, look: &Look) -> Result<(), Error> {
+        let kind_of = |table: &str, column: &str| look.column(&self.names, table, column).map(Column::kind);
+        Ok(self.names.find_optional(["BYTEA", "VARCHAR(255)", "TEXT"], kind_of)?)
+    }
+
     pub(crate) fn layout_of(&self, look: &Look) -> Layout {
         let column = |name| look.column(&self.names, "outbox", name);
         // One that is missing is added with a zone.

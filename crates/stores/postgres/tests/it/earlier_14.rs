@@ -22,15 +22,15 @@ async fn of_release(release: &str) -> PostgresHarness {
 async fn the_index_of_keys_is_replaced_after_an_interruption_anywhere() {
     let wanted = PostgresHarness::start(Setup::default()).await.column_of(KEY_INDEXES).await;
     let statements = of_release("a2c93e5").await.open().migration_statements(MigrateOptions::default()).await.unwrap();
-    // The last one is the record in the history.
-    for done in 1..statements.len() {
+    let record_of_15 = statements.iter().position(|sql| sql.contains("VALUES (15,")).unwrap();
+    for done in 1..=record_of_15 {
         let h = of_release("a2c93e5").await;
         assert_ne!(h.column_of(KEY_INDEXES).await, wanted);
         for statement in &statements[..done] {
             h.execute(statement).await;
         }
         let store = h.open();
-        assert_eq!(store.migrate(MigrateOptions::default()).await.unwrap().applied.len(), 1);
+        assert_eq!(store.migrate(MigrateOptions::default()).await.unwrap().applied.len(), 2);
         assert_eq!(h.column_of(KEY_INDEXES).await, wanted, "after {done} statements");
         store.close().await;
     }
@@ -40,8 +40,9 @@ async fn the_index_of_keys_is_replaced_after_an_interruption_anywhere() {
 #[tokio::test]
 async fn an_index_that_is_right_is_not_built_again() {
     let h = of_release("f721e7e").await;
-    let indexes = "SELECT indexrelid::text FROM pg_index WHERE indrelid = 'outbox'::regclass ORDER BY 1";
+    let indexes = "SELECT indexrelid::text FROM pg_index WHERE indrelid = 'outbox'::regclass
+                     AND indexrelid::regclass::text <> 'idx_outbox_dead_key' ORDER BY 1";
     let before = h.column_of(indexes).await;
-    assert_eq!(h.open().migrate(MigrateOptions::default()).await.unwrap().applied.len(), 1);
+    assert_eq!(h.open().migrate(MigrateOptions::default()).await.unwrap().applied.len(), 2);
     assert_eq!(h.column_of(indexes).await, before);
 }

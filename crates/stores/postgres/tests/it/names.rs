@@ -87,6 +87,7 @@ fn message(key: &str) -> NewInboxRow {
         aggregate_id: Some("a".into()),
         event_type: None,
         payload: "{}".into(),
+        format: Default::default(),
         headers: "{}".into(),
         correlation_id: None,
         consumption: Consumption::Push,

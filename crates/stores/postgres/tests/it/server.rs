@@ -264,6 +264,7 @@ fn message(key: &str) -> NewInboxRow {
         aggregate_id: None,
         event_type: None,
         payload: "{}".into(),
+        format: Default::default(),
         headers: "{}".into(),
         correlation_id: None,
         consumption: Consumption::Push,

@@ -278,6 +278,27 @@ async fn a_row_that_a_trigger_refuses_is_no_refusal() {
     assert_eq!(answers, [Admitted::Duplicate, Admitted::New(batch[1].id), Admitted::New(batch[2].id)]);
 }
 
+#[tokio::test]
+async fn a_message_that_a_trigger_deletes_is_not_confirmed() {
+    let w = World::<SqliteHarness>::start().await;
+    w.h.execute(
+        "CREATE TRIGGER swallow AFTER INSERT ON INBOX BEGIN DELETE FROM inbox WHERE idempotency_key = 'b'; END",
+    )
+    .await;
+    let batch = ["a", "b"].map(|key| queuebox_conformance::store::inbox::message("s", key));
+    let skipped = Admitted::Refused(queuebox_sql::errors::insert_skipped());
+    assert_eq!(w.store.admit(&batch).await.unwrap(), [Admitted::New(batch[0].id), skipped]);
+}
+
+#[tokio::test]
+async fn new_messages_are_numbered_above_waiting_ones_after_the_counter_was_reset() {
+    let w = World::<SqliteHarness>::start().await;
+    w.h.execute("INSERT INTO outbox (row_no, topic, payload) VALUES (500, 't', '1'); DELETE FROM sqlite_sequence")
+        .await;
+    let id = w.insert(Insert::key("k")).await;
+    assert_eq!(w.found(&w.owner().await, id).await.position.sequence, 501);
+}
+
 /// contract 2.1: an application may write any `max_attempts`, and SQLite's integers have 64 bits.
 #[tokio::test]
 async fn a_huge_max_attempts_is_clamped() {
@@ -414,7 +435,7 @@ async fn the_printed_statements_make_a_database() {
     app.close().await.unwrap();
     store.check().await.unwrap();
     // They are the tables of the migration: a baseline takes them on.
-    store.migrate(MigrateOptions { baseline: Some(15), ..MigrateOptions::default() }).await.unwrap();
+    store.migrate(MigrateOptions { baseline: Some(16), ..MigrateOptions::default() }).await.unwrap();
     assert!(store.migrate(MigrateOptions::default()).await.unwrap().applied.is_empty());
 }
 

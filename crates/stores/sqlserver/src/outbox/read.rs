@@ -44,8 +44,12 @@ pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, {o.lane}, o.{o.topic},
 /// The rest, for rows that are to be published. Payloads of more than `?1` bytes are fetched later, once it is known that they fit.
 pub(crate) const WHOLE: &str = "{found}, o.{o.max_attempts}, {attributes o.{o.*}},
        CASE WHEN DATALENGTH(o.{o.headers}) > 1048576 AND LEN(CONVERT(NVARCHAR(MAX), o.{o.headers})) > 1048576 THEN N'too large'
-            ELSE CONVERT(NVARCHAR(MAX), o.{o.headers}) END, o.{o.trace_parent}, DATALENGTH(o.{o.payload}),
-       CONVERT(NVARCHAR(MAX), CASE WHEN DATALENGTH(o.{o.payload}) <= ?1 THEN o.{o.payload} END)";
+            ELSE CONVERT(NVARCHAR(MAX), o.{o.headers}) END, o.{o.trace_parent}, {payload_format o},
+       DATALENGTH(o.{o.payload}), CONVERT(NVARCHAR(MAX), CASE WHEN DATALENGTH(o.{o.payload}) <= ?1 THEN o.{o.payload} END), --unless binary_payload
+       CONVERT(BIGINT, NULL), CONVERT(NVARCHAR(MAX), NULL), --if binary_payload
+       DATALENGTH({bytes o}), CASE WHEN DATALENGTH({bytes o}) <= ?1 / 2 THEN {bytes o} END
+       , {row_id} --if row_id
+";
 
 /// The time by which all parts judge what is due.
 const BEGIN: &str = "DECLARE @now DATETIME2 = SYSUTCDATETIME();
@@ -125,7 +129,7 @@ SELECT {whole}
  WHERE o.{o.state} = N'pending'{planned}";
 
 const PAYLOADS: &str = "
-SELECT o.{o.id}, o.{o.payload}
+SELECT o.{o.id}, {bytes o}, CONVERT(NVARCHAR(MAX), {payload_text o})
   FROM OPENJSON(?1) WITH (id UNIQUEIDENTIFIER '$') s
   JOIN {outbox} o ON o.{o.id} = s.id
  WHERE o.{o.state} = N'pending'{planned}";
@@ -155,9 +159,8 @@ impl SqlServerStore {
         }
         let rows_max = read.queues.len() as u64 * u64::from(read.queue_limit) + read.rows.len() as u64;
         let features = self.templates.features();
-        let width = if features.is_babelfish { 1 } else { 2 };
         // However many rows there are, what comes with them stays within the bound.
-        let inline_max = (read.bytes_max / rows_max.max(1)).min(read.payload_max).saturating_mul(width);
+        let inline_max = (read.bytes_max / rows_max.max(1)).min(read.payload_max).saturating_mul(width(&features));
         let lookups = lookups(read, &features)?;
         for (lookup, queues) in &lookups {
             let args = Args::new().number(inline_max).text(queues).number(read.queue_limit);
@@ -194,7 +197,7 @@ impl SqlServerStore {
             for row in next()? {
                 let mut cells = RowReader::of(row);
                 let queue = usize::try_from(cells.next::<i64>()?).unwrap_or(usize::MAX);
-                rows.extend(whole_row(&mut cells, Some(queue), now, width, broken)?);
+                rows.extend(whole_row(&mut cells, Some(queue), now, &features, broken)?);
             }
             if !features.has_versions {
                 end_before_missed(&mut rows, next()?)?;
@@ -206,7 +209,7 @@ impl SqlServerStore {
         loaded.retain(|loaded| loaded.row.key.as_deref() == key_of(loaded));
         loaded.sort_by_key(|loaded| (loaded.queue, loaded.row.position()));
         if !read.rows.is_empty() {
-            let rows = next()?.into_iter().map(|row| whole_row(&mut RowReader::of(row), None, now, width, broken));
+            let rows = next()?.into_iter().map(|row| whole_row(&mut RowReader::of(row), None, now, &features, broken));
             let mut rows = rows.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()?;
             let places: HashMap<_, _> = read.rows.iter().enumerate().map(|(place, id)| (*id, place)).collect();
             rows.sort_by_key(|loaded| places.get(&loaded.row.id).copied());
@@ -248,7 +251,8 @@ impl SqlServerStore {
         if !bare.is_empty() {
             for row in self.db.rows(&self.sql(PAYLOADS), Args::new().text(id_list(bare)?)).await? {
                 let mut cells = RowReader::of(row);
-                payloads.insert(cells.next::<Uuid>()?, Payload::Loaded(cells.next::<String>()?.into()));
+                let (id, bytes, text) = (cells.next::<Uuid>()?, cells.binary()?, cells.text()?);
+                payloads.extend(bytes.or(text.map(String::into_bytes)).map(|body| (id, Payload::Loaded(body.into()))));
             }
         }
         hand_out(loaded, &payloads, read, polled);
@@ -340,19 +344,29 @@ fn found_row(
     Ok(found.map(|(row, flaw)| (row, flaw, created_at.unwrap_or_default())))
 }
 
-/// A character of a payload has `width` bytes there.
+/// The bytes of a character of a payload on the server.
+fn width(features: &Features) -> u64 {
+    if features.is_babelfish { 1 } else { 2 }
+}
+
 fn whole_row(
     cells: &mut RowReader,
     queue: Option<usize>,
     now: i64,
-    width: u64,
+    features: &Features,
     broken: &mut Vec<Broken>,
 ) -> Result<Option<Loaded>, Error> {
     let Some((found, flaw, created_at)) = found_row(cells, now, broken)? else { return Ok(None) };
     let (max_attempts, content) = (cells.int()?, Content::read(cells, flaw)?);
-    let characters = cells.next::<Option<i64>>()?.map(|size| size.unsigned_abs() / width);
-    let body = cells.next::<Option<String>>()?.map(Bytes::from);
+    let characters = cells.next::<Option<i64>>()?.map(|size| size.unsigned_abs() / width(features));
+    let text = cells.next::<Option<String>>()?.map(Bytes::from);
+    let (characters, body) = match (cells.bigint()?, cells.binary()?) {
+        (Some(size), bytes) => (Some(size.unsigned_abs()), bytes.map(Bytes::from)),
+        (None, _) => (characters, text),
+    };
     let size = body.as_ref().map_or(characters.unwrap_or_default(), |body| body.len() as u64);
     let payload = characters.map(|size| body.map_or(Payload::TooLarge(size), Payload::Loaded));
-    Ok(Some(Loaded { queue, row: content.into_row(found, max_attempts, us(created_at), payload, None), size }))
+    let row_id = if features.row_id_type.is_some() { cells.text()?.map(|id| json(&id)).transpose()? } else { None };
+    let row = content.into_row(found, max_attempts, us(created_at), payload, bytes(row_id.as_ref()));
+    Ok(Some(Loaded { queue, row, size }))
 }

@@ -68,7 +68,7 @@ BEGIN
     SELECT o.{o.id} FROM {as_read} WHERE o.{o.state} = N'sent' AND o.{o.updated_at} = @now;
 END";
 
-/// Further elements of the list: kind, what to add to `attempt`, microseconds from now, `last_error`.
+/// Further elements of the list: kind, what to add to `attempt`, microseconds from now, `last_error`, a failed attempt.
 ///
 /// With `onSent: Delete` a parent goes with the last of its open children, be that sent or dead. Children of one parent that are settled in two
 /// transactions at the same time would not see each other end: the engine settles rows with a parent in one call at a time.
@@ -80,9 +80,10 @@ UPDATE o
            THEN DATEADD(MICROSECOND, CONVERT(INT, s.delay_us % 1000000), DATEADD(SECOND, CONVERT(INT, s.delay_us / 1000000), @now))
            ELSE o.{o.scheduled_at} END,
        {o.last_error} = CASE WHEN s.kind IN (N'retry', N'dead') THEN {text s.error} ELSE o.{o.last_error} END,
+       {o.failed_attempts} = {with_attempt {text s.line} COLLATE Latin1_General_100_BIN2 | NCHAR(10)}, --if o.failed_attempts
        {o.crashes} = CASE s.kind WHEN N'release' THEN o.{o.crashes} ELSE 0 END,
        {o.updated_at} = @now, {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
-  FROM {as_read , kind NVARCHAR(10) '$[5]', counted INT '$[6]', delay_us BIGINT '$[7]', error NVARCHAR(MAX) '$[8]'}
+  FROM {as_read , kind NVARCHAR(10) '$[5]', counted INT '$[6]', delay_us BIGINT '$[7]', error NVARCHAR(MAX) '$[8]', line NVARCHAR(MAX) '$[9]'}
   JOIN @found f ON f.id = s.id{planned};
 DELETE o --if delete
   FROM @found f JOIN {outbox} o WITH (ROWLOCK) ON o.{o.id} = f.id WHERE o.{o.state} = N'sent'; --if delete
@@ -109,14 +110,20 @@ pub(super) fn writes(settle: &Settle) -> bool {
     settle.outcome != Outcome::Release || settle.version.claimed
 }
 
-fn outcome(settle: &Settle) -> [Value; 4] {
+fn outcome(settle: &Settle) -> [Value; 5] {
     let (kind, counted, delay_us, error) = match &settle.outcome {
         Outcome::Sent => ("sent", 0, 0, None),
         Outcome::Retry { delay_us, error } => ("retry", 1, *delay_us, Some(error)),
         Outcome::Dead { error, counted } => ("dead", i32::from(*counted), 0, Some(error)),
         Outcome::Release => ("release", 0, 0, None),
     };
-    [json!(kind), json!(counted), json!(delay_us), json!(error)]
+    [
+        json!(kind),
+        json!(counted),
+        json!(delay_us),
+        json!(error),
+        json!(settle.failed_attempt.as_deref().unwrap_or_default()),
+    ]
 }
 
 impl SqlServerStore {

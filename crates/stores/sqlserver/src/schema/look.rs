@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, ops::Deref};
 use queuebox_sql::{
     Applied,
     columns::ATTRIBUTES,
+    optional::Kind,
     rows::{APPLIED, applied},
     schema::{ColumnType, Tables},
 };
@@ -12,7 +13,7 @@ use queuebox_sql::{
 use crate::{
     SqlServerStore,
     error::Error,
-    template::BINARY,
+    template::{BINARY, KEY_TYPES},
     values::{Args, RowReader},
 };
 
@@ -85,7 +86,11 @@ impl ColumnType for Column {
         let (fits, needed) = match (table, name) {
             (_, "id" | "claim_token" | "parent_id") => (is("uniqueidentifier"), "uniqueidentifier"),
             (_, "scheduled_at" | "created_at") => (is("datetime2"), "datetime2"),
-            ("outbox", "key") => (self.collation.is_some(), "nvarchar or varchar"),
+            ("outbox", "key") => (
+                self.collation.is_some() || KEY_TYPES.into_iter().any(is),
+                "nvarchar, varchar, uniqueidentifier or an integer",
+            ),
+            ("outbox", "payload") if is("varbinary") => return None,
             // The server would take the bytes for UTF-16.
             ("outbox", name) if matches!(name, "topic" | "payload" | "headers") || ATTRIBUTES.contains(&name) => {
                 (!self.type_name.ends_with("binary") && self.type_name != "image", "nvarchar")
@@ -93,6 +98,16 @@ impl ColumnType for Column {
             _ => return None,
         };
         (!fits).then_some(needed)
+    }
+}
+
+impl Column {
+    fn kind(&self) -> Kind {
+        match self.type_name.to_ascii_lowercase().as_str() {
+            "varbinary" => Kind::Binary,
+            "nvarchar" | "varchar" => Kind::LongText,
+            _ => Kind::Other,
+        }
     }
 }
 
@@ -178,6 +193,12 @@ impl SqlServerStore {
             return Ok(None);
         }
         self.db.row(&self.sql(CLASSIC), Args::new()).await?.next()
+    }
+
+    /// Notes which of the columns that workers can run without are there.
+    pub(super) fn find_optional(&self, look: &Look) -> Result<(), Error> {
+        let kind_of = |table: &str, column: &str| look.column(&self.names, table, column).map(Column::kind);
+        Ok(self.names.find_optional(["VARBINARY(MAX)", "NVARCHAR(255)", "NVARCHAR(MAX)"], kind_of)?)
     }
 
     pub(super) fn refuse_foreign(&self, look: &Look) -> Result<(), Error> {

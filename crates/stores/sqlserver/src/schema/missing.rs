@@ -123,6 +123,6 @@ mod tests {
             store.addition("outbox", "headers"),
             "ALTER TABLE {outbox} ADD {o.headers} NVARCHAR(MAX) NOT NULL DEFAULT N'{}'"
         );
-        assert_eq!(store.creation("{outbox}").len(), 11);
+        assert_eq!(store.creation("{outbox}").len(), 15);
     }
 }

@@ -41,6 +41,12 @@ pub static CATALOG: Catalog = Catalog {
         step(13, "indexes", include_str!("../../migrations/0013_indexes.sql")),
         step(14, "workers_and_lanes", include_str!("../../migrations/0014_workers_and_lanes.sql")),
         DEAD_LETTERS,
+        Migration {
+            version: 16,
+            name: "bytes_and_attempts",
+            sql: include_str!("../../migrations/0016_bytes_and_attempts.sql"),
+            min_reader: 14,
+        },
     ],
     earlier_checksums: &[],
 };
@@ -59,12 +65,15 @@ const INDEXES: [(&str, &str); 7] = [
 /// No statement names it, because workers also run on tables of version 14.
 const DEAD_INDEX: (&str, &str) = ("idx_outbox_dead_created", "outbox");
 
+/// Dead letters by key, since version 16.
+const DEAD_KEY_INDEX: (&str, &str) = ("idx_outbox_dead_key", "outbox");
+
 impl Look {
     /// Babelfish puts the name of the table and a hash behind that of an index.
     fn has_index(&self, name: &str) -> bool {
         let other = INDEXES
             .iter()
-            .chain([&DEAD_INDEX])
+            .chain([&DEAD_INDEX, &DEAD_KEY_INDEX])
             .find(|(index, _)| *index == name)
             .map(|(index, table)| format!("{index}{table}"));
         self.indexes.iter().any(|found| found == name || other.as_ref().is_some_and(|other| found.starts_with(other)))
@@ -117,12 +126,6 @@ impl SqlServerStore {
                 Some(format!("create them with:\n{}", self.script(&statements))),
             ));
         }
-        if has_own_id(&self.names) && look.outbox_columns().any(|(name, _)| name == ROW_ID) {
-            notes.push((
-                format!("receivers do not get the outbox column {ROW_ID:?}: on SQL Server there is no header x-row-id"),
-                Some("if they need it, write it into the payload or the headers".to_owned()),
-            ));
-        }
         let pending = CATALOG.pending_note(version, &self.names);
         let create = |statements: Vec<String>| Some(format!("create it with:\n{}", self.script(&statements)));
         if pending.is_none() && !look.has_index(DEAD_INDEX.0) {
@@ -154,10 +157,18 @@ impl SqlServerStore {
         let server = self.prepare().await?;
         let look = self.look().await?;
         let version = self.verify(&look).await?;
+        self.find_optional(&look)?;
         let attempts = look.column(&self.names, "outbox", "max_attempts");
         let updated_at = self.names.inbox_updated_at().and(look.column(&self.names, "inbox", "updated_at"));
+        let key = look.column(&self.names, "outbox", "key");
+        let row_id = look.outbox_columns().find(|(name, _)| *name == ROW_ID && has_own_id(&self.names));
         self.templates.set_features(Features {
+            key_type: crate::template::KEY_TYPES
+                .into_iter()
+                .find(|name| key.is_some_and(|key| key.type_name.eq_ignore_ascii_case(name))),
+            row_id_type: row_id.map(|(_, column)| column.type_name.to_ascii_lowercase()),
             has_indexes: look.missing_indexes().is_empty(),
+            has_dead_key_index: look.has_index(DEAD_KEY_INDEX.0),
             has_identity: self.has_identity(&look),
             has_inbox_updated_at: updated_at.is_some_and(|column| column.type_name.starts_with("datetime")),
             forwarded_attempts: self.config.forwarded_attempts.value(attempts.is_some_and(|column| column.has_default)),
@@ -193,6 +204,10 @@ impl Schema for SqlServerStore {
 
     async fn check(&self) -> Result<SchemaReport, Fault> {
         Ok(self.check_all().await?)
+    }
+
+    fn lack(&self, table: &str, column: &str) -> Option<String> {
+        self.names.lack(table, column)
     }
 
     fn grants(&self, role: &str, purpose: Purpose) -> Vec<String> {

@@ -63,6 +63,7 @@ pub fn received(key: &str) -> NewInboxRow {
         aggregate_id: Some("a".into()),
         event_type: None,
         payload: "1".into(),
+        format: Default::default(),
         headers: "{}".into(),
         correlation_id: None,
         consumption: Consumption::Push,

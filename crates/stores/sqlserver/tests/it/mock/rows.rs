@@ -29,7 +29,7 @@ fn cut(start: &str) -> Value {
 /// A row of the queue at `place`.
 fn row(place: i64, sequence: i64, key: Value, payload: Value) -> Vec<Value> {
     let found = [id(sequence), Number(sequence), Number(0), text("t"), key, Null, Null, Number(0), Number(0)];
-    let rest = [Time(0), Time(0), Null, Null, text("{}"), Null, Number(2), payload];
+    let rest = [Time(0), Time(0), Null, Null, text("{}"), Null, Null, Number(2), payload, Null, Null];
     [&[Number(place)][..], &found, &rest].concat()
 }
 
@@ -66,14 +66,11 @@ async fn half_a_surrogate_pair_in_a_payload_stops_nothing() {
 async fn a_null_harms_only_its_row() {
     let mut rows: Rows = (1..=4).map(|sequence| row(0, sequence, text("a"), text("1"))).collect();
     // The size and the payload, the topic, the attempt.
-    (rows[0][16], rows[0][17], rows[1][4], rows[3][8]) = (Null, Null, Null, Null);
+    (rows[0][17], rows[0][18], rows[1][4], rows[3][8]) = (Null, Null, Null, Null);
     let (mock, queues) = read(&["a"], vec![rows.clone(), peeked(&rows)]).await;
     let payloads: Vec<_> = queues[0].iter().map(|row| row.payload.clone()).collect();
     let unreadable = |reason: &str| Payload::Unreadable(reason.to_owned());
-    assert_eq!(
-        payloads,
-        [unreadable("the payload is NULL"), unreadable("the topic is NULL"), Payload::Loaded("1".into())]
-    );
+    assert_eq!(payloads, [Payload::Null, unreadable("the topic is NULL"), Payload::Loaded("1".into())]);
     let ended = mock.requests("N'dead'");
     assert!(ended[0].parameters.iter().any(|text| text.contains("attempt is NULL")), "{:?}", ended[0].parameters);
 }

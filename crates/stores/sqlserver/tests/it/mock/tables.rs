@@ -130,9 +130,9 @@ async fn a_takeover_defers_what_names_new_columns() {
     assert!(parts.map(|part| script.find(part).expect(part)).is_sorted(), "{script}");
     assert!(!script.lines().any(|line| line.starts_with("UPDATE") || line.starts_with("WITH")), "{script}");
 
-    let (_, store) = Database::version_14().with("outbox", "payload", "varbinary").open(renamed);
+    let (_, store) = Database::version_14().with("outbox", "payload", "image").open(renamed);
     let fault = store.check().await.unwrap_err();
-    assert!(fault.detail.contains("\"payload\" has type varbinary"), "{fault}");
+    assert!(fault.detail.contains("\"payload\" has type image"), "{fault}");
 }
 
 #[tokio::test]
@@ -151,7 +151,10 @@ async fn workers_run_on_version_14_and_migration_15_adds_an_index() {
     let (mock, store) = Database::version_14().open(|_| {});
     let notes = store.check().await.unwrap().notes;
     assert!(notes.len() == 1 && notes[0].contains("pending migrations: 15"), "{notes:?}");
-    assert_eq!(store.migrate(MigrateOptions::default()).await.unwrap().applied, ["15 dead_letter_index"]);
+    assert_eq!(
+        store.migrate(MigrateOptions::default()).await.unwrap().applied,
+        ["15 dead_letter_index", "16 bytes_and_attempts"]
+    );
     assert_eq!(mock.requests("CREATE INDEX idx_outbox_dead_created ON [dbo].[outbox] (created_at, id)").len(), 1);
     let record = &mock.requests("INSERT INTO [dbo].[queuebox_schema_history]")[0].parameters;
     assert_eq!((record[0].as_str(), record[3].as_str()), ("15", "14"), "version and oldest reader");
@@ -204,21 +207,21 @@ async fn fan_out_writes_into_an_identity_column() {
 }
 
 #[tokio::test]
-async fn a_key_column_that_is_no_text_is_refused() {
-    let (_, store) = Database::version_14().with("outbox", "key", "int").open(renamed);
+async fn a_key_column_without_one_text_for_each_value_is_refused() {
+    let (_, store) = Database::version_14().with("outbox", "key", "float").open(renamed);
     let fault = store.check().await.unwrap_err();
-    assert!(fault.code == "column_type" && fault.detail.contains("\"key\" has type int"), "{fault}");
+    assert!(fault.code == "column_type" && fault.detail.contains("\"key\" has type float"), "{fault}");
 }
 
 #[tokio::test]
-async fn a_missing_index_and_an_id_that_is_not_sent_are_named() {
+async fn a_missing_index_is_named() {
     let database = Database { lacks_index: "idx_outbox_key", ..Database::version_14() };
     let (_, store) = database.with("outbox", "queuebox_id", "uniqueidentifier").open(|config| {
         config.names.column_mapping.outbox.insert("id".into(), "queuebox_id".into());
     });
     let notes = store.check().await.unwrap().notes.join("\n");
     assert!(notes.contains("with:\nCREATE INDEX idx_outbox_key ON [dbo].[outbox] ([key], [sequence])"), "{notes}");
-    assert!(!notes.contains("idx_outbox_pending") && notes.contains("no header x-row-id"), "{notes}");
+    assert!(!notes.contains("idx_outbox_pending"), "{notes}");
 }
 
 #[tokio::test]
@@ -272,7 +275,7 @@ async fn the_original_0_9_is_taken_over() {
     let (_, store) =
         original.with("classic", "version", "nvarchar").with("inbox", "updated_at", "datetime2").open(|_| {});
     let migrated = store.migrate(MigrateOptions::default()).await.unwrap();
-    assert_eq!((migrated.adopted, migrated.to, migrated.applied.len()), (Some(11), 15, 4));
+    assert_eq!((migrated.adopted, migrated.to, migrated.applied.len()), (Some(11), 16, 5));
 }
 
 async fn forward(store: &SqlServerStore) {

@@ -1,0 +1,164 @@
+//! `when` of a route. Workers, replays and `queuebox check --explain` all decide with [`first_match`].
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use queuebox_core::{
+    Uuid, headers,
+    message::{Format, OutboxRow, Payload},
+};
+use serde_json::{Map, Value};
+
+use crate::{
+    expression::{Bounds, CompileError, Expression, Variables},
+    transform::iso_8601,
+};
+
+/// Longer than that of a transform, because a condition is not tried again: a busy machine must not make dead letters.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A compiled condition. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Condition(Expression);
+
+impl Condition {
+    /// Compiles `source`.
+    ///
+    /// # Errors
+    /// It is not valid JSONata.
+    pub fn compile(source: &str) -> Result<Self, CompileError> {
+        Expression::compile(source).map(Self)
+    }
+}
+
+/// What a condition sees of a message.
+#[derive(Debug, Clone)]
+pub struct Subject {
+    /// The id that the application inserted.
+    pub id: Uuid,
+    /// Its topic.
+    pub topic: String,
+    /// Its key, if it has one.
+    pub key: Option<String>,
+    /// JSON text of the `headers` column, unchecked.
+    pub headers: String,
+    /// JSON text, or why it cannot be read.
+    pub payload: Result<Bytes, String>,
+    /// `created_at` in microseconds since 1970.
+    pub created_at_us: i64,
+}
+
+impl From<&OutboxRow> for Subject {
+    fn from(row: &OutboxRow) -> Self {
+        Self {
+            id: row.parent_id.unwrap_or(row.id),
+            topic: row.topic.clone(),
+            key: row.key.clone(),
+            headers: row.headers.clone(),
+            payload: match &row.payload {
+                Payload::Loaded(bytes) => row.format.demand_json("the condition").map(|()| bytes.clone()),
+                Payload::Null => Format::Absent.demand_json("the condition").map(|()| Bytes::new()),
+                Payload::TooLarge(size) => {
+                    Err(format!("the payload has {size} bytes, more than outbox.maxPayloadSize"))
+                }
+                Payload::Unreadable(reason) => Err(reason.clone()),
+            },
+            created_at_us: row.created_at_us,
+        }
+    }
+}
+
+impl Subject {
+    fn variables(&self) -> Result<Variables, String> {
+        let given = headers::parse(&self.headers).map_err(|fault| fault.detail)?;
+        // Senders spell the names of headers in any case.
+        let lower = given.iter().map(|(name, value)| (name.to_ascii_lowercase(), value.clone()));
+        let headers: Map<_, _> = lower.chain(given.clone()).map(|(name, value)| (name, Value::from(value))).collect();
+        let variables = Variables::default()
+            .with("messageId", self.id.to_string())
+            .with("topic", self.topic.as_str())
+            .with("timestamp", iso_8601(self.created_at_us))
+            .with("headers", headers);
+        Ok(match self.key.as_deref().filter(|key| !key.is_empty()) {
+            Some(key) => variables.with("key", key),
+            None => variables,
+        })
+    }
+
+    async fn meets(&self, condition: &Condition) -> Result<bool, String> {
+        let bounds = Bounds { timeout: TIMEOUT, ..Bounds::default() };
+        let payload = if condition.0.may_read_input() { self.payload.clone()? } else { Bytes::from_static(b"null") };
+        condition.0.holds(payload, self.variables()?, bounds).await.map_err(|error| error.to_string())
+    }
+}
+
+/// The first of `routes`, each with its index, that has no condition or whose condition is true.
+///
+/// # Errors
+/// A condition before it failed, and why. A later route must not take the message then: it might drop it.
+pub async fn first_match(routes: &[(usize, Option<Condition>)], subject: &Subject) -> Result<Option<usize>, String> {
+    for (index, condition) in routes {
+        let Some(condition) = condition else { return Ok(Some(*index)) };
+        if subject.meets(condition).await.map_err(|why| format!("spec.routes[{index}].when failed: {why}"))? {
+            return Ok(Some(*index));
+        }
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn route(when: &str, payload: &'static str) -> Result<Option<usize>, String> {
+        let subject = Subject {
+            id: Uuid::nil(),
+            topic: "order.created".to_owned(),
+            key: Some("k1".to_owned()),
+            headers: r#"{"X-Tenant":"acme"}"#.to_owned(),
+            payload: Ok(Bytes::from_static(payload.as_bytes())),
+            created_at_us: 0,
+        };
+        first_match(&[(3, Some(Condition::compile(when).unwrap())), (5, None)], &subject).await
+    }
+
+    #[tokio::test]
+    async fn a_condition_sees_payload_key_and_headers() {
+        let payload = r#"{"total":150,"id":1234567890123456789,"gift":null}"#;
+        for when in [
+            "total > 100",
+            "$key = 'k1' and $topic = 'order.created'",
+            "$headers.`x-tenant` = 'acme' and $headers.`X-Tenant` = 'acme'",
+            "$string(id) = '1234567890123456789'",
+        ] {
+            assert_eq!(route(when, payload).await, Ok(Some(3)), "{when}");
+        }
+        for when in ["total > 200", "missing > 1", "missing", "gift", "$string(id) = '1234567890123456788'"] {
+            assert_eq!(route(when, payload).await, Ok(Some(5)), "{when}");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_condition_on_the_payload_needs_json() {
+        for when in ["$key in ['k1', 'k2']", "$contains($headers.`x-tenant`, /^ac/) and $not($topic = 'a')"] {
+            assert_eq!(route(when, "binary").await, Ok(Some(3)), "{when}");
+        }
+        for when in ["$exists(total)", "$key = id", "$.a = 1", "$$.a = 1", "$string() = ''", "$headers[$$.a = 1] = 1"] {
+            assert!(route(when, "binary").await.is_err(), "{when}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_condition_that_fails_does_not_pass_the_message_on() {
+        for (when, payload, reason) in [
+            ("total > 100", r#"{"total":"many"}"#, ""),
+            ("total", r#"{"total":1}"#, "must be true or false"),
+            ("$error('no')", "{}", "no"),
+            ("($f := function($n) { 1 + $f($n) }; $f(1) > 0)", "{}", "must not nest deeper"),
+            ("total", "{", "input"),
+        ] {
+            let error = route(when, payload).await.unwrap_err();
+            assert!(error.starts_with("spec.routes[3].when failed: ") && error.contains(reason), "{when}: {error}");
+        }
+    }
+}

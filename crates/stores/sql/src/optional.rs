@@ -1,0 +1,196 @@
+//! The columns that workers run without: migration 16 adds them, but not every table is migrated.
+//!
+//! The check at start [finds](Names::find_optional) them. Until then, and where one is missing or has another type, a
+//! statement reads NULL and writes nothing. In a template:
+//! - `--if o.failed_attempts` and its like keep a line only if that column is there.
+//! - `{optional o.failed_attempts | THEN | ELSE}` is one of two texts. `ELSE` may be left out, and is NULL then.
+//! - `--if binary_payload` keeps a line only if the column `payload` of the outbox holds bytes.
+//! - `{payload_format T}`, `{payload_bytes T}` and `{payload_text T}` read a payload for [`crate::payload`]. `T` is `o` or `i`,
+//!   or `o | ALIAS` if the table has another alias.
+
+use std::sync::{Arc, PoisonError, RwLock};
+
+use queuebox_core::message::{Format, NewInboxRow};
+
+use crate::{
+    Names,
+    columns::{INBOX_COLUMNS, OUTBOX_COLUMNS, placeholder},
+    errors::Misconfigured,
+    names::camel_case,
+    payload::UNTYPED,
+};
+
+/// What a column holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// Bytes.
+    Binary,
+    /// A text that may be limited to 255 characters.
+    Text,
+    /// A text of at least 16,000 characters.
+    LongText,
+    /// Anything else.
+    Other,
+}
+
+/// Table, column, its word in templates, and what it must hold.
+pub const OPTIONAL: [(&str, &str, &str, Kind); 5] = [
+    ("outbox", "payload_bytes", "o.payload_bytes", Kind::Binary),
+    ("outbox", "content_type", "o.content_type", Kind::Text),
+    ("outbox", "failed_attempts", "o.failed_attempts", Kind::LongText),
+    ("inbox", "payload_bytes", "i.payload_bytes", Kind::Binary),
+    ("inbox", "content_type", "i.content_type", Kind::Text),
+];
+
+/// A received payload is of no use unless it can be forwarded, so the inbox takes bytes only with all of these.
+const FOR_RECEIVED_BYTES: [&str; 4] = ["o.payload_bytes", "o.content_type", "i.payload_bytes", "i.content_type"];
+
+const BINARY_PAYLOAD: &str = "binary_payload";
+
+/// The optional columns of a table.
+pub fn columns_of(table: &str) -> impl Iterator<Item = &'static str> {
+    OPTIONAL.into_iter().filter(move |(of, ..)| *of == table).map(|(_, column, ..)| column)
+}
+
+/// What the check found. Clones of [`Names`] share it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Found(Arc<RwLock<Findings>>);
+
+#[derive(Debug, Clone, Default)]
+struct Findings {
+    words: Vec<&'static str>,
+    /// For the word of each column that cannot be used: what to do about it.
+    advice: Vec<(&'static str, String)>,
+}
+
+/// Names are equal whatever was found.
+impl PartialEq for Found {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for Found {}
+
+impl Found {
+    /// The words of the conditional lines that stay.
+    pub(crate) fn words(&self) -> Vec<&'static str> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).words.clone()
+    }
+
+    fn advice(&self) -> Vec<(&'static str, String)> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).advice.clone()
+    }
+}
+
+impl Names {
+    /// Notes which optional columns the tables have. The store must render its statements again afterwards.
+    ///
+    /// `kind_of` looks for a column of `outbox` or `inbox` by QueueBox's name for it. `types` are the database's types for
+    /// [`Kind::Binary`], [`Kind::Text`] and [`Kind::LongText`].
+    ///
+    /// # Errors
+    /// `columnMapping` names a column that cannot be used.
+    pub fn find_optional(
+        &self,
+        types: [&str; 3],
+        kind_of: impl Fn(&str, &str) -> Option<Kind>,
+    ) -> Result<(), Misconfigured> {
+        let mut found = Findings::default();
+        for (table, column, word, wanted) in OPTIONAL {
+            let (name, type_name) = (self.column(table, column), types[wanted as usize]);
+            let field = format!("database.columnMapping.{table}.{}", camel_case(column));
+            let advice = match kind_of(table, column) {
+                None => {
+                    let add = format!("ALTER TABLE {{{table}}} ADD {} {type_name}", placeholder(table, column));
+                    format!("the {table} has no column {name:?}; add it with: {}", self.render(&add, &[]).trim())
+                }
+                _ if self.is_taken(table, column) => format!("{table} column {name:?} has another use; set {field}"),
+                Some(kind) if kind == wanted || (kind, wanted) == (Kind::LongText, Kind::Text) => {
+                    found.words.push(word);
+                    continue;
+                }
+                Some(_) => format!("{table} column {name:?} must have type {type_name}; change it, or set {field}"),
+            };
+            if name != column {
+                return Err(Misconfigured { code: "schema", detail: format!("{field}: {advice}") });
+            }
+            found.advice.push((word, advice));
+        }
+        if kind_of("outbox", "payload") == Some(Kind::Binary) {
+            found.words.push(BINARY_PAYLOAD);
+        } else if !found.words.contains(&"o.payload_bytes") {
+            // Then it is the application's own column.
+            found.words.retain(|word| *word != "o.content_type");
+        }
+        if !FOR_RECEIVED_BYTES.iter().all(|word| found.words.contains(word)) {
+            found.words.retain(|word| !word.starts_with("i."));
+        }
+        *self.optional.0.write().unwrap_or_else(PoisonError::into_inner) = found;
+        Ok(())
+    }
+
+    /// Whether `columnMapping` gives the name of an optional column to another one.
+    fn is_taken(&self, table: &str, column: &str) -> bool {
+        let required: &[&str] = if table == "outbox" { &OUTBOX_COLUMNS } else { &INBOX_COLUMNS };
+        let mut others = required.iter().copied().chain(columns_of(table).filter(|other| *other != column));
+        self.column(table, column) == column
+            && others.any(|other| self.column(table, other).eq_ignore_ascii_case(column))
+    }
+
+    /// Whether statements use an optional column, such as `o.failed_attempts`.
+    pub fn has(&self, word: &str) -> bool {
+        self.optional.words().contains(&word)
+    }
+
+    /// Why an optional column cannot be used, and what adds it.
+    pub fn lack(&self, table: &str, column: &str) -> Option<String> {
+        let (.., word, _) = OPTIONAL.into_iter().find(|(of, name, ..)| (*of, *name) == (table, column))?;
+        if self.has(word) {
+            return None;
+        }
+        let is_needed = |other: &str| other == word || (table == "inbox" && FOR_RECEIVED_BYTES.contains(&other));
+        let advice = self.optional.advice().into_iter().filter(|(other, _)| is_needed(other));
+        let advice: Vec<String> = advice.map(|(_, text)| text).collect();
+        let migrate =
+            if self.renamed().is_empty() { "run \"queuebox migrate\", or change the tables yourself: " } else { "" };
+        Some(format!("{migrate}{}", advice.join("; ")))
+    }
+
+    /// Refuses received bytes if the tables have no place for them.
+    pub fn demand_place(&self, batch: &[NewInboxRow]) -> Result<(), Misconfigured> {
+        let has_bytes = batch.iter().any(|row| row.format != Format::Json);
+        let Some(lack) = has_bytes.then(|| self.lack("inbox", "payload_bytes")).flatten() else { return Ok(()) };
+        Err(Misconfigured { code: "schema", detail: format!("cannot store a binary payload; {lack}") })
+    }
+}
+
+/// The text of one of this module's placeholders.
+pub(crate) fn fragment(words: &[&str], name: &str, arguments: &str) -> Option<String> {
+    let mut arguments = arguments.split(" | ");
+    let (first, second) = (arguments.next()?, arguments.next());
+    if name == "optional" {
+        return Some(if words.contains(&first) { second? } else { arguments.next().unwrap_or("NULL") }.to_owned());
+    }
+    let part = name.strip_prefix("payload_")?;
+    let column = |name: &str| format!("{}.{{{first}.{name}}}", second.unwrap_or(first));
+    let optional = |name: &str| words.contains(&format!("{first}.{name}").as_str()).then(|| column(name));
+    let is_binary = first == "o" && words.contains(&BINARY_PAYLOAD);
+    let or = |otherwise: String| match optional("content_type") {
+        Some(content_type) => format!("COALESCE({content_type}, {otherwise})"),
+        None => otherwise,
+    };
+    Some(match (part, optional("payload_bytes"), is_binary) {
+        ("text", _, false) => column("payload"),
+        ("text", _, true) | ("bytes", None, false) => "NULL".to_owned(),
+        ("bytes", Some(bytes), false) => bytes,
+        ("bytes", None, true) => column("payload"),
+        ("bytes", Some(bytes), true) => format!("COALESCE({bytes}, {})", column("payload")),
+        // A NULL that every database takes for a text.
+        ("format", None, false) => "NULLIF('', '')".to_owned(),
+        ("format", Some(bytes), false) => format!("CASE WHEN {bytes} IS NOT NULL THEN {} END", or("''".to_owned())),
+        ("format", None, true) => or(format!("'{UNTYPED}'")),
+        ("format", Some(bytes), true) => or(format!("CASE WHEN {bytes} IS NULL THEN '{UNTYPED}' ELSE '' END")),
+        _ => return None,
+    })
+}
