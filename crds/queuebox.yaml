@@ -622,6 +622,8 @@ spec:
                 x-kubernetes-validations:
                 - message: set exactly one of postgres, sqlserver, mysql, sqlite
                   rule: "[has(self.postgres), has(self.sqlserver), has(self.mysql), has(self.sqlite)].filter(x, x).size() == 1"
+                - message: awsIam is supported only on PostgreSQL and MySQL
+                  rule: "!has(self.sqlserver) || !has(self.sqlserver.awsIam)"
                 properties:
                   columnMapping:
                     description: Names of columns that differ from the defaults.
@@ -648,6 +650,10 @@ spec:
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           consumption:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
+                          contentType:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
@@ -688,6 +694,10 @@ spec:
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           payload:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
+                          payloadBytes:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
@@ -739,6 +749,10 @@ spec:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
+                          contentType:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
                           crashes:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
@@ -748,6 +762,10 @@ spec:
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           destination:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
+                          failedAttempts:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
@@ -780,6 +798,10 @@ spec:
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           payload:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
+                          payloadBytes:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
@@ -830,7 +852,25 @@ spec:
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
                       rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                    - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
+                      rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
+                          a password. Not for sqlserver.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       database:
                         description: Name of the database.
                         maxLength: 255
@@ -1002,8 +1042,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom is set and
-                              for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
+                              set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1100,7 +1140,25 @@ spec:
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
                       rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                    - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
+                      rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
+                          a password. Not for sqlserver.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       database:
                         description: Name of the database.
                         maxLength: 255
@@ -1272,8 +1330,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom is set and
-                              for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
+                              set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1368,7 +1426,25 @@ spec:
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
                       rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                    - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
+                      rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
+                          a password. Not for sqlserver.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       database:
                         description: Name of the database.
                         maxLength: 255
@@ -1540,8 +1616,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom is set and
-                              for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
+                              set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1728,7 +1804,9 @@ spec:
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       pollInterval:
-                        description: Longest pause between two reads of an idle worker. Default 100ms.
+                        description: |-
+                          Longest pause between two reads of an idle worker. Default 100ms, and 2s where the outbox is read that rarely,
+                          if the Relay has one worker and no Source has an initialDelay.
                         maxLength: 32
                         type: string
                         pattern: >-
@@ -2053,7 +2131,9 @@ spec:
                     pattern: >-
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                   pollInterval:
-                    description: Longest pause between two reads of an idle worker. Default 100ms.
+                    description: |-
+                      Longest pause between two reads of an idle worker. Default 100ms, and 2s after ten seconds without messages
+                      where PostgreSQL notifies the worker.
                     maxLength: 32
                     type: string
                     pattern: >-
@@ -3072,7 +3152,9 @@ spec:
                   description: Sends messages with certain topics to one or more destinations.
                   properties:
                     destinations:
-                      description: Names of Destinations. Each of them gets every message.
+                      description: >-
+                        Names of Destinations. Each of them gets every message. Required unless drop is
+                        true.
                       items:
                         maxLength: 253
                         minLength: 1
@@ -3080,6 +3162,9 @@ spec:
                       maxItems: 16
                       minItems: 1
                       type: array
+                    drop:
+                      description: Finishes the messages without delivering them. Default false.
+                      type: boolean
                     routingKey:
                       description: Template for the routing key or record key. It replaces that of the destination.
                       maxLength: 16384
@@ -3130,10 +3215,19 @@ spec:
                             ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       required:
                       - expression
+                    when:
+                      description: >-
+                        JSONata condition on the payload, $key and $headers. If it is false, the next
+                        route is tested.
+                      maxLength: 16384
+                      minLength: 1
+                      type: string
                   required:
-                  - destinations
                   - topics
                   type: object
+                  x-kubernetes-validations:
+                  - message: "set either destinations or drop: true"
+                    rule: has(self.destinations) != (has(self.drop) && self.drop)
                 maxItems: 256
                 type: array
               wakeUp:
@@ -3299,8 +3393,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom is set and
-                              for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
+                              set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -4351,10 +4445,26 @@ spec:
                     description: Login.
                     x-kubernetes-validations:
                     - message: >-
-                        set one of tokenFrom, oauth2 for OAUTHBEARER, and username and passwordFrom for
-                        other mechanisms
-                      rule: "self.mechanism == 'OAUTHBEARER' ? (has(self.tokenFrom) != has(self.oauth2) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2))"
+                        set one of tokenFrom, oauth2, awsIam for OAUTHBEARER, and username and
+                        passwordFrom for other mechanisms
+                      rule: "self.mechanism == 'OAUTHBEARER' ? ((has(self.awsIam) ? !has(self.tokenFrom) && !has(self.oauth2) : has(self.tokenFrom) != has(self.oauth2)) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2) && !has(self.awsIam))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER,
+                          instead of tokenFrom.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       mechanism:
                         description: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER.
                         enum:
@@ -4978,6 +5088,14 @@ spec:
                 required:
                 - servers
                 type: object
+              onDeadLetter:
+                description: |-
+                  What later messages of a dead letter's key do. ReleaseKey: they are delivered. HoldKey: they wait until it is
+                  replayed or discarded. Default ReleaseKey.
+                enum:
+                - ReleaseKey
+                - HoldKey
+                type: string
               paused:
                 description: Stops deliveries. The messages wait. Default false.
                 type: boolean
@@ -5221,6 +5339,96 @@ spec:
                 - Message
                 - Destination
                 type: string
+              sns:
+                description: Publishes messages to an Amazon SNS topic.
+                type: object
+                properties:
+                  endpoint:
+                    description: "URL to send requests to, such as that of a VPC endpoint or an emulator. Default: that of SNS in the region."
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  messageAttributes:
+                    description: |-
+                      Names of the headers that are sent, as message attributes. Default: all. A message with more than 10 becomes a
+                      dead letter.
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    maxItems: 10
+                    minItems: 1
+                    type: array
+                  region:
+                    description: "AWS region. Default: the one in topicArn."
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  roleArn:
+                    description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                    maxLength: 2048
+                    minLength: 1
+                    type: string
+                  timeout:
+                    description: Longest time of one attempt. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                  topicArn:
+                    description: >-
+                      ARN of the topic. If it ends in .fifo, the key of a message is its message
+                      group.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                required:
+                - topicArn
+              sqs:
+                description: Sends messages to an Amazon SQS queue.
+                type: object
+                properties:
+                  endpoint:
+                    description: "URL to send requests to, such as that of a VPC endpoint or an emulator. Default: the host of queueUrl."
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  messageAttributes:
+                    description: |-
+                      Names of the headers that are sent, as message attributes. Default: all. A message with more than 10 becomes a
+                      dead letter.
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    maxItems: 10
+                    minItems: 1
+                    type: array
+                  queueUrl:
+                    description: >-
+                      URL of the queue. If it ends in .fifo, the key of a message is its message
+                      group.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  region:
+                    description: "AWS region. Default: the one in queueUrl."
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  roleArn:
+                    description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                    maxLength: 2048
+                    minLength: 1
+                    type: string
+                  timeout:
+                    description: Longest time of one attempt. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                required:
+                - queueUrl
               transform:
                 description: Changes the payload before each attempt, after the transform of the route.
                 type: object
@@ -5254,13 +5462,13 @@ spec:
                 - expression
             type: object
             x-kubernetes-validations:
-            - message: set exactly one of http, rabbitmq, kafka, nats
-              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats)].filter(x, x).size() == 1"
+            - message: set exactly one of http, rabbitmq, kafka, nats, sqs, sns
+              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs), has(self.sns)].filter(x, x).size() == 1"
             - message: the kind of a Destination is immutable; create a new object instead
               rule: >-
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
-                has(oldSelf.nats)
+                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.sns) == has(oldSelf.sns)
           status:
             description: Status of a Destination.
             type: object
@@ -5325,7 +5533,7 @@ spec:
                 type: string
                 maxLength: 2048
               type:
-                description: "Type: http, rabbitmq, kafka or nats."
+                description: "Type: http, rabbitmq, kafka, nats, sqs or sns."
                 type: string
                 maxLength: 2048
             default:
@@ -6641,10 +6849,26 @@ spec:
                     description: Login.
                     x-kubernetes-validations:
                     - message: >-
-                        set one of tokenFrom, oauth2 for OAUTHBEARER, and username and passwordFrom for
-                        other mechanisms
-                      rule: "self.mechanism == 'OAUTHBEARER' ? (has(self.tokenFrom) != has(self.oauth2) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2))"
+                        set one of tokenFrom, oauth2, awsIam for OAUTHBEARER, and username and
+                        passwordFrom for other mechanisms
+                      rule: "self.mechanism == 'OAUTHBEARER' ? ((has(self.awsIam) ? !has(self.tokenFrom) && !has(self.oauth2) : has(self.tokenFrom) != has(self.oauth2)) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2) && !has(self.awsIam))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER,
+                          instead of tokenFrom.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       mechanism:
                         description: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER.
                         enum:
@@ -7275,6 +7499,14 @@ spec:
               paused:
                 description: Stops receiving. Default false.
                 type: boolean
+              payloadFormat:
+                description: |-
+                  Json accepts only JSON. Bytes stores every body unchanged, with its content type, and reads nothing from it.
+                  Default Json.
+                enum:
+                - Json
+                - Bytes
+                type: string
               rabbitmq:
                 description: Reads a RabbitMQ queue.
                 x-kubernetes-validations:
@@ -7530,6 +7762,86 @@ spec:
                   JSONPath, or a list of them, of the time at which the message was published.
                   Requires initialDelay.
                 x-kubernetes-preserve-unknown-fields: true
+              sqs:
+                description: Reads an Amazon SQS queue.
+                type: object
+                properties:
+                  attributeHeaders:
+                    description: >-
+                      Names of the message attributes that contain idempotency key, aggregate ID and
+                      event type.
+                    type: object
+                    properties:
+                      aggregateId:
+                        description: Header with the aggregate ID. Default x-aggregate-id.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      eventType:
+                        description: Header with the event type. Default x-event-type.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      idempotencyKey:
+                        description: Header with the idempotency key. Default x-idempotency-key.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                  concurrency:
+                    description: >-
+                      Number of batches of up to 10 messages that a worker receives and stores at the
+                      same time. Default 4.
+                    type: integer
+                    maximum: 100
+                    minimum: 1
+                  endpoint:
+                    description: "URL to send requests to, such as that of a VPC endpoint or an emulator. Default: the host of queueUrl."
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  eventTypeFromHeader:
+                    description: >-
+                      States that messages contain an event type, so that topic can use {{ eventType
+                      }}. Default false.
+                    type: boolean
+                  queueUrl:
+                    description: URL of the queue.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  region:
+                    description: "AWS region. Default: the one in queueUrl."
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  roleArn:
+                    description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                    maxLength: 2048
+                    minLength: 1
+                    type: string
+                  unwrapSns:
+                    description: |-
+                      Stores the message inside an SNS notification, with its attributes as headers. Other messages are stored as they
+                      are. Default false.
+                    type: boolean
+                  visibilityTimeout:
+                    description: |-
+                      Time after which SQS hands out a message again if its worker has died, in whole seconds up to 1h. It replaces
+                      that of the queue, and is extended while the message is being stored. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                  waitTime:
+                    description: >-
+                      How long one request waits for messages, in whole seconds up to 20s. Default
+                      20s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                required:
+                - queueUrl
               storedHeaders:
                 description: |-
                   The received headers that are stored and forwarded: names, or their beginnings followed by *. Default all but
@@ -7581,19 +7893,21 @@ spec:
             - relayRef
             type: object
             x-kubernetes-validations:
-            - message: set exactly one of http, rabbitmq, kafka, nats
-              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats)].filter(x, x).size() == 1"
+            - message: set exactly one of http, rabbitmq, kafka, nats, sqs
+              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs)].filter(x, x).size() == 1"
             - message: the kind of a Source is immutable; create a new object instead
               rule: >-
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
-                has(oldSelf.nats)
+                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs)
             - message: relayRef is immutable; create a new Source instead
               rule: "!has(self.relayRef) || !has(oldSelf.relayRef) || self.relayRef.name == oldSelf.relayRef.name"
             - message: a pull Source must not have a topic
               rule: "!has(self.topic) || !has(self.consumption) || self.consumption == 'push'"
             - message: scheduledAtHeader requires initialDelay
               rule: "!has(self.scheduledAtHeader) || has(self.initialDelay)"
+            - message: transform needs JSON, but payloadFormat is Bytes
+              rule: "!has(self.payloadFormat) || self.payloadFormat != 'Bytes' || !has(self.transform)"
           status:
             description: Status of a Source.
             type: object
@@ -7651,7 +7965,7 @@ spec:
                 type: string
                 maxLength: 2048
               type:
-                description: "Type: http, rabbitmq, kafka or nats."
+                description: "Type: http, rabbitmq, kafka, nats or sqs."
                 type: string
                 maxLength: 2048
             default:

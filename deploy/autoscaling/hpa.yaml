@@ -7,6 +7,8 @@
 #       metricsQuery: 'max by (<<.GroupBy>>) (<<.Series>>{<<.LabelMatchers>>})'
 #       resources: {overrides: {namespace: {resource: namespace}}}
 #
+# With onDeadLetter: HoldKey, subtract queuebox_outbox_messages_held in that query.
+#
 # Leave spec.replicas and spec.autoscaling out of the Relay. Mostly the built-in autoscaling is
 # better: it counts only what could start, so that a broker that is away asks for no pods.
 apiVersion: autoscaling/v2

@@ -71,6 +71,14 @@ groups:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeadletters
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} has new dead letters"
           description: "`kubectl queuebox dead-letters {{ $labels.relay }}` lists them with their reason; `replay` sends them again."
+      - alert: QueueBoxKeysHeld
+        expr: max by (namespace, relay) (queuebox_outbox_messages_held) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxkeysheld
+          summary: "Messages of Relay {{ $labels.relay }} in {{ $labels.namespace }} wait for dead letters"
+          description: "They wait until the dead letter of their key is replayed or discarded."
       - alert: QueueBoxDestinationDown
         expr: max by (namespace, relay, destination) (queuebox_destination_up) == 0
         for: 5m

@@ -1,6 +1,7 @@
 //! Finds what keeps messages from moving. `/status`, `/health/ready`, the command line and the log all use this, so
 //! they agree.
 
+mod held;
 #[cfg(test)]
 mod tests;
 mod watched;
@@ -144,6 +145,7 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
     if !found.iter().any(|cause| cause.is_timed) {
         found.extend(late(state));
     }
+    found.extend(held::keys_held(&state.backlog.held));
     found.extend(inbox(&parts.relay, state));
     // Without the database none of this works, and its own cause says so.
     if unreachable.is_none() {
@@ -179,6 +181,7 @@ pub(crate) fn address(server: &checked::DatabaseServer) -> Option<String> {
             checked::DatabaseLogin::Parts { host, port, database, .. } => {
                 Some(format!("{}:{}/{}", host.value()?, port.value()?, database.value()?))
             }
+            checked::DatabaseLogin::AwsIam { host, port, database, .. } => Some(format!("{host}:{port}/{database}")),
             checked::DatabaseLogin::Url(_) => None,
         },
         _ => None,
@@ -351,7 +354,9 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
             Some(Cause::new(CauseKind::DestinationThrottled, format!("Destination {name} throttled"), why))
         }
         status::DestinationState::Failing => {
-            let is_wanted = state.backlog.counted_at.is_none() || state.backlog.outbox.pending > 0;
+            // The backlog may be that of other destinations.
+            let has_own = seen.queued > 0 || seen.in_flight > 0 || seen.retries_until.is_some_and(|at| at.elapsed() < RECENT);
+            let is_wanted = state.backlog.counted_at.is_none() || (state.backlog.outbox.pending > 0 && has_own);
             let is_recent = seen.last_failure.as_ref().is_none_or(|(_, at)| at.elapsed() < RECENT);
             let cause =
                 Cause::new(CauseKind::DestinationFailing, format!("Destination {name} failing"), failures(seen)?);

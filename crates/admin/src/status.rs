@@ -95,6 +95,7 @@ fn backlog(state: &WorkerState) -> Option<Backlog> {
     Some(Backlog {
         outbox: OutboxBacklog {
             pending: signed(backlog.outbox.pending),
+            held: Some(signed(backlog.held.messages)).filter(|held| *held > 0),
             dead: signed(backlog.outbox.dead),
             oldest_pending_age_seconds: seconds(backlog.outbox.oldest_pending_age_us),
             oldest_due_age_seconds: seconds(backlog.outbox.oldest_due_age_us),

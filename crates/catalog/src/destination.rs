@@ -29,6 +29,7 @@ pub(crate) fn build(
         rate: destination.rate.map(|rate| Rate { per_second: rate.per_second, burst: rate.burst }),
         schedule: destination.schedule,
         retry_after_scope: destination.retry_after_scope,
+        on_dead_letter: destination.on_dead_letter,
         protected_headers: match destination.header_precedence {
             HeaderPrecedence::Message => Vec::new(),
             HeaderPrecedence::Destination => destination.headers.iter().map(|(name, _)| name.clone()).collect(),

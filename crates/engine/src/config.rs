@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use queuebox_core::settings::RetryAfterScope;
+use queuebox_core::settings::{OnDeadLetter, RetryAfterScope};
 use queuebox_core::{pattern::Pattern, ports::Destination, retry::RetrySchedule, template::Template};
 
 use crate::{outbox::cloud_events::CloudEvents, transform::Transform};
@@ -28,11 +28,25 @@ pub struct RelayConfig {
     pub drain_timeout: Duration,
 }
 
+impl RelayConfig {
+    /// Whether each destination has its own queue of a key, so that rows are routed in the database first.
+    pub fn routes_in_database(&self) -> bool {
+        self.routes.iter().any(|route| route.destinations.len() > 1 || route.when.is_some())
+    }
+
+    /// Whether the dead letters of some destination hold their keys.
+    pub fn holds_keys(&self) -> bool {
+        self.destinations.values().any(|destination| destination.on_dead_letter == OnDeadLetter::HoldKey)
+    }
+}
+
 /// `Relay.spec.outbox` (contract 13.4).
 #[derive(Debug, Clone)]
 pub struct OutboxConfig {
     /// Longest idle wait.
     pub poll_interval: Duration,
+    /// A quiet worker that the database notifies may wait longer.
+    pub may_rest: bool,
     /// Rows per round trip.
     pub batch_size: u32,
     /// Unfinished publishes of this worker.
@@ -98,6 +112,7 @@ impl Default for OutboxConfig {
     fn default() -> Self {
         Self {
             poll_interval: Duration::from_millis(100),
+            may_rest: false,
             batch_size: 1000,
             max_in_flight: 512,
             max_in_flight_bytes: 64 << 20,
@@ -116,7 +131,9 @@ impl Default for OutboxConfig {
 pub struct Route {
     /// Any of these.
     pub topics: Vec<Pattern>,
-    /// One, or several for a fan-out.
+    /// Only messages for which this is true.
+    pub when: Option<crate::outbox::condition::Condition>,
+    /// One, several for a fan-out, or none to drop the messages.
     pub destinations: Vec<String>,
     /// Runs on every attempt, before the destination's.
     pub transform: Option<Arc<Transform>>,
@@ -139,6 +156,8 @@ pub struct DestinationConfig {
     pub schedule: RetrySchedule,
     /// What waits for `Retry-After`.
     pub retry_after_scope: RetryAfterScope,
+    /// Whether its dead letters hold their keys.
+    pub on_dead_letter: OnDeadLetter,
     /// Headers of the destination that a message cannot replace.
     pub protected_headers: Vec<String>,
     /// Holds the destination after this many failures in a row.

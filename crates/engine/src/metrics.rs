@@ -36,8 +36,9 @@ metrics! {
     QUEUEBOX = "queuebox" "gauge" ["version"] "Always 1. The label contains the version";
     INFO = "queuebox_info" "gauge" ["version"] "Always 1. The label contains the version";
     UPTIME = "queuebox_uptime_seconds" "gauge" [] "Uptime of the process";
-    OUTBOX_MESSAGES = "queuebox_outbox_messages_total" "counter" ["status"] "Outcomes of deliveries: sent, failed (QueueBox retries), dead, expanded (fan-out)";
+    OUTBOX_MESSAGES = "queuebox_outbox_messages_total" "counter" ["status"] "Outcomes of deliveries: sent, failed (QueueBox retries), dead, expanded (fan-out), dropped (by a route)";
     OUTBOX_PENDING = "queuebox_outbox_messages_pending" "gauge" [] "Messages that wait for delivery";
+    OUTBOX_HELD = "queuebox_outbox_messages_held" "gauge" [] "Pending messages that wait for a dead letter of their key";
     OUTBOX_DEAD = "queuebox_outbox_messages_dead" "gauge" [] "Dead letters";
     RECLAIMED = "queuebox_outbox_messages_reclaimed_total" "counter" [] "Messages of crashed workers that were recovered";
     OLDEST_PENDING = "queuebox_outbox_oldest_pending_age_seconds" "gauge" [] "Age of the oldest waiting message, including messages scheduled for later. 0 = none";
@@ -99,6 +100,7 @@ pub struct Metrics {
     pub uptime: Gauge,
     pub outbox_messages: IntCounterVec,
     pub outbox_pending: IntGauge,
+    pub outbox_held: IntGauge,
     pub outbox_dead: IntGauge,
     pub reclaimed: IntCounter,
     pub oldest_pending: Gauge,
@@ -195,6 +197,7 @@ impl Metrics {
             uptime: to.gauge(UPTIME)?,
             outbox_messages: to.counters(OUTBOX_MESSAGES)?,
             outbox_pending: to.int_gauge(OUTBOX_PENDING)?,
+            outbox_held: to.int_gauge(OUTBOX_HELD)?,
             outbox_dead: to.int_gauge(OUTBOX_DEAD)?,
             reclaimed: to.counter(RECLAIMED)?,
             oldest_pending: to.gauge(OLDEST_PENDING)?,
@@ -240,7 +243,7 @@ impl Metrics {
 
     fn touch(&self) {
         let fixed: [(&IntCounterVec, &[&str]); 6] = [
-            (&self.outbox_messages, &["sent", "failed", "dead", "expanded"]),
+            (&self.outbox_messages, &["sent", "failed", "dead", "expanded", "dropped"]),
             (&self.claims_lost, &["outbox", "inbox"]),
             (&self.crashes, &["outbox", "inbox"]),
             (&self.inbox_messages, &["new", "forwarded", "duplicate"]),

@@ -2,21 +2,26 @@
 //!
 //! Invariants:
 //! - Only finished rows go: `sent` and `dead`, `processed` and `dead`.
+//! - A dead letter that holds its key stays.
 //! - Short steps, each of them the store's; between two of them the database gets as much rest as the last one took.
 //! - Several workers may do this at once; none has to.
+
+mod dead_letters;
 
 use std::{sync::Arc, time::Duration};
 
 use queuebox_core::{
     Fault,
     message::State,
-    ports::{MessageHistory, Scope, outbox::PruneRule},
+    ports::{MessageHistory, Scope, Store, outbox::PruneRule},
     retry::Backoff,
 };
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
+use self::dead_letters::DeadLetterPass;
 use crate::{
+    config::RelayConfig,
     ids::Ids,
     inbox_observer::{InboxEvent, InboxObserver},
 };
@@ -51,6 +56,8 @@ pub struct Retention {
     pub keep: TableRetention,
     /// The finished rows.
     pub history: Arc<dyn MessageHistory>,
+    /// The Relay and its database, if dead letters of this table can hold their keys.
+    pub holding: Option<(Arc<RelayConfig>, Arc<dyn Store>)>,
     /// Jitter, and the time that is shown.
     pub ids: Arc<Ids>,
     /// Counts.
@@ -100,9 +107,15 @@ impl Retention {
     /// Step after step until the store says that the pass is over.
     async fn prune(&self, state: State, rule: PruneRule) -> Result<(), Fault> {
         let (mut failures, mut backoff) = (0, FAILING_WAITS);
+        let holding = self.holding.as_ref().filter(|_| state == State::Dead);
+        let mut pass = holding.map(|(relay, store)| (DeadLetterPass::new(relay.clone(), rule), store));
         while !self.stop.is_cancelled() {
             let began = Instant::now();
-            match self.history.prune(self.table, state, rule, self.keep.batch_size).await {
+            let step = match &mut pass {
+                Some((pass, store)) => pass.step(&***store, self.keep.batch_size).await,
+                None => self.history.prune(self.table, state, rule, self.keep.batch_size).await,
+            };
+            match step {
                 Ok(step) => {
                     (failures, backoff) = (0, FAILING_WAITS);
                     self.observer.observe(&InboxEvent::Deleted { table: self.table, rows: step.rows });

@@ -176,11 +176,13 @@ fn start(store: &Arc<dyn Store>, shipping: &Arc<Shipping>) -> anyhow::Result<Wor
         breaker: None,
         cloud_events: None,
         retry_after_scope: Default::default(),
+        on_dead_letter: Default::default(),
         protected_headers: Vec::new(),
         transform: None,
     };
     let route = Route {
         topics: vec![Pattern::parse("order.paid")?],
+        when: None,
         destinations: vec!["shipping".to_owned()],
         transform: None,
         routing_key: None,

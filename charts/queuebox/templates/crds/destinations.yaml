@@ -712,10 +712,26 @@ spec:
                     description: Login.
                     x-kubernetes-validations:
                     - message: >-
-                        set one of tokenFrom, oauth2 for OAUTHBEARER, and username and passwordFrom for
-                        other mechanisms
-                      rule: "self.mechanism == 'OAUTHBEARER' ? (has(self.tokenFrom) != has(self.oauth2) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2))"
+                        set one of tokenFrom, oauth2, awsIam for OAUTHBEARER, and username and
+                        passwordFrom for other mechanisms
+                      rule: "self.mechanism == 'OAUTHBEARER' ? ((has(self.awsIam) ? !has(self.tokenFrom) && !has(self.oauth2) : has(self.tokenFrom) != has(self.oauth2)) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2) && !has(self.awsIam))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER,
+                          instead of tokenFrom.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       mechanism:
                         description: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER.
                         enum:
@@ -1339,6 +1355,14 @@ spec:
                 required:
                 - servers
                 type: object
+              onDeadLetter:
+                description: |-
+                  What later messages of a dead letter's key do. ReleaseKey: they are delivered. HoldKey: they wait until it is
+                  replayed or discarded. Default ReleaseKey.
+                enum:
+                - ReleaseKey
+                - HoldKey
+                type: string
               paused:
                 description: Stops deliveries. The messages wait. Default false.
                 type: boolean
@@ -1582,6 +1606,96 @@ spec:
                 - Message
                 - Destination
                 type: string
+              sns:
+                description: Publishes messages to an Amazon SNS topic.
+                type: object
+                properties:
+                  endpoint:
+                    description: "URL to send requests to, such as that of a VPC endpoint or an emulator. Default: that of SNS in the region."
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  messageAttributes:
+                    description: |-
+                      Names of the headers that are sent, as message attributes. Default: all. A message with more than 10 becomes a
+                      dead letter.
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    maxItems: 10
+                    minItems: 1
+                    type: array
+                  region:
+                    description: "AWS region. Default: the one in topicArn."
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  roleArn:
+                    description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                    maxLength: 2048
+                    minLength: 1
+                    type: string
+                  timeout:
+                    description: Longest time of one attempt. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                  topicArn:
+                    description: >-
+                      ARN of the topic. If it ends in .fifo, the key of a message is its message
+                      group.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                required:
+                - topicArn
+              sqs:
+                description: Sends messages to an Amazon SQS queue.
+                type: object
+                properties:
+                  endpoint:
+                    description: "URL to send requests to, such as that of a VPC endpoint or an emulator. Default: the host of queueUrl."
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  messageAttributes:
+                    description: |-
+                      Names of the headers that are sent, as message attributes. Default: all. A message with more than 10 becomes a
+                      dead letter.
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    maxItems: 10
+                    minItems: 1
+                    type: array
+                  queueUrl:
+                    description: >-
+                      URL of the queue. If it ends in .fifo, the key of a message is its message
+                      group.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  region:
+                    description: "AWS region. Default: the one in queueUrl."
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  roleArn:
+                    description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                    maxLength: 2048
+                    minLength: 1
+                    type: string
+                  timeout:
+                    description: Longest time of one attempt. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                required:
+                - queueUrl
               transform:
                 description: Changes the payload before each attempt, after the transform of the route.
                 type: object
@@ -1615,13 +1729,13 @@ spec:
                 - expression
             type: object
             x-kubernetes-validations:
-            - message: set exactly one of http, rabbitmq, kafka, nats
-              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats)].filter(x, x).size() == 1"
+            - message: set exactly one of http, rabbitmq, kafka, nats, sqs, sns
+              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs), has(self.sns)].filter(x, x).size() == 1"
             - message: the kind of a Destination is immutable; create a new object instead
               rule: >-
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
-                has(oldSelf.nats)
+                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.sns) == has(oldSelf.sns)
           status:
             description: Status of a Destination.
             type: object
@@ -1686,7 +1800,7 @@ spec:
                 type: string
                 maxLength: 2048
               type:
-                description: "Type: http, rabbitmq, kafka or nats."
+                description: "Type: http, rabbitmq, kafka, nats, sqs or sns."
                 type: string
                 maxLength: 2048
             default:

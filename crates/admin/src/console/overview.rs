@@ -73,6 +73,9 @@ fn verdict(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
             } @else {
                 ol.causes { @for cause in &holding { li { (sentence(cause)) } } }
             }
+            @for held in &state.backlog.held.first {
+                p { a href={ "/console/messages/outbox/" (held.dead_letter) } { "See the dead letter that holds " (held.key) } }
+            }
             @for cause in counted.iter().filter(|cause| cause.kind != CauseKind::DeadLetters) { p { (cause.message()) "." } }
             @if counted.iter().any(|cause| cause.kind == CauseKind::DeadLetters) { p { a href="/console/dead-letters" { "See why messages are dead letters, and send them again" } } }
         }

@@ -40,6 +40,9 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
     let connector = spec.connector.check(case);
     if let Some(connector) = &connector {
         ignored::destination(case, &spec, connector);
+        if let Some(sending) = connector.aws() {
+            sending.check_destination(case, &spec);
+        }
     }
     Draft { spec: Some(spec), transform, cloud_events, connector }
 }
@@ -89,6 +92,7 @@ impl Draft {
                 retry_after_max: spec.retry_after_max.map_or(of_relay.retry_after_max, |it| it.0),
             },
             retry_after_scope: spec.retry_after_scope.unwrap_or_default(),
+            on_dead_letter: spec.on_dead_letter.unwrap_or_default(),
             breaker: (breaker.mode.unwrap_or_default() == BreakerMode::Auto).then(|| Breaker {
                 failures: breaker.failures.unwrap_or(10),
                 open_for: breaker.open_for.map_or(Duration::from_secs(10), |it| it.0),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuebox_core::settings::{HeaderPrecedence, RetryAfterScope};
+use queuebox_core::settings::{HeaderPrecedence, OnDeadLetter, RetryAfterScope};
 use queuebox_core::{retry::RetrySchedule, settings::CloudEventsMode, template::Template};
 
 use super::Transform;
@@ -32,6 +32,8 @@ pub struct Destination {
     pub schedule: RetrySchedule,
     /// What waits for `Retry-After`.
     pub retry_after_scope: RetryAfterScope,
+    /// Whether its dead letters hold their keys.
+    pub on_dead_letter: OnDeadLetter,
     /// Holds it after many failures; `None` = off.
     pub breaker: Option<Breaker>,
     /// Where it sends.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use kube::CustomResource;
-use queuebox_core::settings::{HeaderPrecedence, RetryAfterScope};
+use queuebox_core::settings::{HeaderPrecedence, OnDeadLetter, RetryAfterScope};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -67,6 +67,9 @@ pub struct DestinationSpec {
     pub retry_after_max: Option<DurationText>,
     /// What waits for Retry-After: the Message that got the response, or the whole Destination. Default Message.
     pub retry_after_scope: Option<RetryAfterScope>,
+    /// What later messages of a dead letter's key do. ReleaseKey: they are delivered. HoldKey: they wait until it is
+    /// replayed or discarded. Default ReleaseKey.
+    pub on_dead_letter: Option<OnDeadLetter>,
     /// Pauses a destination after many failures in a row.
     pub breaker: Option<BreakerSpec>,
     /// Exactly one connector.

@@ -84,6 +84,8 @@ pub enum CauseKind {
     OutboxStalled,
     /// A due message has waited for a while, but the outbox is not stalled.
     OutboxLate,
+    /// Messages wait for a dead letter of their key.
+    KeysHeld,
     /// The inbox has messages of a Source that no manifest has.
     InboxSourceUnknown,
     /// Nothing pulls or forwards the messages of a Source.

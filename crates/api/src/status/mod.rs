@@ -196,6 +196,9 @@ pub struct Backlog {
 pub struct OutboxBacklog {
     /// Pending rows.
     pub pending: i64,
+    /// Those of them that wait for a dead letter of their key, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held: Option<i64>,
     /// Dead rows.
     pub dead: i64,
     /// Age of the oldest pending row, due or not.

@@ -44,6 +44,9 @@ pub struct Settle {
     pub version: RowVersion,
     /// What to write.
     pub outcome: Outcome,
+    /// The [line](crate::attempts::FailedAttempt::line) for `failed_attempts`, of a retry or a dead letter. A table without that
+    /// column keeps none.
+    pub failed_attempt: Option<String>,
 }
 
 impl Settle {
@@ -102,7 +105,7 @@ pub struct Read {
     pub queues: Vec<KeyQueue>,
     /// At most this many rows of each.
     pub queue_limit: u32,
-    /// Rows without a key to load.
+    /// Single rows to load: those without a key, and those that the condition of a route needs.
     pub rows: Vec<Uuid>,
     /// Stop after the row that reaches this sum of bytes in payloads and headers; at least one row is returned if there is one.
     pub bytes_max: u64,
@@ -123,7 +126,7 @@ pub struct FoundRow {
     pub version: RowVersion,
     /// Its lane.
     pub lane: Lane,
-    /// The only input of routing.
+    /// Selects the routes.
     pub topic: String,
     /// The unit of order; `None` for null and empty.
     pub key: Option<String>,
@@ -185,6 +188,23 @@ pub struct Polled {
     pub due: Vec<FoundRow>,
     /// Microseconds until the next row of [`Read::lanes`] comes due by time, if there is one. Only with [`Read::due`].
     pub next_due_in_us: Option<i64>,
+    /// The [first dead letters](Outbox::first_dead_letters) of the keys of the queues. Stores leave it empty: the engine adds them.
+    pub dead_letters: Vec<DeadOfKey>,
+}
+
+/// A dead letter with a key, and what decides where a replay would send it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeadOfKey {
+    /// Its place among the rows of its key.
+    pub position: Position,
+    /// Its key.
+    pub key: String,
+    /// Its topic.
+    pub topic: String,
+    /// Its destination, if it was routed in the database.
+    pub destination: Option<String>,
+    /// It is the copy of a message for that destination.
+    pub is_child: bool,
 }
 
 /// A child of a fan-out parent.
@@ -310,9 +330,21 @@ pub trait Outbox: Send + Sync + 'static {
     /// Gauges, each count up to `bound`.
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault>;
 
+    /// Of the dead letters of `keys`, the first of those that differ only in their position, in any order. A dead letter that
+    /// another transaction has locked is never skipped. Keys that the database takes for equal may come as well.
+    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault>;
+
+    /// The database's clock, in microseconds since 1970.
+    async fn now_us(&self) -> Result<i64, Fault>;
+
     /// Resolves when rows may have been inserted (a hint; may come without cause). Pends forever where the database cannot
     /// wake (contract 5.5): the engine always has a timer as well.
     async fn woken(&self) {
         std::future::pending::<()>().await;
+    }
+
+    /// Whether the database announces inserts to [`woken`](Self::woken) at this moment.
+    fn is_listening(&self) -> bool {
+        false
     }
 }

@@ -5,10 +5,12 @@
 
 mod availability;
 pub mod cloud_events;
+pub mod condition;
 pub mod copies;
 pub mod dispatcher;
+pub(crate) mod holds;
 mod publish;
-mod routing;
+pub(crate) mod routing;
 mod scheduler;
 mod trail;
 

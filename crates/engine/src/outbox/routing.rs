@@ -1,56 +1,127 @@
 //! Finds the route of a row: the first that matches its topic. The child of a fan-out takes the first that
 //! also names its destination (contract 7.1, 7.2).
+//!
+//! If that route has a condition, the router evaluates it once and writes the result into the row. The row keeps this
+//! destination for as long as a route that it could take leads there.
 
 use std::sync::Arc;
 
-use crate::config::RelayConfig;
+use queuebox_core::settings::OnDeadLetter;
+
+use super::condition::Condition;
+use crate::config::{RelayConfig, Route};
 
 /// Where a row goes. Destinations and routes are known by their index in the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
-    One { destination: usize, route: usize },
-    Several { route: usize },
+    One {
+        destination: usize,
+        route: usize,
+    },
+    Several {
+        route: usize,
+    },
+    /// It depends on a condition.
+    Undecided,
+    Dropped,
     Nowhere,
 }
 
-/// Topics whose way is cached. Further ones are matched each time.
+/// Topics whose routes are cached. Further ones are matched each time.
 const CACHED_MAX: usize = 4096;
 
 pub struct Routes {
     config: Arc<RelayConfig>,
-    /// Some route has several destinations.
+    /// Each destination has its own queue of a key.
     pub fans_out: bool,
     cache: foldhash::HashMap<String, Way>,
 }
 
 impl Routes {
     pub fn new(config: Arc<RelayConfig>) -> Self {
-        let fans_out = config.routes.iter().any(|route| route.destinations.len() > 1);
-        Self { config, fans_out, cache: foldhash::HashMap::default() }
+        Self { fans_out: config.routes_in_database(), config, cache: foldhash::HashMap::default() }
     }
 
-    /// `child_of`: the destination that a child was made for.
-    pub fn way(&mut self, topic: &str, child_of: Option<&str>) -> Way {
-        if let (None, Some(way)) = (child_of, self.cache.get(topic)) {
+    /// `to`: the destination that is written in the row.
+    pub fn way(&mut self, topic: &str, to: Option<&str>, is_child: bool) -> Way {
+        if let Some(name) = to.filter(|_| is_child) {
+            let mut routes = self.config.routes.iter();
+            let route = routes.position(|route| names(route, name) && matches(route, topic));
+            return route.map_or(Way::Nowhere, |route| self.one(name, route));
+        }
+        match (self.by_topic(topic), to) {
+            (Way::Undecided, Some(name)) => candidates(&self.config.routes, topic, None)
+                .find(|(_, route)| route.destinations == [name])
+                .map_or(Way::Undecided, |(route, _)| self.one(name, route)),
+            (way, _) => way,
+        }
+    }
+
+    /// The way of the messages that a route takes.
+    pub fn of_route(&self, route: usize) -> Way {
+        match self.config.routes[route].destinations.as_slice() {
+            [] => Way::Dropped,
+            [name] => self.one(name, route),
+            _ => Way::Several { route },
+        }
+    }
+
+    /// The destinations with `HoldKey` to which a replay would send a dead letter. None if a condition is still to decide that.
+    pub fn holding(&mut self, topic: &str, to: Option<&str>, is_child: bool) -> impl Iterator<Item = &str> + use<'_> {
+        let way = self.way(topic, to, is_child);
+        let RelayConfig { destinations, routes, .. } = &*self.config;
+        destinations.iter().enumerate().filter_map(move |(index, (name, config))| {
+            let goes_there = match way {
+                Way::One { destination, .. } => destination == index,
+                Way::Several { route } => names(&routes[route], name),
+                Way::Undecided | Way::Dropped | Way::Nowhere => false,
+            };
+            (goes_there && config.on_dead_letter == OnDeadLetter::HoldKey).then_some(name.as_str())
+        })
+    }
+
+    fn by_topic(&mut self, topic: &str) -> Way {
+        if let Some(way) = self.cache.get(topic) {
             return *way;
         }
-        let way = self.find(topic, child_of).unwrap_or(Way::Nowhere);
-        if child_of.is_none() && self.cache.len() < CACHED_MAX {
+        let way = match candidates(&self.config.routes, topic, None).next() {
+            Some((_, route)) if route.when.is_some() => Way::Undecided,
+            Some((route, _)) => self.of_route(route),
+            None => Way::Nowhere,
+        };
+        if self.cache.len() < CACHED_MAX {
             self.cache.insert(topic.to_owned(), way);
         }
         way
     }
 
-    fn find(&self, topic: &str, child_of: Option<&str>) -> Option<Way> {
-        let route = self.config.routes.iter().position(|route| {
-            child_of.is_none_or(|name| route.destinations.iter().any(|known| known == name))
-                && route.topics.iter().any(|pattern| pattern.matches(topic))
-        })?;
-        let name = match (child_of, self.config.routes[route].destinations.as_slice()) {
-            (Some(name), _) => name,
-            (None, [_, _, ..]) => return Some(Way::Several { route }),
-            (None, names) => names.first()?,
-        };
-        Some(Way::One { destination: self.config.destinations.keys().position(|known| known == name)?, route })
+    fn one(&self, name: &str, route: usize) -> Way {
+        let destination = self.config.destinations.keys().position(|known| known == name);
+        destination.map_or(Way::Nowhere, |destination| Way::One { destination, route })
     }
+}
+
+/// The routes that a topic could take, for [`first_match`](super::condition::first_match). `to`: only those that lead
+/// to this destination.
+pub fn conditions(routes: &[Route], topic: &str, to: Option<&str>) -> Vec<(usize, Option<Condition>)> {
+    candidates(routes, topic, to).map(|(index, route)| (index, route.when.clone())).collect()
+}
+
+/// The routes that match, up to the first without a condition.
+fn candidates<'a>(routes: &'a [Route], topic: &str, to: Option<&str>) -> impl Iterator<Item = (usize, &'a Route)> {
+    let mut is_open = true;
+    let fits = move |(_, route): &(usize, &Route)| to.is_none_or(|name| names(route, name)) && matches(route, topic);
+    routes
+        .iter()
+        .enumerate()
+        .filter(fits)
+        .take_while(move |(_, route)| std::mem::replace(&mut is_open, route.when.is_some()))
+}
+
+fn matches(route: &Route, topic: &str) -> bool {
+    route.topics.iter().any(|pattern| pattern.matches(topic))
+}
+
+fn names(route: &Route, destination: &str) -> bool {
+    route.destinations.iter().any(|known| known == destination)
 }

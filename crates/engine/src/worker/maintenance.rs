@@ -14,7 +14,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::lease_manager::LeaseState;
+use super::{
+    held_keys::{HeldCounter, HeldKeys},
+    lease_manager::LeaseState,
+};
 use crate::{config::RelayConfig, metrics::Metrics, outbox::dispatcher::Command};
 
 /// Rows of a gauge are counted up to this; beyond it "many" is enough.
@@ -23,8 +26,10 @@ pub const COUNT_BOUND: u64 = 100_000;
 /// The backlog as last counted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Backlog {
-    /// Of the outbox.
+    /// Of the outbox. Held messages are pending, but not due.
     pub outbox: OutboxBacklog,
+    /// Its messages that wait for a dead letter.
+    pub held: HeldKeys,
     /// Of the inbox, by source and consumption.
     pub inbox: Vec<SourceBacklog>,
     /// When the outbox was counted, once both were; `None` = not yet.
@@ -59,6 +64,7 @@ impl Maintenance {
         let recover_every = (self.relay.outbox.lease / 3).max(Duration::from_millis(200));
         let started = Instant::now();
         let mut counted = (false, false);
+        let mut held = HeldCounter::new(&self.relay, &self.store);
         let (mut recover_at, mut outbox_at, mut inbox_at) = (started, started, started);
         while !self.stop.is_cancelled() {
             let now = Instant::now();
@@ -75,7 +81,7 @@ impl Maintenance {
                 inbox_at = now + self.inbox_gauge_interval;
             }
             if outbox || inbox {
-                self.count(outbox, inbox, &mut counted).await;
+                self.count(outbox, inbox, &mut counted, held.as_mut()).await;
             }
             let next = recover_at.min(outbox_at).min(inbox_at);
             tokio::select! {
@@ -112,21 +118,29 @@ impl Maintenance {
     }
 
     /// Counts one table or both. What could not be counted stays as it was.
-    async fn count(&self, outbox: bool, inbox: bool, counted: &mut (bool, bool)) {
+    async fn count(&self, outbox: bool, inbox: bool, counted: &mut (bool, bool), counter: Option<&mut HeldCounter>) {
         let began = Instant::now();
-        let (outbox, inbox) = tokio::join!(
-            async { if outbox { self.store.outbox_backlog(COUNT_BOUND).await.ok() } else { None } },
-            async { if inbox { self.store.inbox_backlog(COUNT_BOUND).await.ok() } else { None } },
-        );
+        // One after the other, so that an idle worker needs one connection.
+        let outbox = if outbox { self.store.outbox_backlog(COUNT_BOUND).await.ok() } else { None };
+        let inbox = if inbox { self.store.inbox_backlog(COUNT_BOUND).await.ok() } else { None };
         let (size, idle, waiting) = self.store.pool();
         self.metrics.pool_size.set(size.into());
         self.metrics.pool_idle.set(idle.into());
         self.metrics.pool_waiting.set(waiting.into());
         let is_anew = outbox.is_some();
-        if let Some(outbox) = outbox {
+        if let Some(mut outbox) = outbox {
+            let mut held = HeldKeys::default();
+            if let Some(counter) = counter {
+                let fence = self.lease.borrow().fence.clone();
+                held = self.stop.run_until_cancelled(counter.count(fence, outbox)).await.unwrap_or_default();
+            }
+            if held.messages > 0 {
+                outbox.oldest_due_age_us = outbox.oldest_due_age_us.min(held.others_due_age_us);
+            }
+            self.metrics.outbox_held.set(i64::try_from(held.messages).unwrap_or(i64::MAX));
             self.show_outbox(outbox);
             counted.0 = true;
-            self.backlog.send_modify(|backlog| backlog.outbox = outbox);
+            self.backlog.send_modify(|backlog| (backlog.outbox, backlog.held) = (outbox, held));
         }
         if let Some(inbox) = inbox {
             self.show_inbox(&inbox);

@@ -11,6 +11,7 @@
 //! Start it with [`Worker::start`], receive through [`Worker::intake`], end it with [`Worker::stop`].
 
 mod hazards;
+mod held_keys;
 mod lane_assignment;
 pub mod lease_manager;
 mod maintenance;
@@ -91,6 +92,7 @@ pub struct WorkerState {
     pub rejections: Vec<Rejections>,
 }
 
+pub use held_keys::{HeldKey, HeldKeys};
 pub use maintenance::{Backlog, COUNT_BOUND};
 pub use source_watch::SourceStall;
 
@@ -197,19 +199,19 @@ impl Worker {
         let admissions = Admissions::start(inbox.clone(), config.admissions, stored.clone());
 
         let (holding, held) = watch::channel(None);
-        let forward_interval = config.forward.as_ref().map(|forward| forward.poll_interval);
+        let rests_alone = watch::Sender::new(false);
         let relay = config.forward.map(|forward| {
             let parts = forward::RelayParts {
                 inbox,
                 holding: held.clone(),
-                stored,
+                stored: stored.clone(),
                 forwarded: wake.clone(),
                 ids: ids.clone(),
                 observer: observer.clone(),
                 tracer: config.tracer.clone(),
                 stop: stop_tasks.clone(),
             };
-            forward::Relay::new(forward, parts)
+            forward::Relay::new(forward, parts).rest_with(rests_alone.subscribe())
         });
         let in_use = relay.as_ref().map_or_else(|| watch::channel(Default::default()).1, forward::Relay::lanes_in_use);
         let forward = relay.as_ref().map(forward::Relay::health);
@@ -221,10 +223,11 @@ impl Worker {
             metrics: metrics.clone(),
             tail: tail.clone(),
             tracer: config.tracer.clone(),
+            rests_alone,
             seed,
         };
         let (stop_at, stopping) = watch::channel(None);
-        let spine = wiring.spine(wake, holding, in_use, stopping);
+        let spine = wiring.spine(wake.clone(), holding, in_use, stopping);
         let (backlog, backlog_seen) = watch::channel(maintenance::Backlog::default());
         let count_now = Arc::new(Notify::new());
         let findings = Findings::new(&metrics);
@@ -234,10 +237,11 @@ impl Worker {
             lease: spine.lease.clone(),
             backlog: backlog_seen.clone(),
             commands: spine.commands.clone(),
+            wake,
             stall: findings.outbox_stall.clone(),
         };
-        let forward_watchdog = forward_interval.zip(forward.clone()).map(|(poll_interval, health)| ForwardWatchdog {
-            poll_interval,
+        let forward_watchdog = forward.clone().map(|health| ForwardWatchdog {
+            wake: stored,
             store: store.clone(),
             holding: held,
             health,
@@ -245,7 +249,7 @@ impl Worker {
             stalled_since: findings.forward_stall.clone(),
         });
         let maintenance = maintenance::Maintenance {
-            relay: config.relay,
+            relay: config.relay.clone(),
             inbox_gauge_interval: config.inbox_gauge_interval,
             store: store.clone(),
             metrics: metrics.clone(),
@@ -268,7 +272,10 @@ impl Worker {
             retention.push(seen);
             let history: Arc<dyn MessageHistory> = store.clone();
             let (ids, observer, stop) = (ids.clone(), observer.clone(), stop_tasks.clone());
-            side_tasks.push(tokio::spawn(Retention { table, keep, history, ids, observer, failure, stop }.run()));
+            let holding =
+                (table == Scope::Outbox && config.relay.holds_keys()).then(|| (config.relay.clone(), store.clone()));
+            side_tasks
+                .push(tokio::spawn(Retention { table, keep, history, holding, ids, observer, failure, stop }.run()));
         }
         let storing = admissions.storing();
         Self {
@@ -380,6 +387,7 @@ struct Wiring {
     metrics: Arc<Metrics>,
     tail: Tail,
     tracer: Tracer,
+    rests_alone: watch::Sender<bool>,
     seed: u64,
 }
 
@@ -407,6 +415,7 @@ impl Wiring {
             lease,
             wake,
             state: dispatcher_out,
+            rests_alone: self.rests_alone.clone(),
             seed: self.seed.wrapping_add(1),
         });
         let lease_task = LeaseManager::new(lease_manager::Parts {
@@ -416,6 +425,7 @@ impl Wiring {
             commands: commands_out.clone(),
             reports,
             lease: lease_out,
+            rests_alone: self.rests_alone.subscribe(),
             holding,
             inbox_in_use,
             state: lease_state_out,

@@ -1,7 +1,8 @@
 //! Notices messages that could move and don't, whatever the reason is.
 //!
 //! It looks at the tables with statements of its own, and only while messages are overdue. Invariants:
-//! - It changes nothing, so a mistake here never affects a delivery.
+//! - It changes nothing, so a mistake here never affects a delivery. It only ends a long pause between polls, so that
+//!   the pause explains no wait.
 //! - It counts looks, not time. A process that gets no processor time does not look, and so raises no alarm.
 //! - A message with a reason to wait is never a stall: it is scheduled, backs off, or stands behind its key, or its
 //!   destination is paused, held, at a limit, or working off other overdue messages.
@@ -24,7 +25,7 @@ use queuebox_core::{
     },
 };
 use tokio::{
-    sync::{mpsc, oneshot, watch},
+    sync::{Notify, mpsc, oneshot, watch},
     time::{Instant, Interval, MissedTickBehavior, interval_at, timeout},
 };
 
@@ -33,7 +34,7 @@ use self::further::Window;
 use super::{Backlog, lease_manager::LeaseState};
 use crate::{
     config::RelayConfig,
-    outbox::{DueRow, dispatcher::Command},
+    outbox::{DueRow, dispatcher::Command, holds::Holds, routing::Routes},
 };
 
 /// From the start of one look to that of the next.
@@ -88,14 +89,14 @@ impl Streak {
         last.map_or(Self { looks: 1, since: Instant::now() }, |last| Self { looks: last.looks + 1, ..last })
     }
 
-    /// An idle worker finds new rows with its next poll, and those of long transactions with the one after it.
-    fn is_stall(self, poll_interval: Duration) -> bool {
-        (LOOK_EVERY * self.looks) >= (LOOK_EVERY * LOOKS).saturating_add(whole_seconds(poll_interval).saturating_mul(3))
+    /// The worker may only be between two polls, however far apart they are. It is woken to find out.
+    fn needs_poll(self) -> bool {
+        (2..LOOKS).contains(&self.looks)
     }
-}
 
-fn whole_seconds(duration: Duration) -> Duration {
-    Duration::from_secs(duration.as_secs())
+    fn is_stall(self) -> bool {
+        self.looks >= LOOKS
+    }
 }
 
 /// A due row at the last look.
@@ -120,6 +121,8 @@ pub(super) struct OutboxWatchdog {
     pub lease: watch::Receiver<LeaseState>,
     pub backlog: watch::Receiver<Backlog>,
     pub commands: mpsc::UnboundedSender<Command>,
+    /// Makes the dispatcher poll.
+    pub wake: Arc<Notify>,
     pub stall: watch::Sender<Option<OutboxStall>>,
 }
 
@@ -145,10 +148,14 @@ impl OutboxWatchdog {
         }
     }
 
+    /// Wakes the dispatcher for rows that may become one.
     fn first_stall(&self, due: &[DueRow], seen: &HashMap<Unmoved, Seen>) -> Option<OutboxStall> {
+        if seen.values().any(|seen| seen.streak.is_some_and(Streak::needs_poll)) {
+            self.wake.notify_one();
+        }
         due.iter().find_map(|due| {
             let streak = seen.get(&unmoved(&due.row))?.streak?;
-            streak.is_stall(self.relay.outbox.poll_interval).then(|| OutboxStall {
+            streak.is_stall().then(|| OutboxStall {
                 message: due.row.position.id,
                 destination: self.destination_of(due).cloned(),
                 since: streak.since,
@@ -204,11 +211,23 @@ impl OutboxWatchdog {
         self.store.poll(&fence, &[], Some(&read)).await.ok()
     }
 
+    /// The scheduler remembers no held keys, so the database is asked for them.
+    async fn without_held(&self, mut due: Vec<DueRow>) -> Vec<DueRow> {
+        let first = due.iter().filter(|due| due.could_start || due.is_behind_limit).map(|due| &due.row).collect();
+        let Ok(holds) = Holds::of(&*self.store, &mut Routes::new(self.relay.clone()), first).await else {
+            return Vec::new();
+        };
+        for due in due.iter_mut().filter(|due| holds.holder_of(&due.row).is_some()) {
+            (due.could_start, due.is_behind_limit) = (false, false);
+        }
+        due
+    }
+
     async fn inspect(&self, rows: Vec<FoundRow>) -> Vec<DueRow> {
         let (answer, answered) = oneshot::channel();
         let _ = self.commands.send(Command::Inspect { rows: rows.clone(), answer });
         if let Ok(Ok(due)) = timeout(LOOK_EVERY, answered).await {
-            return due;
+            return if self.relay.holds_keys() { self.without_held(due).await } else { due };
         }
         // Without a dispatcher nothing moves.
         let stuck = |row| DueRow {

@@ -37,6 +37,7 @@ fn start_seen(table: Scope, rule: Option<PruneRule>, dead_rule: Option<PruneRule
         table,
         keep: TableRetention { rule, dead_rule, cleanup_interval: Duration::from_secs(3600), batch_size: 1000 },
         history: history.clone(),
+        holding: None,
         ids: Arc::new(Ids::new(1, 0)),
         observer: counted.clone(),
         failure,

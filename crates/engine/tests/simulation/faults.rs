@@ -21,6 +21,8 @@ pub enum Sabotage {
     QueueReadFromItsPlace,
     /// A takeover judges the lease of the last owner by what it read before that one renewed it, and does not lock it.
     TakeoverReadsEarly,
+    /// No dead letter of a key is found, so none holds it.
+    DeadLettersHidden,
 }
 
 /// How much goes wrong.
@@ -56,6 +58,8 @@ pub struct Weather {
     pub poison_messages: u32,
     /// Rows of a hundred whose writes a trigger refuses until the end, alone or in a batch.
     pub refused: u8,
+    /// Chance that a message is refused for good. Both destinations have `HoldKey` then, and users replay or discard dead letters.
+    pub dead_letters: f64,
     /// `south` is away until the end; the others must not wait for it.
     pub held: bool,
     /// `south` takes three seconds for each message; the others must not wait for it.
@@ -79,6 +83,7 @@ impl Weather {
         edits: 0,
         poison_messages: 0,
         refused: 0,
+        dead_letters: 0.0,
         held: false,
         slow: false,
     };

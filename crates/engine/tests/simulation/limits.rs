@@ -139,6 +139,24 @@ fn blocked_keys(database: &Database, keys: usize, rows_per_key: usize) -> Vec<Ro
 }
 
 #[test]
+fn held_keys_do_not_keep_the_database_busy() {
+    let free = |database: &Database| vec![row(database, "a.free".to_owned(), Some("free".to_owned()))];
+    // More keys than a destination has room for.
+    let held = |database: &Database| {
+        let mut rows = blocked_keys(database, 5_000, 3);
+        rows[..5_000].iter_mut().for_each(|first| first.state = State::Dead);
+        rows
+    };
+    let holding = Weather { dead_letters: f64::MIN_POSITIVE, ..Weather::CALM };
+    let is_free_or_overtook = |row: &Row| {
+        assert!(row.topic == "a.free" || row.state != State::Sent, "{row:?} overtook its dead letter");
+        row.topic == "a.free"
+    };
+    let sent = deliver(holding, false, held, free, is_free_or_overtook);
+    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 50), "{sent:?}");
+}
+
+#[test]
 fn blocked_keys_do_not_keep_the_database_busy() {
     let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
     // More keys than a destination has room for. Each sweep reads all of them again.

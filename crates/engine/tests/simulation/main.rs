@@ -1,12 +1,14 @@
 //! Thousands of seeded worlds: the real engine, its ports in memory, tokio's paused clock, and an oracle.
 //!
 //! `QUEUEBOX_WORLDS=20000` runs more of them; `QUEUEBOX_SEED=17 QUEUEBOX_WORLD=kills` runs one with its trace.
+//! `QUEUEBOX_CONDITIONS=1` gives the routes of worlds with fan-out conditions. Those run on threads, so a seed may not repeat.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, reason = "tests end by panicking")]
 
 mod database;
 mod faults;
 mod limits;
+mod rest;
 mod stalls;
 mod store;
 mod worker;
@@ -35,6 +37,9 @@ const ROUGH: Weather = Weather {
     ..Weather::CALM
 };
 
+/// Without jumps of the clock: a replay is due from its time on, so a clock that is set back lets others overtake it.
+const HOLDING: Weather = Weather { dead_letters: 0.08, clock_jumps: 0, ..ROUGH };
+
 /// A kind of world.
 #[derive(Debug, Clone, Copy)]
 struct Kind {
@@ -53,7 +58,7 @@ impl Kind {
     }
 }
 
-const KINDS: [Kind; 17] = [
+const KINDS: [Kind; 19] = [
     Kind::new("calm", Weather::CALM),
     Kind::new("fan-out", Weather::CALM).with_fan_out(),
     Kind::new("failing", Weather { publish_fails: 0.15, outages: 3, ..Weather::CALM }),
@@ -69,6 +74,8 @@ const KINDS: [Kind; 17] = [
     Kind::new("slow-fan-out", Weather { slow: true, kills: 1, ..Weather::CALM }).with_fan_out(),
     Kind::new("refused", Weather { refused: 6, publish_fails: 0.05, ..Weather::CALM }).with_fan_out(),
     Kind::new("refused-rough", Weather { refused: 6, ..ROUGH }).with_fan_out(),
+    Kind::new("hold-key", HOLDING),
+    Kind::new("hold-key-fan-out", HOLDING).with_fan_out(),
     Kind::new("rough", ROUGH),
     Kind::new("rough-fan-out", ROUGH).with_fan_out(),
 ];
@@ -209,6 +216,11 @@ fn leases_of_waiting_rows_that_are_not_renewed_are_caught() {
 #[test]
 fn held_rows_that_hide_free_ones_are_caught() {
     is_caught(Sabotage::HeldHidesFree, Kind::new("held", Weather { held: true, ..Weather::CALM }));
+}
+
+#[test]
+fn a_message_that_overtakes_a_dead_letter_is_caught() {
+    is_caught(Sabotage::DeadLettersHidden, Kind::new("hold-key", Weather { dead_letters: 0.08, ..Weather::CALM }));
 }
 
 #[test]

@@ -15,12 +15,13 @@ use queuebox_core::{
     message::{Forward, NewInboxRow, Position, PushRow, RowVersion, State},
     ports::{
         Fence, Inbox, Lanes, MessageHistory, Outbox, Pauses, Scope,
-        history::{Direction, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
+        history::{Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
         inbox::{Admitted, Forwarded, SourceBacklog, StoredMessage},
         lanes::{LaneOwnership, Registration, Take},
-        outbox::{OutboxBacklog, Polled, PruneRule, Read, Recovered, Routing, Settle},
+        outbox::{DeadOfKey, OutboxBacklog, Polled, PruneRule, Read, Recovered, Routing, Settle},
         pauses::Pause,
         schema::{Finding, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
+        undelivered::{Undelivered, UndeliveredFilter},
     },
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -51,6 +52,8 @@ pub struct Line {
     pub dead: Arc<AtomicBool>,
     /// Names of calls that do not answer at present.
     pub stuck: Arc<Mutex<HashSet<&'static str>>>,
+    /// What the worker listens to, if anything.
+    pub notifications: Option<Arc<tokio::sync::Notify>>,
 }
 
 impl Line {
@@ -72,6 +75,7 @@ impl Line {
             calm,
             dead,
             stuck: Arc::default(),
+            notifications: None,
         }
     }
 
@@ -143,6 +147,17 @@ impl Line {
 
 #[async_trait]
 impl Outbox for Line {
+    async fn woken(&self) {
+        match &self.notifications {
+            Some(notifications) => notifications.notified().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    fn is_listening(&self) -> bool {
+        self.notifications.is_some()
+    }
+
     async fn poll(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         // The watchdog only scans, and may do that next to the dispatcher and in lanes that have just been given away.
         if settles.is_empty() && read.is_some_and(|read| read.payload_max == 0) {
@@ -211,7 +226,21 @@ impl Outbox for Line {
         let (now, tables) = (self.database.now(), self.database.lock());
         let pending = tables.rows.values().filter(|row| row.state == State::Pending);
         let oldest_due_age_us = pending.map(|row| (now - row.scheduled_at).max(0)).max().unwrap_or_default();
-        Ok(OutboxBacklog { oldest_due_age_us, ..OutboxBacklog::default() })
+        let count = |state| tables.rows.values().filter(|row| row.state == state).count() as u64;
+        Ok(OutboxBacklog {
+            pending: count(State::Pending),
+            dead: count(State::Dead),
+            oldest_due_age_us,
+            ..OutboxBacklog::default()
+        })
+    }
+
+    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
+        self.call(|database| Ok(database.dead_letters(keys))).await
+    }
+
+    async fn now_us(&self) -> Result<i64, Fault> {
+        Ok(self.database.now())
     }
 }
 
@@ -346,6 +375,18 @@ impl MessageHistory for Line {
 
     async fn discard(&self, _: Scope, _: &[Uuid]) -> Result<Vec<Uuid>, Fault> {
         Ok(Vec::new())
+    }
+
+    async fn edit(&self, _: Scope, _: Uuid, _: Edit<'_>) -> Result<bool, Fault> {
+        unreachable!("only users edit rows")
+    }
+
+    async fn erase(&self, _: Scope, _: &[Uuid], _: &str) -> Result<(), Fault> {
+        unimplemented!("not used here")
+    }
+
+    async fn undelivered(&self, _: Scope, _: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {
+        unimplemented!("not used here")
     }
 
     async fn prune(&self, _: Scope, _: State, _: PruneRule, _: u32) -> Result<Pruned, Fault> {

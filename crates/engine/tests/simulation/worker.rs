@@ -66,6 +66,7 @@ pub fn start_with(
             rate: None,
             schedule,
             retry_after_scope: Default::default(),
+            on_dead_letter: Default::default(),
             protected_headers: Vec::new(),
             breaker: None,
             cloud_events: None,
@@ -76,6 +77,7 @@ pub fn start_with(
         .collect();
     let route = |name: &String| Route {
         topics: vec![Pattern::parse("**").unwrap()],
+        when: None,
         destinations: vec![name.clone()],
         transform: None,
         routing_key: None,

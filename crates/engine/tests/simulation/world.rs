@@ -1,5 +1,6 @@
 //! A world: producers, workers, receivers and trouble, all from one seed.
 
+mod dead_letters;
 mod oracle;
 mod receiver;
 mod route_changes;
@@ -13,7 +14,9 @@ use std::{
     time::Duration,
 };
 
-use queuebox_core::{Uuid, message::State, pattern::Pattern, ports::Store, retry::RetrySchedule};
+use queuebox_core::{
+    Uuid, message::State, pattern::Pattern, ports::Store, retry::RetrySchedule, settings::OnDeadLetter,
+};
 use queuebox_engine::{
     config::{Bounds, BreakerConfig, DestinationConfig, OutboxConfig, RelayConfig, Route},
     intake::AdmissionLimits,
@@ -150,6 +153,11 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
             breaker,
             cloud_events: None,
             retry_after_scope: Default::default(),
+            on_dead_letter: if world.plan.weather.dead_letters > 0.0 {
+                OnDeadLetter::HoldKey
+            } else {
+                OnDeadLetter::ReleaseKey
+            },
             protected_headers: Vec::new(),
             transform: None,
         };
@@ -157,6 +165,7 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
     };
     let route = |topic: &str, destinations: &[&str]| Route {
         topics: vec![Pattern::parse(topic).unwrap()],
+        when: None,
         destinations: destinations.iter().map(|name| (*name).to_owned()).collect(),
         transform: None,
         routing_key: None,
@@ -166,6 +175,11 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
     let mut routes = vec![route("a.*", changed_route.unwrap_or(&["east"])), route("b.*", &["south"])];
     if world.plan.fan_out {
         routes.push(route("both.*", &["east", "south"]));
+        if std::env::var_os("QUEUEBOX_CONDITIONS").is_some() {
+            let when = |source| Some(queuebox_engine::outbox::condition::Condition::compile(source).unwrap());
+            routes.iter_mut().for_each(|route| route.when = when("$exists($topic)"));
+            routes.insert(0, Route { when: when("$topic = 'other'"), ..route("**", &[]) });
+        }
     }
     let relay = RelayConfig {
         relay_uid: "relay".to_owned(),
@@ -459,6 +473,7 @@ pub async fn run(plan: Plan) -> Result<Summary, String> {
     let processes = Arc::new(tokio::sync::Mutex::new(processes));
     let replacing = tokio::spawn(replace_killed_workers(world.clone(), processes.clone(), dying));
     let alarm = tokio::spawn(first_stall(processes.clone()));
+    let repairing = (plan.weather.dead_letters > 0.0).then(|| tokio::spawn(dead_letters::repair(world.clone())));
     let writers = 3;
     let mut tasks: Vec<_> = (0..writers).map(|writer| tokio::spawn(produce(world.clone(), writer, writers))).collect();
     tasks.push(tokio::spawn(trouble(world.clone(), processes.clone(), Duration::from_secs(12))));
@@ -484,6 +499,7 @@ pub async fn run(plan: Plan) -> Result<Summary, String> {
     world.database.commit(vec![fresh]);
     let flows = settle_down(&world).await;
     replacing.abort();
+    repairing.inspect(|task| task.abort());
     alarm.abort();
     wrong.extend(alarm.await.ok());
     wrong.extend(judge(&world));
@@ -551,8 +567,9 @@ async fn all_of_east_arrives(world: &World) -> bool {
 
 async fn settle_down(world: &World) -> bool {
     for _ in 0..6_000 {
-        let is_open = |state: State| matches!(state, State::Pending | State::Processing);
-        if !world.database.lock().rows.values().any(|row| is_open(row.state)) {
+        let is_open =
+            |row: &Row| matches!(row.state, State::Pending | State::Processing) || dead_letters::is_refused(row);
+        if !world.database.lock().rows.values().any(is_open) {
             return true;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -208,7 +208,7 @@ impl PostgresStore {
     }
 
     /// The database's clock, so many milliseconds ago.
-    async fn ago(&self, age_ms: u64) -> Result<Ticks, Error> {
+    pub(crate) async fn ago(&self, age_ms: u64) -> Result<Ticks, Error> {
         let age = i64::try_from(age_ms.min(AGE_MAX_MS)).unwrap_or(i64::MAX);
         let rows = self.db.rows(&self.sql(AGE), Args::new().bind(age)).await?;
         let at = rows.first().map(|row| RowReader::of(row).ticks()).transpose()?.flatten();

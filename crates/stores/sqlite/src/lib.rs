@@ -15,15 +15,18 @@
 
 mod alive;
 mod classify;
+mod dead_keys;
 #[cfg(test)]
 mod dead_letter_steps;
 mod history;
 mod inbox;
+mod insert;
 mod lanes;
 mod outbox;
 mod pauses;
 #[cfg(test)]
 mod plans;
+mod portable;
 mod positions;
 mod read;
 mod retention;

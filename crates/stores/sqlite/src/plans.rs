@@ -3,7 +3,7 @@
 use queuebox_core::ports::schema::{MigrateOptions, Schema as _};
 use sqlx::Row as _;
 
-use crate::{SqliteConfig, inbox, open, outbox, read, retention, route};
+use crate::{SqliteConfig, dead_keys, inbox, open, outbox, read, retention, route};
 
 #[tokio::test]
 async fn every_hot_statement_uses_its_index() {
@@ -34,6 +34,7 @@ async fn every_hot_statement_uses_its_index() {
         (outbox::PENDING, "INDEX idx_outbox_pending"),
         (outbox::LONGEST_DUE_LATER, "INDEX idx_outbox_later (scheduled_at<?)"),
         (outbox::DEAD_ROWS, "INDEX idx_outbox_dead"),
+        (&dead_keys::TEMPLATE, "INDEX idx_outbox_dead_key (key=?)"),
         (inbox::WAITING, "INDEX idx_inbox_push_pending (scheduled_at<?)"),
         (inbox::FORWARD, "INDEX sqlite_autoindex_inbox_1 (id=?)"),
         (inbox::FORWARDED, "INDEX sqlite_autoindex_inbox_1 (id=?)"),
@@ -55,8 +56,16 @@ async fn every_hot_statement_uses_its_index() {
         let plan = plan.join("\n");
         assert!(plan.contains(index), "{template}\nneeds {index}, has\n{plan}");
         for line in plan.lines().filter(|line| line.starts_with("SCAN")) {
-            let small =
-                ["VIRTUAL TABLE", "CONSTANT", "SCAN (subquery", "SCAN s", "SCAN w", "SCAN picked", "SCAN summed"];
+            let small = [
+                "VIRTUAL TABLE",
+                "CONSTANT",
+                "SCAN (subquery",
+                "SCAN d",
+                "SCAN s",
+                "SCAN w",
+                "SCAN picked",
+                "SCAN summed",
+            ];
             let small = small.iter().any(|what| line.contains(what))
                 || line.contains("USING INDEX")
                 || line.contains("USING COVERING INDEX");

@@ -8,7 +8,10 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 use super::{Dispatcher, Report};
-use crate::outbox::scheduler::{Look, Request, Statement};
+use crate::outbox::{
+    holds,
+    scheduler::{Look, Request, Statement},
+};
 
 pub enum Response {
     Statement(Box<Statement>, Result<Polled, Fault>),
@@ -30,10 +33,28 @@ fn scans(statement: &Statement) -> bool {
 }
 
 impl Dispatcher {
+    /// What the next statement looks for, and whether it may begin. Small ones wait a moment to become one.
+    fn pace_statement(&mut self, now: Instant) -> (Look, bool) {
+        let look = self.pace.look(now);
+        self.gathers_until = None;
+        if self.call.is_some() || self.pace.failing.is_some() {
+            return (look, true);
+        }
+        let may_wait = self.scheduler.outcomes_may_wait();
+        if let Some(at) = self.pace.stream_gathered_at().filter(|at| now < *at && self.scheduler.keeps_up(now)) {
+            self.gathers_until = Some(at);
+            return (Look::No, !may_wait);
+        }
+        let at = self.pace.gathered_at(self.called_at);
+        self.gathers_until = (now < at && may_wait && self.scheduler.has_read_ahead(look, now)).then_some(at);
+        (look, self.gathers_until.is_none())
+    }
+
     pub(super) fn call_database(&mut self, may_start: bool, now: Instant) {
+        let works = self.pace.failing.is_none();
+        let (look, may_write) = self.pace_statement(now);
         let Some(fence) = &self.fence else { return };
-        let (look, works) = (self.pace.look(now), self.pace.failing.is_none());
-        if self.call.is_none() && (works || look != Look::No) {
+        if self.call.is_none() && may_write && (works || look != Look::No) {
             self.called_at = now;
             if let Some(idle) = self.pace.idle_wanted.take().filter(|idle| Some(*idle) != self.pace.idle_written) {
                 let (store, fence) = (self.parts.store.clone(), fence.clone());
@@ -57,6 +78,7 @@ impl Dispatcher {
 
     fn execute(&self, fence: Fence, statement: Statement) -> Call {
         let (store, poll_time) = (self.parts.store.clone(), self.parts.metrics.poll.clone());
+        let holds_keys = self.parts.config.holds_keys();
         Box::pin(async move {
             let lost = |lost| Polled { lost, ..Polled::default() };
             let result = match &statement.request {
@@ -65,6 +87,17 @@ impl Dispatcher {
                     claimed.map(|claimed| lost(ids.filter(|id| !claimed.contains(id)).collect()))
                 }
                 Request::Route(rows) => store.route(&fence, rows).await.map(lost),
+                Request::Poll(settles, Some(read)) if holds_keys => {
+                    let _timer = poll_time.start_timer();
+                    let keys = read.queues.iter().map(|queue| &*queue.key).collect();
+                    match holds::dead_letters(&*store, keys).await {
+                        Ok(dead_letters) => {
+                            let polled = store.poll(&fence, settles, Some(read)).await;
+                            polled.map(|polled| Polled { dead_letters, ..polled })
+                        }
+                        Err(fault) => Err(fault),
+                    }
+                }
                 Request::Poll(settles, read) => {
                     let _timer = poll_time.start_timer();
                     store.poll(&fence, settles, read.as_ref()).await
@@ -85,7 +118,9 @@ impl Dispatcher {
                 if self.scheduler.succeeded(*statement, polled, now) {
                     self.pace.found_rows(now);
                 } else if has_scanned {
-                    self.pace.found_nothing(self.scheduler.is_idle(), self.scheduler.next_scan_at(now), now);
+                    let is_notified = self.parts.config.outbox.may_rest && self.parts.store.is_listening();
+                    let may_rest = is_notified && !self.scheduler.has_skipped_rows();
+                    self.pace.found_nothing(self.scheduler.is_idle(), may_rest, self.scheduler.next_scan_at(now), now);
                 }
             }
             // Look once more: a row that was committed before the flag woke no worker.

@@ -1,4 +1,4 @@
-//! A cache of keys whose first row waits, for a retry or for its destination.
+//! A cache of keys whose first row waits: for a retry, for its destination, or as a dead letter that holds the key.
 //!
 //! Scans skip the rows behind such a row. Without the cache each of them would cost a read of the queue. The
 //! first row is never skipped, and its batch goes on with the others.

@@ -18,12 +18,15 @@
 //!   a million held or scheduled messages cost no memory. A bounded cache of [`blocked`] keys saves reads.
 //! - [`reading`] turns each key that was found into a [`batch`]: the first rows of its queue. A message without
 //!   a key is a batch of its own.
+//! - With `HoldKey` a queue ends at its first dead letter, see [holds](super::holds).
 //! - Each destination has its own [`capacity`], so a slow one takes nothing from the others. Keys that are
 //!   probably blocked are read outside of it, as [`rechecks`].
 //! - [`publishing`] starts the next message of a batch once the one before was delivered. After any other
 //!   outcome it drops the rest, which is read again when that outcome is written.
-//! - [`statements`] write the outcomes, and [`retries`] repeats those that fail.
-//! - With fan-out the [`router`] first writes where each row goes. A key then has one queue per destination.
+//! - [`statements`] write the outcomes, and [`retries`] repeats those that fail. Small ones may wait for
+//!   [`gathering`].
+//! - With fan-out or [`conditions`] the [`router`] first writes where each row goes. A key then has one queue per
+//!   destination.
 //! - The worker only touches rows of its [`lanes`], the partitions of the table that it owns. After a crash it
 //!   [`claims`] rows before it publishes them, to find a message that crashes every worker.
 //!
@@ -34,7 +37,9 @@ mod batch;
 mod blocked;
 mod capacity;
 mod claims;
+mod conditions;
 mod due;
+mod gathering;
 mod inspection;
 mod lanes;
 mod publishing;
@@ -60,6 +65,7 @@ use self::batch::{Batch, QueueId};
 pub use self::{
     batch::{Loaded, Message, Stage},
     capacity::SharedLimit,
+    conditions::{Decision, Evaluation},
     inspection::DueRow,
     publishing::Failure,
     reading::Look,
@@ -77,6 +83,8 @@ pub struct Destination {
     pub name: Arc<str>,
     config: DestinationConfig,
     pub availability: Availability,
+    /// When the last retry that this worker has scheduled comes due.
+    retries_until: Option<Instant>,
 }
 
 pub struct Scheduler {
@@ -91,6 +99,8 @@ pub struct Scheduler {
     batches: Map<QueueId, Batch>,
     /// Batches to be read, in the order in which they were found.
     wanted: VecDeque<QueueId>,
+    /// The last read of key queues left rows in one of them.
+    last_read_was_cut: bool,
     /// Messages from their start until their outcome is written.
     pub started: Map<Uuid, Message>,
     /// Messages that ended since the last read began. Its scans may still show them.
@@ -99,6 +109,7 @@ pub struct Scheduler {
     retries: Vec<retries::Retry>,
     claims: claims::Claims,
     no_route: router::NoRoute,
+    pub conditions: conditions::Conditions,
     /// Messages to publish now. The dispatcher answers each with [`published`](Self::published).
     pub to_publish: Vec<Loaded>,
     /// What the dispatcher is to report.
@@ -112,6 +123,7 @@ impl Scheduler {
         let destinations = config.destinations.iter().map(|(name, config)| Destination {
             name: name.as_str().into(),
             config: config.clone(),
+            retries_until: None,
             availability: Availability::new(config.paused, config.breaker, config.rate, now),
         });
         Self {
@@ -123,12 +135,14 @@ impl Scheduler {
             due: due::DueRows::new(now),
             batches: Map::default(),
             wanted: VecDeque::new(),
+            last_read_was_cut: false,
             started: Map::default(),
             just_ended: HashSet::default(),
             unwritten: Default::default(),
             retries: Vec::new(),
             claims: Default::default(),
             no_route: Default::default(),
+            conditions: Default::default(),
             to_publish: Vec::new(),
             notes: Vec::new(),
             rng: StdRng::seed_from_u64(seed),

@@ -2,13 +2,13 @@
 
 use queuebox_core::{
     Uuid,
-    message::{OutboxRow, Payload},
+    message::{DROPPED, OutboxRow, Payload},
     ports::outbox::{FoundRow, KeyQueue, Polled, Read},
 };
 use tokio::time::Instant;
 
 use super::{Loaded, Map, QueueId, Scheduler, batch::BatchStage};
-use crate::outbox::routing::Way;
+use crate::outbox::{holds::Holds, routing::Way};
 
 /// Added to the size of each message, so that many small ones are bounded as well.
 const MESSAGE_OVERHEAD: u64 = 256;
@@ -24,6 +24,12 @@ pub enum Look {
     New,
     /// Also scans for due rows when none is expected.
     Everything,
+}
+
+/// What a row counts in the memory of the worker.
+pub(super) fn size(row: &OutboxRow) -> u64 {
+    let payload = if let Payload::Loaded(bytes) = &row.payload { bytes.len() } else { 0 };
+    (payload + row.headers.len()) as u64 + MESSAGE_OVERHEAD
 }
 
 impl Scheduler {
@@ -56,9 +62,12 @@ impl Scheduler {
 
     fn add_to_read(&mut self, queue: QueueId, read: &mut Read, now: Instant) {
         let Some(batch) = self.batches.get(&queue).filter(|batch| batch.stage == BatchStage::Wanted) else { return };
-        if batch.destination != self.rechecks() && !self.may_read(batch.destination, now) {
+        if batch.destination < self.router() && !self.may_read(batch.destination, now) {
             self.scans.revisit(batch.destination, batch.position);
             return self.remove_batch(&queue);
+        }
+        if batch.destination == self.router() && self.free_bytes(self.router()) == 0 {
+            return self.conditions.without_room.push(queue);
         }
         if let Some(batch) = self.batches.get_mut(&queue) {
             (batch.stage, batch.read_again) = (BatchStage::Reading, false);
@@ -80,10 +89,23 @@ impl Scheduler {
             self.scans.extend_rest(now);
         }
         let mut has_more = false;
+        if !read.queues.is_empty() {
+            self.last_read_was_cut =
+                polled.is_cut || polled.queues.iter().any(|rows| rows.len() >= read.queue_limit as usize);
+        }
         let mut queues = polled.queues.into_iter();
+        let holds = Holds::new(&mut self.routes, &polled.dead_letters);
         for queue in read.queues {
-            let rows = queues.next().unwrap_or_default();
-            let is_cut = polled.is_cut || rows.len() >= read.queue_limit as usize;
+            let mut rows = queues.next().unwrap_or_default();
+            let mut is_cut = polled.is_cut || rows.len() >= read.queue_limit as usize;
+            if let Some(dead) = holds.end_of(&queue) {
+                if let Some(first) = rows.first().filter(|first| first.position() > dead) {
+                    self.hold(QueueId::Key(queue), &FoundRow { position: dead, ..first.into() });
+                    continue;
+                }
+                is_cut |= rows.last().is_some_and(|last| last.position() > dead);
+                rows.retain(|row| row.position() <= dead);
+            }
             has_more |= self.fill_batch(QueueId::Key(queue), rows, is_cut, now);
         }
         let mut rows: Map<Uuid, OutboxRow> = polled.rows.into_iter().map(|row| (row.id, row)).collect();
@@ -109,11 +131,23 @@ impl Scheduler {
         has_more
     }
 
+    /// A dead letter is at the front of a queue. A scan finds its replay, and the next sweep that it was discarded.
+    fn hold(&mut self, queue: QueueId, dead: &FoundRow) {
+        if self.batches.get(&queue).is_some_and(|batch| batch.stage == BatchStage::Reading) {
+            self.remove_batch(&queue);
+            self.scans.blocked.insert(queue, dead, self.config.outbox.bounds.blocked_keys);
+        }
+    }
+
     /// Takes rows from the front of a queue, up to the first that is not due or goes elsewhere. Returns whether
     /// it took any. `is_cut`: the queue may be longer than `rows`.
     fn fill_batch(&mut self, queue: QueueId, rows: Vec<OutboxRow>, mut is_cut: bool, now: Instant) -> bool {
         // The batch is gone if its lane was drained meanwhile.
         let Some(batch) = self.batches.get(&queue).filter(|at| at.stage == BatchStage::Reading) else { return false };
+        if batch.destination == self.router() && !(is_cut && rows.is_empty()) {
+            self.loaded_undecided(&queue, rows.first(), now);
+            return true;
+        }
         let (Some(first), expected) = (rows.first(), batch.destination) else {
             if is_cut {
                 self.read_again(&queue)
@@ -129,11 +163,11 @@ impl Scheduler {
         let (destination, position) = (batch.destination, first.position());
         let mut taken = Vec::with_capacity(rows.len());
         for row in rows {
-            let payload = if let Payload::Loaded(bytes) = &row.payload { bytes.len() } else { 0 };
-            let bytes = (payload + row.headers.len()) as u64 + MESSAGE_OVERHEAD;
+            let bytes = size(&row);
             let fits = taken.is_empty() || bytes < self.free_bytes(destination);
             let Some(route) = self.route_to(destination, &row).filter(|_| fits) else {
-                is_cut = true;
+                // Once a row is routed, every destination scans from there. Until then its queue ends with it.
+                is_cut = taken.is_empty() || row.due_in_us > 0 || self.queue_of(&FoundRow::from(&row)).is_some();
                 break;
             };
             self.loads[destination].bytes += bytes;
@@ -151,7 +185,8 @@ impl Scheduler {
     /// blocked unless that gives it a new batch.
     fn move_batch(&mut self, queue: &QueueId, first: FoundRow, now: Instant) {
         self.remove_batch(queue);
-        if first.parent_id.is_none() && matches!(self.routes.way(&first.topic, None), Way::Several { .. }) {
+        let way = self.routes.way(&first.topic, first.destination.as_deref(), first.parent_id.is_some());
+        if first.parent_id.is_none() && matches!(way, Way::Several { .. } | Way::Undecided) {
             // The ids of its children depend on whether it was replayed, which only a scan tells.
             return self.scans.revisit(self.router(), first.position);
         }
@@ -182,6 +217,9 @@ impl Scheduler {
                 return self.scans.revisit(destination, row.position);
             }
             self.add_batch(queue.clone(), destination, &row, now);
+            if !self.has_room(destination, now) {
+                self.scans.shorten(self.loads[destination].batches / 2);
+            }
             self.read_again(&queue);
         }
     }
@@ -205,8 +243,9 @@ impl Scheduler {
 
     /// Destination and route of a row; `None` = it needs the router first.
     fn target(&mut self, topic: &str, has_key: bool, to: Option<&str>, parent: Option<Uuid>) -> Option<(usize, usize)> {
-        let Way::One { destination, route } = self.routes.way(topic, parent.and(to)) else { return None };
-        let is_routed = !self.routes.fans_out || !has_key || to == Some(&self.destinations[destination].name);
+        let Way::One { destination, route } = self.routes.way(topic, to, parent.is_some()) else { return None };
+        let needs_column = (self.routes.fans_out && has_key) || to == Some(DROPPED);
+        let is_routed = !needs_column || to == Some(&self.destinations[destination].name);
         is_routed.then_some((destination, route))
     }
 }

@@ -79,6 +79,10 @@ impl Destination for Receiver {
         if roll < weather.publish_fails {
             return Err(Fault::transient("refused", "connection refused").tripping());
         }
+        if roll > 1.0 - weather.dead_letters {
+            self.world.trace(|| format!("{} is refused for good by {}", short(delivery.id), self.name));
+            return Err(Fault::refused("invalid", "the message is invalid"));
+        }
         if self.world.poison_messages.lock().unwrap().contains(&delivery.id) && !self.dead.swap(true, Ordering::SeqCst)
         {
             self.world.trace(|| format!("{} kills worker {}", short(delivery.id), self.worker));

@@ -23,6 +23,17 @@ fn the_limit_of_a_destination_is_named_and_adds_no_worker() {
 }
 
 #[test]
+fn messages_behind_dead_letters_are_no_work() {
+    let (mut observed, _) = delivering();
+    let mut status = working("Up", 0, 0.0);
+    status["backlog"]["outbox"] =
+        json!({"pending": 30_000, "held": 29_990, "startable": {"rows": 2, "lanes": 2, "more": true}});
+    say(&mut observed, status, at(2));
+    let samples = observed.samples.values().next().unwrap();
+    assert_eq!(sample::work(samples, at(2)).unwrap().rows, 10);
+}
+
+#[test]
 fn scaling_a_relay_with_autoscaling_causes_one_warning() {
     let (mut observed, mut memory) = delivering();
     observed.relays[0].body["spec"]["autoscaling"] = json!({"maxReplicas": 4});

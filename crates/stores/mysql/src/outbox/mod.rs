@@ -4,6 +4,7 @@
 //! written by their position.
 
 mod claim;
+mod dead_keys;
 mod poll;
 pub(crate) mod read;
 mod route;
@@ -15,9 +16,10 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
+        outbox::{DeadOfKey, OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
     },
 };
+use queuebox_sql::retention::IndexByAge as _;
 
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 
@@ -75,5 +77,13 @@ impl Outbox for MysqlStore {
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {
         Ok(self.backlog(bound).await?)
+    }
+
+    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
+        Ok(self.dead_of_keys(keys).await?)
+    }
+
+    async fn now_us(&self) -> Result<i64, Fault> {
+        self.time_ago(0).await
     }
 }

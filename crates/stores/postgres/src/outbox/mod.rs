@@ -2,6 +2,7 @@
 
 mod broken;
 mod claim;
+mod dead_keys;
 pub(crate) mod poll;
 pub(crate) mod read;
 mod route;
@@ -13,7 +14,7 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
+        outbox::{DeadOfKey, OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
     },
 };
 use sqlx::postgres::PgRow;
@@ -93,7 +94,19 @@ impl Outbox for PostgresStore {
         Ok(self.backlog(bound).await?)
     }
 
+    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
+        Ok(self.dead_of_keys(keys).await?)
+    }
+
+    async fn now_us(&self) -> Result<i64, Fault> {
+        Ok(self.ago(0).await?.unix_us())
+    }
+
     async fn woken(&self) {
         self.wake.woken().await;
+    }
+
+    fn is_listening(&self) -> bool {
+        self.wake.state() == crate::wake::WakeState::Listening
     }
 }

@@ -4,6 +4,7 @@
 
 mod broken;
 mod claim;
+mod dead_keys;
 mod poll;
 pub(crate) mod read;
 mod route;
@@ -15,14 +16,15 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
+        outbox::{DeadOfKey, OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
     },
 };
+use queuebox_sql::{retention::IndexByAge as _, rows::Cells as _};
 
 use crate::{
     SqlServerStore,
     error::Error,
-    values::{Args, Ticks, us},
+    values::{Args, RowReader, Ticks, us},
 };
 
 /// As on PostgreSQL: two statements at a time use the second core, and the flush of one does not keep the other waiting.
@@ -77,5 +79,13 @@ impl Outbox for SqlServerStore {
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {
         Ok(self.backlog(bound).await?)
+    }
+
+    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
+        Ok(self.dead_of_keys(keys).await?)
+    }
+
+    async fn now_us(&self) -> Result<i64, Fault> {
+        Ok(RowReader::unix_us(self.time_ago(0).await?))
     }
 }

@@ -1,0 +1,67 @@
+//! Dead letters that hold their keys (`onDeadLetter: HoldKey`).
+//!
+//! > A dead letter whose route leads to such a destination stays in the queue of its key, and the queue ends there.
+//!
+//! No hold is written or remembered. It follows from the dead row and the routes, whenever a queue is read. So it survives
+//! restarts and lane moves, and ends with whatever makes the row pending again or deletes it.
+//!
+//! Dead letters are looked up *before* the queues are read. One that is replayed in between then holds its key for one read too
+//! long. In the other order neither statement would show it, and the next message would overtake it. A row cannot die in
+//! between: only the owner of its lane writes that, and it reads no queue while an outcome of it is unwritten.
+
+use foldhash::HashMap;
+use queuebox_core::{
+    Fault,
+    message::Position,
+    ports::{
+        Store,
+        outbox::{DeadOfKey, FoundRow, KeyQueue},
+    },
+};
+
+use super::routing::Routes;
+
+/// Asks for each of `keys` once, and not at all if there is none.
+pub async fn dead_letters(store: &dyn Store, mut keys: Vec<&str>) -> Result<Vec<DeadOfKey>, Fault> {
+    keys.sort_unstable();
+    keys.dedup();
+    if keys.is_empty() { Ok(Vec::new()) } else { store.first_dead_letters(&keys).await }
+}
+
+/// Where some queues end.
+pub struct Holds {
+    fans_out: bool,
+    ends: HashMap<KeyQueue, Position>,
+}
+
+impl Holds {
+    pub fn new(routes: &mut Routes, dead_letters: &[DeadOfKey]) -> Self {
+        let (fans_out, mut ends) = (routes.fans_out, HashMap::<KeyQueue, Position>::default());
+        for dead in dead_letters {
+            for destination in routes.holding(&dead.topic, dead.destination.as_deref(), dead.is_child) {
+                let queue =
+                    KeyQueue { key: dead.key.as_str().into(), destination: fans_out.then(|| destination.into()) };
+                ends.entry(queue).and_modify(|end| *end = dead.position.min(*end)).or_insert(dead.position);
+            }
+        }
+        Self { fans_out, ends }
+    }
+
+    /// The holds on the keys of these rows.
+    pub async fn of(store: &dyn Store, routes: &mut Routes, rows: Vec<&FoundRow>) -> Result<Self, Fault> {
+        let keys = rows.into_iter().filter_map(|row| row.key.as_deref()).collect();
+        Ok(Self::new(routes, &dead_letters(store, keys).await?))
+    }
+
+    /// The first dead letter that holds a queue.
+    pub fn end_of(&self, queue: &KeyQueue) -> Option<Position> {
+        self.ends.get(queue).copied()
+    }
+
+    /// The dead letter that a row waits for. A row that is not routed yet waits for none: the router takes it.
+    pub fn holder_of(&self, row: &FoundRow) -> Option<Position> {
+        let destination = if self.fans_out { Some(row.destination.as_deref()?.into()) } else { None };
+        let end = self.end_of(&KeyQueue { key: row.key.as_deref()?.into(), destination })?;
+        (end < row.position && !row.joins_later()).then_some(end)
+    }
+}

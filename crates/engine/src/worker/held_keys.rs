@@ -1,0 +1,111 @@
+//! Counts the messages that [wait for a dead letter](crate::outbox::holds), in all lanes.
+//!
+//! Only the routes say which dead letters hold their keys, so no statement can count them. The pending rows are scanned instead,
+//! without payloads, and only while the table has dead letters. A long scan is followed by a long rest.
+
+use std::{collections::HashSet, sync::Arc};
+
+use queuebox_core::{
+    Fault, LaneSet, Uuid,
+    message::Position,
+    ports::{
+        Fence, Store,
+        outbox::{OutboxBacklog, Read, Scan},
+    },
+};
+use tokio::time::Instant;
+
+use super::COUNT_BOUND;
+use crate::{
+    config::RelayConfig,
+    outbox::{holds::Holds, routing::Routes},
+};
+
+const PAGE: u32 = 1_000;
+/// A count is used for this many times what it took.
+const REST: u32 = 20;
+/// Keys that users are told.
+const NAMED: usize = 3;
+
+/// A key whose messages wait for a dead letter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HeldKey {
+    /// The key.
+    pub key: String,
+    /// With fan-out, the destination at which it waits.
+    pub destination: Option<String>,
+    /// What it waits for.
+    pub dead_letter: Uuid,
+}
+
+/// Held messages among the first [`COUNT_BOUND`] pending ones.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HeldKeys {
+    /// Messages that wait for a dead letter.
+    pub messages: u64,
+    /// Their keys. With fan-out a key counts once for each destination.
+    pub keys: u64,
+    /// The keys of the oldest of them.
+    pub first: Vec<HeldKey>,
+    /// For how long the oldest of the other messages has been due, in microseconds.
+    pub(super) others_due_age_us: i64,
+}
+
+pub(super) struct HeldCounter {
+    routes: Routes,
+    store: Arc<dyn Store>,
+    last: HeldKeys,
+    next: Instant,
+}
+
+impl HeldCounter {
+    /// `None` if no key can be held.
+    pub fn new(relay: &Arc<RelayConfig>, store: &Arc<dyn Store>) -> Option<Self> {
+        relay.holds_keys().then(|| Self {
+            routes: Routes::new(relay.clone()),
+            store: store.clone(),
+            last: HeldKeys::default(),
+            next: Instant::now(),
+        })
+    }
+
+    /// The last count stays while the database fails, or the worker is not registered.
+    pub async fn count(&mut self, fence: Option<Fence>, backlog: OutboxBacklog) -> HeldKeys {
+        let began = Instant::now();
+        if backlog.dead == 0 || backlog.pending == 0 {
+            self.last = HeldKeys::default();
+        } else if let Some(fence) = fence.filter(|_| began >= self.next)
+            && let Ok(held) = self.scan(&fence).await
+        {
+            (self.last, self.next) = (held, began + began.elapsed() * REST);
+        }
+        HeldKeys { messages: self.last.messages.min(backlog.pending), ..self.last.clone() }
+    }
+
+    async fn scan(&mut self, fence: &Fence) -> Result<HeldKeys, Fault> {
+        let lanes = LaneSet::first(self.store.lane_count());
+        let mut after = Position { sequence: i64::MIN, id: Uuid::nil() };
+        let (mut held, mut dead_letters) = (HeldKeys::default(), HashSet::new());
+        for _ in 0..COUNT_BOUND / u64::from(PAGE) {
+            let read = Read { lanes, scan: Some(Scan { lanes, after, limit: PAGE }), ..Read::default() };
+            let page = self.store.poll(fence, &[], Some(&read)).await?;
+            let holds = Holds::of(&*self.store, &mut self.routes, page.scanned.iter().collect()).await?;
+            for row in &page.scanned {
+                let Some((dead, key)) = holds.holder_of(row).zip(row.key.as_ref()) else {
+                    held.others_due_age_us = held.others_due_age_us.max(row.due_in_us.saturating_neg());
+                    continue;
+                };
+                held.messages += 1;
+                if dead_letters.insert(dead.id) && held.first.len() < NAMED {
+                    let destination = row.destination.clone().filter(|_| self.routes.fans_out);
+                    held.first.push(HeldKey { key: key.clone(), destination, dead_letter: dead.id });
+                }
+            }
+            match page.scanned.last() {
+                Some(last) if !page.scan_ended => after = last.position,
+                _ => break,
+            }
+        }
+        Ok(HeldKeys { keys: dead_letters.len() as u64, ..held })
+    }
+}

@@ -1,0 +1,37 @@
+//! Users of `HoldKey`: they replay most dead letters, and discard some. The oracle then finds any message that overtook a replay.
+
+use std::{sync::Arc, time::Duration};
+
+use queuebox_core::{Uuid, message::State};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+
+use super::{World, short};
+use crate::database::Row;
+
+/// A dead letter that a receiver has refused.
+pub fn is_refused(row: &Row) -> bool {
+    row.state == State::Dead && row.error.as_ref().is_some_and(|error| error.starts_with("refused:"))
+}
+
+/// Runs until it is dropped.
+pub async fn repair(world: Arc<World>) {
+    let mut rng = StdRng::seed_from_u64(world.plan.seed ^ 0x401d);
+    loop {
+        // Mostly while the key is still being read, and sometimes later than a watchdog would wait.
+        let pause_ms = if rng.random_bool(0.01) { 20_000 } else { rng.random_range(1..300) };
+        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        let now = world.database.now();
+        let mut tables = world.database.lock();
+        let dead: Vec<Uuid> = tables.rows.values().filter(|row| is_refused(row)).map(|row| row.id).collect();
+        let Some(&id) = dead.choose(&mut rng) else { continue };
+        // The oracle counts the children of a parent.
+        let discards = rng.random_bool(0.2) && tables.find(id).is_some_and(|row| row.parent_id.is_none());
+        if discards {
+            world.deleted.lock().unwrap().extend(tables.remove(id));
+        } else if let Some(row) = tables.find(id) {
+            (row.state, row.attempt, row.crashes, row.scheduled_at, row.error) = (State::Pending, 0, 0, now, None);
+        }
+        drop(tables);
+        world.trace(|| format!("dead letter {} is {}", short(id), if discards { "discarded" } else { "replayed" }));
+    }
+}
