@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use queuebox_api::{SecretResolver, checked, connectors::rabbitmq as manifest};
-use queuebox_engine::intake::SourceKind;
+use queuebox_engine::{intake::SourceKind, memory::MemoryLimit};
 use queuebox_rabbitmq::{
     BrokerUrl, ConnectionConfig, DestinationConfig, RabbitDestination, RabbitSource, SourceConfig,
 };
@@ -38,6 +38,7 @@ pub(super) fn source(rabbitmq: &manifest::RabbitMqSource, context: &SourceContex
         connection: connection(&rabbitmq.login, rabbitmq.tls.as_ref(), name, context.secrets),
         queue: rabbitmq.queue_name.clone(),
         prefetch: rabbitmq.prefetch_count,
+        prefetch_bytes: usize::try_from(MemoryLimit::current().prefetch_max()).unwrap_or(usize::MAX),
         declare_queue: rabbitmq.declare_queue,
     });
     BuiltSource::new(SourceKind::RabbitMq, Receiver::Broker(Arc::new(source)))

@@ -74,6 +74,8 @@ pub struct SourceConfig {
     pub queue: String,
     /// Maximum number of unacknowledged messages, 1 to 65535.
     pub prefetch: u16,
+    /// Bytes of messages that are taken while others are not stored yet. One message may be larger.
+    pub prefetch_bytes: usize,
     /// Declare the queue, durable; otherwise it must exist.
     pub declare_queue: bool,
 }

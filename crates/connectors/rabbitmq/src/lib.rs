@@ -22,6 +22,7 @@ mod frames;
 mod link;
 mod source;
 mod stream;
+mod throttle;
 mod transport;
 mod values;
 

@@ -27,6 +27,7 @@ use tokio::time::timeout;
 use crate::{
     config::{BrokerUrl, CONNECT_TIMEOUT, ConnectionConfig, HEARTBEAT_S},
     fault::Error,
+    throttle::{Throttle, UNLIMITED},
     transport::{self, Transport},
 };
 
@@ -130,6 +131,11 @@ impl Link {
         usize::try_from(self.connection.configuration().frame_max()).unwrap_or(usize::MAX)
     }
 
+    /// Limits what is read from the socket. Nothing is limited unless a source says so.
+    pub(crate) fn throttle(&self) -> &Throttle {
+        &self.socket.throttle
+    }
+
     /// Closes the connection cleanly. The socket closes in any case.
     pub(crate) async fn close(&self) {
         let _ = timeout(CLOSE_TIMEOUT, self.connection.close(200, "OK".into())).await;
@@ -155,6 +161,7 @@ struct Socket {
     phase: AtomicU8,
     /// For the [`Transport`].
     frame_max: Arc<AtomicUsize>,
+    throttle: Arc<Throttle>,
 }
 
 #[derive(Default)]
@@ -172,6 +179,8 @@ impl Socket {
             let _ = stream.shutdown(Shutdown::Both);
         }
         *state = State::Closed;
+        // The thread of the client library must read the end of its stream.
+        self.throttle.allow(UNLIMITED);
     }
 
     /// Takes over a handle. A socket that arrives after [`Self::close`] is closed.
@@ -234,7 +243,7 @@ async fn dial(
                 None => stream,
             };
             socket.enter(3);
-            Ok(AsyncTcpStream::Plain(Transport::new(stream, socket.frame_max.clone())))
+            Ok(AsyncTcpStream::Plain(Transport::new(stream, socket.frame_max.clone(), socket.throttle.clone())))
         },
         properties,
     );

@@ -42,8 +42,16 @@ pub(crate) fn offset(delivery: &Delivery) -> Option<i64> {
 
 /// Arguments of a subscription that begins with the message at `position`, or else with the oldest one.
 pub(crate) fn beginning_at(position: Option<&Position>) -> FieldTable {
-    let first = || AMQPValue::LongString("first".into());
+    position.map_or_else(|| arguments(AMQPValue::LongString("first".into())), |position| at(position.offset))
+}
+
+/// The same for the message at `offset`, or the next one that the stream still has.
+pub(crate) fn at(offset: i64) -> FieldTable {
+    arguments(AMQPValue::LongLongInt(offset))
+}
+
+fn arguments(offset: AMQPValue) -> FieldTable {
     let mut arguments = FieldTable::default();
-    arguments.insert(OFFSET.into(), position.map_or_else(first, |position| AMQPValue::LongLongInt(position.offset)));
+    arguments.insert(OFFSET.into(), offset);
     arguments
 }

@@ -18,7 +18,7 @@ use async_rs::{Runtime, Tokio, traits::Reactor, util::RuntimeParts};
 use futures::{AsyncRead, AsyncWrite, Stream};
 use lapin::tcp::AsyncTcpStream;
 
-use crate::frames::Frames;
+use crate::{frames::Frames, throttle::Throttle};
 
 /// Size of one read from the socket.
 const READ_BYTES: usize = 64 * 1024;
@@ -32,6 +32,7 @@ pub(crate) struct Transport {
     frames: Frames,
     /// 0 until it is negotiated.
     frame_max: Arc<AtomicUsize>,
+    throttle: Arc<Throttle>,
     buffer: Vec<u8>,
     /// The start of a frame that is not complete yet.
     input: Vec<u8>,
@@ -41,9 +42,9 @@ pub(crate) struct Transport {
 }
 
 impl Transport {
-    pub(crate) fn new(socket: Socket, frame_max: Arc<AtomicUsize>) -> Self {
+    pub(crate) fn new(socket: Socket, frame_max: Arc<AtomicUsize>, throttle: Arc<Throttle>) -> Self {
         let (buffer, input, output) = (vec![0; READ_BYTES], Vec::new(), Vec::new());
-        Self { socket, frames: Frames::default(), frame_max, buffer, input, output, handed_over: 0 }
+        Self { socket, frames: Frames::default(), frame_max, throttle, buffer, input, output, handed_over: 0 }
     }
 }
 
@@ -53,10 +54,12 @@ impl AsyncRead for Transport {
         while this.handed_over == this.output.len() {
             this.output.clear();
             this.handed_over = 0;
+            ready!(this.throttle.poll_ready(context));
             let read = ready!(Pin::new(&mut this.socket).poll_read(context, &mut this.buffer))?;
             if read == 0 {
                 return Poll::Ready(Ok(0));
             }
+            this.throttle.count(read);
             this.input.extend_from_slice(&this.buffer[..read]);
             let used = this.frames.rewrite(&this.input, &mut this.output, this.frame_max.load(Relaxed));
             this.input.drain(..used);

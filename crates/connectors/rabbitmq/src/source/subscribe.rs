@@ -54,18 +54,16 @@ impl RabbitSource {
 
     /// `None` if the queue is no stream.
     async fn consume_stream(&self, link: &Link, from: Option<&Position>) -> Result<Option<Subscription>, String> {
-        let channel = link.channel(CONNECT_TIMEOUT).await?;
+        let (channel, counting) = (link.channel(CONNECT_TIMEOUT).await?, link.channel(CONNECT_TIMEOUT).await?);
         self.set_prefetch(link, &channel).await?;
         let (options, arguments) = (BasicConsumeOptions::default(), stream::beginning_at(from));
         let consuming = channel.basic_consume(self.queue()?, "".into(), options, arguments);
         let consumer = link.unless_refused(PRECONDITION_FAILED, consuming).await?;
+        self.backlog.begin(counting, consumer.as_ref().map(|_| from.map_or(0, |position| position.offset + 1)));
         Ok(consumer.map(|consumer| Subscription { channel, consumer, is_stream: true, peeked: None, end: None }))
     }
 
     async fn consume_queue(&self, link: &Link) -> Result<Subscription, String> {
-        // A channel of its own, since a refusal closes it.
-        let counting = link.channel(CONNECT_TIMEOUT).await?;
-        *self.counting.lock() = Some(counting);
         let channel = link.channel(CONNECT_TIMEOUT).await?;
         self.set_prefetch(link, &channel).await?;
         let consuming =

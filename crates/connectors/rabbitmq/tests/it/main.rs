@@ -3,6 +3,7 @@
 
 mod support;
 
+mod backlog;
 mod cancelled_consumer;
 mod contract;
 mod delivery;

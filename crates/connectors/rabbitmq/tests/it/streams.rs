@@ -19,7 +19,6 @@ async fn a_stream_is_read_on_and_a_new_one_from_its_beginning() {
         }
         let running = Running::start(Arc::new(RabbitSource::new(support::source(&url, "s"))), intake.clone());
         intake.stores(numbers.end).await;
-        assert_eq!(running.source.backlog().await, None, "a stream counts read messages too");
         running.stop().await;
         assert_eq!(intake.log().len(), numbers.end, "a message came twice");
     };

@@ -61,7 +61,13 @@ pub fn destination(url: &str) -> DestinationConfig {
 
 /// A source from a queue that must exist.
 pub fn source(url: &str, queue: &str) -> SourceConfig {
-    SourceConfig { connection: connection(url), queue: queue.to_owned(), prefetch: 10, declare_queue: false }
+    SourceConfig {
+        connection: connection(url),
+        queue: queue.to_owned(),
+        prefetch: 10,
+        prefetch_bytes: 1 << 30,
+        declare_queue: false,
+    }
 }
 
 /// A row with a new id.

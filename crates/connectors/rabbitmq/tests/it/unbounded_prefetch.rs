@@ -1,11 +1,11 @@
-//! Never more unacknowledged messages than the prefetch says.
+//! Never more unacknowledged messages than the prefetch says, and no more bytes.
 
 use std::sync::Arc;
 
 use futures::future::join_all;
 use queuebox_conformance::{
     destination::until,
-    source::{FakeIntake, Running},
+    source::{Answer, FakeIntake, Running},
 };
 use queuebox_core::ports::Destination;
 use queuebox_rabbitmq::{RabbitDestination, RabbitSource, SourceConfig};
@@ -42,5 +42,25 @@ async fn the_rest_stays_with_the_broker() {
     running.intake.release();
     running.intake.stores(2_000).await;
     assert!(running.intake.inside_max() <= 7);
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_messages_stay_with_the_broker_while_none_can_be_stored() {
+    let url = support::broker().await.fresh_vhost().await;
+    let (client, intake) = (Client::connect(&url).await, FakeIntake::new());
+    client.declare_queue("q").await;
+    for n in 0..30 {
+        client.publish("q", &vec![n; 200_000], lapin::BasicProperties::default()).await;
+    }
+    intake.decide(|_| Answer::Fail);
+    let config = SourceConfig { prefetch: 100, prefetch_bytes: 150_000, ..support::source(&url, "q") };
+    let running = Running::start(Arc::new(RabbitSource::new(config)), intake.clone());
+    // Each try takes all that has arrived by then.
+    let tries = || intake.log().iter().filter(|(_, message, _)| message.body[0] == 0).count();
+    until("three tries", || async { (tries() >= 3).then_some(()) }).await;
+    assert!(intake.inside_max() < 10, "{} messages in memory", intake.inside_max());
+    intake.decide(|_| Answer::Take);
+    intake.stores(30).await;
     running.stop().await;
 }
