@@ -38,17 +38,20 @@ use self::{
     outbox_row::{Topic, forwarded_headers, topic},
     parked::{PARKED_MAX, Parked},
     refused::RefusedRows,
+    returns::Returns,
 };
 use crate::{
     attributes::Warnings,
     ids::Ids,
     inbox_observer::{InboxEvent, InboxObserver},
+    outbox::dispatcher::{GATHER, REST},
     spans::{self, Begin, Span, Step, Tracer},
 };
 
 mod outbox_row;
 mod parked;
 mod refused;
+mod returns;
 
 /// What this worker owns of the inbox.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +69,8 @@ pub struct InboxAssignment {
 pub struct RelayConfig {
     /// Longest idle wait.
     pub poll_interval: Duration,
+    /// It may wait longer while the only worker rests.
+    pub may_rest: bool,
     /// Rows of one transaction.
     pub batch_size: u32,
     /// So often the database may refuse a row, alone, before it is dead.
@@ -123,10 +128,13 @@ pub struct Relay {
     warnings: Warnings,
     parked: Parked,
     refused: RefusedRows,
+    returns: Returns,
     /// Sources that are not configured, and until when that is known.
     unknown_sources: HashMap<String, Instant>,
     /// The first and the last row that the last pass read.
     last_read: Option<(Uuid, Uuid)>,
+    /// While that holds, only this worker stores push rows, and it says so.
+    rests_alone: watch::Receiver<bool>,
 }
 
 /// How a pass went.
@@ -134,6 +142,8 @@ pub struct Relay {
 enum Pass {
     /// There may be more.
     Moved,
+    /// Everything that was due has moved.
+    CaughtUp,
     /// Nothing was due.
     Idle,
     /// We own nothing, or not any more.
@@ -152,9 +162,16 @@ impl Relay {
             warnings: Warnings::default(),
             parked: Parked::default(),
             refused: RefusedRows::default(),
+            returns: Returns::default(),
             unknown_sources: HashMap::new(),
             last_read: None,
+            rests_alone: watch::channel(false).1,
         }
+    }
+
+    /// Lets it rest whenever the outbox of the only worker does.
+    pub(crate) fn rest_with(self, rests_alone: watch::Receiver<bool>) -> Self {
+        if self.config.may_rest { Self { rests_alone, ..self } } else { self }
     }
 
     /// The lanes of the batch under way, empty between batches. Who wants to give a lane away first takes it out of the
@@ -174,6 +191,7 @@ impl Relay {
         let mut idle = Backoff::new(QUICK, self.config.poll_interval);
         let mut failing = Backoff::new(self.config.poll_interval.max(QUICK), FAILING_WAIT_MAX);
         while !stop.is_cancelled() {
+            let began = Instant::now();
             let pass = self.pass().await;
             self.in_use.send_replace(LaneSet::EMPTY);
             let refused = self.refused.summary();
@@ -187,6 +205,13 @@ impl Relay {
                     idle.reset();
                     continue;
                 }
+                // What is stored meanwhile shares the next transaction.
+                Ok(Pass::CaughtUp) => {
+                    idle.reset();
+                    tokio::time::sleep_until(began + GATHER.min(self.config.poll_interval)).await;
+                    continue;
+                }
+                Ok(Pass::Idle) if *self.rests_alone.borrow_and_update() && self.parked.rows.is_empty() => REST,
                 Ok(Pass::Idle) => self.until_due(idle.pause_without_jitter()).await,
                 // Until something changes; the timer is for leases that end unseen.
                 Ok(Pass::Nothing) => self.config.poll_interval.max(Duration::from_secs(1)),
@@ -218,10 +243,17 @@ impl Relay {
     async fn wait(&mut self, wait: Duration, stop: &CancellationToken, wakes: bool) {
         let wait = wait.mul_f64(0.75 + self.parts.ids.jitter() / 4.0);
         let holding = &mut self.parts.holding;
+        let rest_ends = async {
+            self.rests_alone.changed().await.ok()?;
+            // The message that ended the rest has the connection first.
+            tokio::time::sleep(self.config.poll_interval / 2).await;
+            Some(())
+        };
         tokio::select! {
             () = stop.cancelled() => {}
             () = tokio::time::sleep(wait) => {}
             () = self.parts.stored.notified(), if wakes => {}
+            Some(()) = rest_ends, if wakes => {}
             // Without a sender nothing changes any more.
             Ok(()) = holding.changed() => {}
         }
@@ -257,6 +289,7 @@ impl Relay {
         // A trigger may keep rows pending without an error. Reading them again at once would not help.
         let read = rows.first().zip(rows.last()).map(|(first, last)| (first.id, last.id));
         let is_repeat = std::mem::replace(&mut self.last_read, read) == read;
+        self.returns.keep(&rows, &self.parked);
         if rows.is_empty() {
             self.healthy();
             return Ok(Pass::Idle);
@@ -266,6 +299,10 @@ impl Relay {
         for row in &rows {
             if let Some(until) = self.parked.holds(row) {
                 moved |= self.park(row, until);
+                continue;
+            }
+            if let Some(fault) = self.returns.fault(row.id) {
+                moved |= self.refused(&holding, row, &fault).await?;
                 continue;
             }
             match topic(row, &self.config.topics) {
@@ -282,7 +319,11 @@ impl Relay {
         }
         moved |= self.forward(&holding, batch).await?;
         self.healthy();
-        Ok(if moved && !is_repeat { Pass::Moved } else { Pass::Idle })
+        Ok(match moved && !is_repeat {
+            true if rows.len() < self.config.batch_size as usize => Pass::CaughtUp,
+            true => Pass::Moved,
+            false => Pass::Idle,
+        })
     }
 
     /// Announces the lanes of the batch, then looks whether they are still ours.
@@ -317,6 +358,9 @@ impl Relay {
             match inbox.forward(&holding.fence, &forwards).await {
                 Ok(done) => {
                     rows.iter().for_each(|row| self.refused.remove(row.id));
+                    rows.iter()
+                        .filter(|row| !done.lost.contains(&row.id))
+                        .for_each(|row| self.returns.forwarded(row.id));
                     moved |= self.forwarded(&forwards, &done, &mut spans);
                 }
                 // Nothing was written. What we own is about to change.

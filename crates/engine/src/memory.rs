@@ -16,6 +16,11 @@ const STRING_MAX: u64 = 128 << 20;
 
 static CURRENT: AtomicU64 = AtomicU64::new(u64::MAX);
 
+tokio::task_local! {
+    /// Cancelled when the process grows by a large share of its limit during an expression of this task.
+    pub(crate) static GROWS: tokio_util::sync::CancellationToken;
+}
+
 /// The memory that a process may use, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryLimit(pub u64);
@@ -35,6 +40,11 @@ impl MemoryLimit {
     /// keeps those of the payload before for a while.
     pub fn payload_max(self) -> u64 {
         self.share(6)
+    }
+
+    /// What a source takes from its broker while it has messages to store.
+    pub fn prefetch_max(self) -> u64 {
+        self.share(12)
     }
 
     /// The memory for the parsed inputs of all expressions that run at a time.

@@ -9,8 +9,9 @@ use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::Instant,
 };
+use tokio_util::sync::CancellationToken;
 
-use crate::memory::{self, MemoryLimit};
+use crate::memory::{self, GROWS, MemoryLimit};
 
 /// What the library needs for a value in its container, for a member besides its name and value,
 /// and for the headers of a string, an array and an object. In bytes.
@@ -49,7 +50,13 @@ pub(super) async fn runs_out(limit: MemoryLimit) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let Some(now) = memory::in_use() else { return std::future::pending().await };
-        if must_end(limit, *first.get_or_insert(now), now, began.elapsed()) {
+        let first = *first.get_or_insert(now);
+        let is_over = must_end(limit, first, now, began.elapsed());
+        if (is_over || now.saturating_sub(first) > limit.0 / 16) && GROWS.try_with(CancellationToken::cancel).is_ok() {
+            // The caller hears of it before the evaluation can end.
+            tokio::task::yield_now().await;
+        }
+        if is_over {
             return;
         }
     }

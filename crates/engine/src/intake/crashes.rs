@@ -14,15 +14,22 @@ use queuebox_core::{
 use super::{SourceIntake, prepare::Prepared};
 use crate::attributes::digest;
 
-const CRASHES_MAX: u32 = 3;
+pub(super) const CRASHES_MAX: u32 = 3;
 
 /// An older mark is that of a message that no longer comes.
-const MARK_LASTS_US: i64 = 3_600_000_000;
+pub(super) const MARK_LASTS_US: i64 = 3_600_000_000;
 
 /// The marked message if it is not known which one of a batch it is.
 const ANY: &str = "any";
 
 const NO_MARK: &str = "none";
+
+pub(super) fn too_many_crashes(crashes: u32) -> String {
+    format!(
+        "workers crashed {crashes} times during the expressions for this message: simplify them, or give the worker \
+         more memory"
+    )
+}
 
 impl SourceIntake {
     /// If the database fails, nothing is counted. Then nothing is stored either.
@@ -48,11 +55,7 @@ impl SourceIntake {
         while let Some(received) = batch.next() {
             let own = digest(&received.body);
             if own == marked && crashes >= CRASHES_MAX {
-                let reason = format!(
-                    "workers crashed {crashes} times during the expressions for this message: simplify them, or give \
-                     the worker more memory"
-                );
-                prepared.push(self.rejected_unread(received, &reason));
+                prepared.push(self.rejected_unread(received, &too_many_crashes(crashes)));
                 // This one must be acknowledged before another one can end the worker.
                 let fault = Fault::transient("crashes", "a message before it has crashed workers");
                 prepared.extend(batch.map(|_| Prepared::Answered(Admission::Failed(fault.clone()))));
@@ -83,13 +86,13 @@ impl SourceIntake {
         self.save_mark(&format!("{marked} {crashes} {}", self.parts.ids.now_us())).await
     }
 
-    async fn save_mark(&self, mark: &str) -> bool {
+    pub(super) async fn save_mark(&self, mark: &str) -> bool {
         let saved = self.parts.admissions.inbox().save_position(&self.mark_name(), mark).await;
         saved.inspect_err(|fault| tracing::debug!(source = self.config.name, %fault, "cannot count crashes")).is_ok()
     }
 
     /// Saved like the position of a source, and no source has a space in its name.
-    fn mark_name(&self) -> String {
+    pub(super) fn mark_name(&self) -> String {
         format!("crashes {}", self.config.name)
     }
 }

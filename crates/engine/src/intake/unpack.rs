@@ -41,12 +41,14 @@ impl SourceIntake {
             return Admission::Filtered;
         }
         request.body = without_byte_order_mark(request.body);
+        let body = request.body.clone();
         let is_binary = has_events && cloud_event::is_binary(&request);
         let elements = match if is_binary { Split::Whole } else { split(&request.body) } {
             Split::Elements(elements) => elements,
             Split::TooMany => return self.too_large(&format!("more than {ELEMENTS_MAX} elements")),
             Split::Whole => {
-                return match self.prepare_element(request, is_binary).await {
+                let preparing = Box::pin(self.prepare_element(request, is_binary));
+                return match self.unless_crashing(&body, preparing).await.flatten() {
                     Ok(row) => self.store_together(vec![row], began_at_us, deadline).await.pop(),
                     Err(admission) => Some(admission),
                 }
@@ -62,7 +64,7 @@ impl SourceIntake {
             return Admission::Failed(late());
         }
         let count = elements.len();
-        match self.prepare_elements(request, elements).await {
+        match self.unless_crashing(&body, Box::pin(self.prepare_elements(request, elements))).await.flatten() {
             Ok(rows) => summary(count, self.store_together(rows, began_at_us, deadline).await),
             Err(admission) => admission,
         }

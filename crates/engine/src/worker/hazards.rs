@@ -14,7 +14,7 @@ pub(super) async fn watch_hazards(store: Arc<dyn Store>, known: watch::Sender<Ve
             Ok(hazards) => {
                 // Those that block are logged with all other causes.
                 for new in hazards.iter().filter(|hazard| !hazard.is_blocking && !known.borrow().contains(hazard)) {
-                    tracing::warn!("{}", new.detail);
+                    tracing::warn!("{}; {}", new.detail, new.fix);
                 }
                 known.send_replace(hazards);
             }

@@ -1,4 +1,4 @@
-//! Broker messages that would end the worker.
+//! Received messages that would end the worker.
 
 use std::time::Duration;
 
@@ -77,4 +77,35 @@ async fn a_message_that_crashes_each_worker_becomes_a_dead_letter() {
     assert!(matches!(answers[..], [Admission::Stored(_), Admission::Stored(_), Admission::Failed(_)]), "{answers:?}");
     assert_eq!((&rows[0].row.payload[..], &rows[1].row.payload[..]), (&br#"{"seen":1}"#[..], &br#"{"id":2}"#[..]));
     assert!(rows[1].last_error.as_ref().unwrap().starts_with("rejected: workers crashed 3 times"));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_webhook_that_crashes_each_worker_is_refused() {
+    let transform = Some(Transform {
+        expression: Expression::compile("$sum([1..100000].$sum([1..100000]))").unwrap(),
+        // Each long evaluation finds the memory full.
+        bounds: Bounds { timeout: Duration::from_secs(60), memory: MemoryLimit(0), ..Bounds::default() },
+        on_error: OnError::Fail,
+    });
+    // A new worker that finds `marks`, its answer, and the marks that it saves.
+    let run = async |marks: Option<&String>, body: &'static str| {
+        let world = world(SourceConfig { transform: transform.clone(), ..source(SourceKind::Http) });
+        world.inbox.positions.lock().unwrap().extend(marks.cloned());
+        let Admission::Refused { reason, .. } = world.admit(message(body)).await else { panic!("it was taken") };
+        (reason, world.inbox.positions.lock().unwrap().split_off(usize::from(marks.is_some())))
+    };
+    let mut left = None;
+    for _ in 0..3 {
+        let (reason, saved) = run(left.as_ref(), r#"{"id":1}"#).await;
+        assert!(reason.contains("ran out of memory"), "{reason}");
+        assert_eq!(saved[1..], [""], "without a crash nothing stays");
+        // A crash leaves what was saved first.
+        left = Some(saved[0].clone());
+    }
+    let (reason, _) = run(left.as_ref(), r#"{"id":1}"#).await;
+    assert!(reason.starts_with("workers crashed 3 times"), "{reason}");
+    let (reason, saved) = run(left.as_ref(), r#"{"id":2}"#).await;
+    assert!(reason.contains("ran out of memory"), "another body is tried: {reason}");
+    assert_eq!(saved.last(), left.as_ref(), "and leaves the mark of the first");
 }

@@ -49,6 +49,7 @@ fn start(poll_interval: Duration) -> World {
     let (stored, forwarded, stop) = (Arc::new(Notify::new()), Arc::new(Notify::new()), CancellationToken::new());
     let template = |text| Template::parse(text, Vocabulary::SourceTopic).unwrap();
     let config = RelayConfig {
+        may_rest: false,
         poll_interval,
         batch_size: 10,
         max_crashes: 3,
@@ -334,4 +335,18 @@ async fn a_stop_ends_the_relay() {
     world.settle().await;
     world.stop.cancel();
     world.task.await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn row_that_a_trigger_resets_is_named_and_ends_as_a_dead_letter() {
+    let mut world = start(POLL);
+    *world.inbox.reset_topic.lock().unwrap() = Some("reset".into());
+    for topic in ["reset", "other"] {
+        world.inbox.insert(NewInboxRow { topic: Some(topic.into()), ..push_row(topic) });
+    }
+    let named = world.health.wait_for(|health| health.refused.as_ref().is_some_and(|why| why.contains("a trigger")));
+    tokio::time::timeout(Duration::from_secs(5), named).await.unwrap().unwrap();
+    tokio::time::sleep(Duration::from_secs(120)).await;
+    assert_eq!(world.states(), [State::Dead, State::Processed]);
+    assert_eq!(world.topics().iter().filter(|topic| *topic == "reset").count(), 2);
 }

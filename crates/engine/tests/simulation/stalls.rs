@@ -66,7 +66,7 @@ async fn message_behind_many_that_may_wait_is_reported() {
     let in_an_hour = |row| Row { scheduled_at: database.now() + HOUR_US, ..row };
     let retried = Row { attempt: 1, ..in_an_hour(keyed(&database, "a.x", "held")) };
     database.commit(vec![retried]);
-    database.commit((0..5_200).map(|_| in_an_hour(row(&database, "a.x".to_owned(), None))).collect());
+    database.commit((0..35_200).map(|_| in_an_hour(row(&database, "a.x".to_owned(), None))).collect());
     // The first one has a reason to wait, which stands at the front of the table.
     let (held, stuck) = (keyed(&database, "a.x", "held"), keyed(&database, UNREADABLE, "k"));
     let id = stuck.id;
@@ -129,13 +129,17 @@ async fn message_with_a_reason_to_wait_is_not_reported() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn message_that_waits_for_a_rare_poll_is_not_reported() {
+async fn rare_polls_neither_look_like_a_stall_nor_hide_one() {
     let database = database();
-    let rarely = |relay: &mut RelayConfig| relay.outbox.poll_interval = Duration::from_secs(60);
+    let rarely = |relay: &mut RelayConfig| relay.outbox.poll_interval = Duration::from_secs(600);
     let worker = start_with(line(&database, Weather::CALM), receiver(), rarely);
-    sleep(Duration::from_secs(130)).await;
+    sleep(Duration::from_secs(1_300)).await;
     database.commit(vec![keyed(&database, "a.x", "k")]);
     assert_eq!(stalled_within(20, &worker, || {}).await, None);
-    assert!(database.lock().rows.values().all(|row| row.state == State::Pending), "it did not wait");
+    assert!(database.lock().rows.values().all(|row| row.state == State::Sent), "it waits for the next poll");
+    let stuck = keyed(&database, UNREADABLE, "k");
+    let id = stuck.id;
+    database.commit(vec![stuck]);
+    assert_eq!(stalled_within(20, &worker, || {}).await, Some(id));
     worker.abort();
 }

@@ -1,9 +1,12 @@
 //! Watches the inbox lanes of this worker. Rows are forwarded oldest first, so the oldest one must not stay the same.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use queuebox_core::{Uuid, message::Consumption, ports::Store};
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
 
 use super::{LOOK_EVERY, OVERDUE_US, Streak, is_current, ticks};
 use crate::{
@@ -12,7 +15,8 @@ use crate::{
 };
 
 pub(in crate::worker) struct ForwardWatchdog {
-    pub poll_interval: Duration,
+    /// Makes forwarding poll.
+    pub wake: Arc<Notify>,
     pub store: Arc<dyn Store>,
     pub holding: watch::Receiver<Option<InboxAssignment>>,
     pub health: watch::Receiver<RelayHealth>,
@@ -29,7 +33,10 @@ impl ForwardWatchdog {
             let oldest = self.oldest_due().await;
             let is_same = std::mem::replace(&mut last, oldest) == oldest;
             streak = oldest.map(|_| Streak::after(streak.filter(|_| is_same)));
-            let stall = streak.filter(|streak| streak.is_stall(self.poll_interval));
+            if streak.is_some_and(Streak::needs_poll) {
+                self.wake.notify_one();
+            }
+            let stall = streak.filter(|streak| streak.is_stall());
             self.stalled_since.send_replace(stall.map(|streak| streak.since));
         }
     }

@@ -4,18 +4,23 @@
 //! - whether a row is the first of its key, so the database is asked for that;
 //! - whether earlier rows have their turn, so a row is stuck only while nothing moves to its destination.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use queuebox_core::{
     message::Position,
     ports::outbox::{KeyQueue, Read},
 };
+use tokio::time::Instant;
 
 use super::{OutboxStall, OutboxWatchdog, Seen, Unmoved, compare, unmoved};
 use crate::outbox::DueRow;
 
 /// A window ends before it needs the first row of more keys.
 const KEYS_MAX: usize = 500;
+
+/// One look moves the window on this often, and for this long: the database has deliveries to do as well.
+const WINDOWS_MAX: usize = 20;
+const MOVES_FOR: Duration = Duration::from_millis(400);
 
 pub(super) struct Window {
     after: Position,
@@ -32,6 +37,19 @@ impl Window {
 impl OutboxWatchdog {
     /// Also returns the window of the next look. `None` after the end of the table.
     pub(super) async fn look_further(&self, mut window: Window) -> (Option<OutboxStall>, Option<Window>) {
+        let (began, mut windows) = (Instant::now(), 1);
+        loop {
+            let after = window.after;
+            match self.look_through(window).await {
+                (None, Some(next)) if next.after != after && windows < WINDOWS_MAX && began.elapsed() < MOVES_FOR => {
+                    (window, windows) = (next, windows + 1);
+                }
+                found => return found,
+            }
+        }
+    }
+
+    async fn look_through(&self, mut window: Window) -> (Option<OutboxStall>, Option<Window>) {
         let Some((mut due, more_after)) = self.due_rows(window.after).await else {
             return (None, Some(Window::new(window.after)));
         };
@@ -51,7 +69,7 @@ impl OutboxWatchdog {
     async fn due_rows(&self, after: Position) -> Option<(Vec<DueRow>, Option<Position>)> {
         let (rows, mut more_after) = self.scan(after, |_| false).await?;
         let mut due = self.inspect(rows).await;
-        let fans_out = self.relay.routes.iter().any(|route| route.destinations.len() > 1);
+        let fans_out = self.relay.routes_in_database();
         let queue_of = |due: &DueRow| {
             let key = due.row.key.as_deref().filter(|_| due.could_start)?.into();
             let destination = self.destination_of(due).filter(|_| fans_out).map(|name| name.as_str().into());
