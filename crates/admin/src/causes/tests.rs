@@ -68,7 +68,7 @@ async fn failing_database_explains_all_stalls() {
 #[tokio::test]
 async fn hazard_is_named_and_is_unhealthy_only_if_it_blocks() {
     fn hazard(kind: HazardKind, is_blocking: bool) -> Vec<Hazard> {
-        vec![Hazard { kind, detail: "found; fix it".to_owned(), is_blocking }]
+        vec![Hazard { kind, detail: "found".to_owned(), fix: "fix it".to_owned(), is_blocking }]
     }
     let (status, down) = seen(|state| state.hazards = hazard(HazardKind::RowsHidden, true)).await;
     assert_eq!((kinds(&status), down), (vec![CauseKind::RowsHidden], vec!["outbox-poller".to_owned()]));

@@ -18,7 +18,7 @@ pub(super) fn hazard(hazard: &Hazard) -> Cause {
         HazardKind::OtherTables => (CauseKind::OtherTables, "Second set of tables found"),
         HazardKind::SequenceBehind => (CauseKind::SequenceBehind, "Counter behind waiting messages"),
     };
-    let cause = Cause::new(kind, what, &hazard.detail);
+    let cause = Cause::new(kind, what, format!("{}; {}", hazard.detail, hazard.fix));
     if hazard.is_blocking { cause.down(&["outbox-poller"]) } else { cause.counted() }
 }
 

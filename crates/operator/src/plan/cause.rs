@@ -44,12 +44,12 @@ pub fn describe(problem: &Problem) -> String {
 /// What a worker reports about its database. If the login is refused, this names the Secret to check.
 pub fn of_status(status: &WorkerStatus, relay: Option<&Relay>) -> Option<String> {
     let said = status.database.failing.as_deref()?;
-    Some(refused_login(relay).filter(|_| status.is_login_refused()).unwrap_or_else(|| first_clause(said)))
+    Some(refused_login(relay).filter(|_| status.is_login_refused()).unwrap_or_else(|| said.to_owned()))
 }
 
 /// The same for the last log line of a worker that has ended, which has no status any more.
 pub fn of_database(said: &str, relay: Option<&Relay>) -> String {
-    refused_login(relay).filter(|_| mentions_refused_login(said)).unwrap_or_else(|| first_clause(said))
+    refused_login(relay).filter(|_| mentions_refused_login(said)).unwrap_or_else(|| said.to_owned())
 }
 
 fn refused_login(relay: Option<&Relay>) -> Option<String> {
@@ -67,6 +67,12 @@ fn refused_login(relay: Option<&Relay>) -> Option<String> {
         DatabaseLogin::Parts { username, .. } => {
             format!("database refuses user {username}: set spec.database.{kind}.passwordFrom")
         }
+        DatabaseLogin::AwsIam { username, .. } => {
+            format!(
+                "database refuses user {}: check that the IAM policy allows rds-db:connect",
+                readable(&username.to_string())
+            )
+        }
         DatabaseLogin::Url(url) => format!("database refuses the login: check {}", place(url)),
     })
 }
@@ -79,11 +85,6 @@ fn place(reference: &Reference) -> String {
 /// The same for a reference that a worker named.
 pub fn readable(reference: &str) -> String {
     reference.replace("secretKeyRef ", "Secret ").replace("configMapKeyRef ", "ConfigMap ")
-}
-
-/// Removes the advice that follows the cause after a semicolon, since it is meant for logs.
-pub fn first_clause(text: &str) -> String {
-    text.split("; ").next().unwrap_or_default().trim().to_owned()
 }
 
 /// The last message of a worker, from the end of its log. The kubelet keeps it as the termination message.

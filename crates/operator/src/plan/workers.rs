@@ -159,12 +159,14 @@ impl RelayView<'_> {
     pub fn why_standing_by(&self, relays: &BTreeMap<String, String>, cluster: &str, now: Timestamp) -> Option<Cause> {
         let mut statuses = self.fresh(now).map(|sample| &sample.status);
         let status = statuses.next().filter(|_| statuses.all(|it| it.stand_by.is_some()))?;
-        let said = cause::first_clause(status.stand_by.as_deref()?);
+        let said = status.stand_by.as_deref()?;
         let Some(owner) = status.other_relay() else { return Some(Cause::new(reason::TABLES_IN_USE, said)) };
         if let Some(relay) = relays.get(&owner.uid) {
             let message = format!("Relay {relay} already uses the tables of this database: give each Relay its own");
             return Some(Cause::new(reason::TABLES_IN_USE, message));
         }
+        let of_cluster = owner.cluster.as_ref().map(|name| format!(" of cluster {name}")).unwrap_or_default();
+        let said = format!("Relay {}{of_cluster} works these tables", owner.name);
         Some(match owner.cluster {
             Some(other) if other != cluster => Cause::new(reason::STANDING_BY, format!("standing by: {said}")),
             Some(_) => Cause::new(reason::TABLES_IN_USE, said),

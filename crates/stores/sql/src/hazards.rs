@@ -4,9 +4,6 @@ use queuebox_core::ports::schema::{Finding, Hazard, HazardKind};
 
 use crate::findings::{failure, warning};
 
-/// Separates what was found from what to do.
-const THEN: &str = "; ";
-
 /// The counter is raised this far beyond the highest waiting number. Applications draw numbers at the same time, and
 /// it must never be set back.
 pub const SEQUENCE_MARGIN: i64 = 1000;
@@ -17,7 +14,7 @@ pub const SEQUENCE_RAISED: &str = "raised the counter of the outbox, which was b
 
 /// What was found, and what to do.
 pub fn hazard(kind: HazardKind, is_blocking: bool, found: &str, fix: &str) -> Hazard {
-    Hazard { kind, detail: format!("{found}{THEN}{fix}"), is_blocking }
+    Hazard { kind, detail: found.to_owned(), fix: fix.to_owned(), is_blocking }
 }
 
 /// New messages get lower numbers than waiting ones. `statement` raises the counter.
@@ -45,6 +42,6 @@ pub fn finding(hazard: &Hazard) -> Finding {
         HazardKind::OtherTables => "other tables",
         HazardKind::SequenceBehind => "sequence",
     };
-    let (found, fix) = hazard.detail.split_once(THEN).unwrap_or((&hazard.detail, ""));
+    let (found, fix) = (&hazard.detail, &hazard.fix);
     if hazard.is_blocking { failure(check, found.to_owned(), fix) } else { warning(check, found, fix) }
 }

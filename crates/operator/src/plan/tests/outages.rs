@@ -55,7 +55,7 @@ fn a_database_that_is_down_stops_delivering_after_twenty_seconds() {
     let plan = failing(&mut observed, why, 21.0, 22);
     assert_eq!(condition(&observed.relays[0], "Delivering"), ("False", "DatabaseUnavailable"));
     assert_eq!(condition(&observed.destinations[0], "Delivering"), ("False", "DatabaseUnavailable"));
-    assert_eq!(summary(&observed), "PostgreSQL at db:5432/shop: Connection refused");
+    assert_eq!(summary(&observed), why);
     assert!(plan.events.iter().any(|it| it.is_warning && it.reason == "DatabaseUnavailable"));
     // The last count is outdated.
     failing(&mut observed, why, 310.0, 311);
@@ -92,7 +92,7 @@ fn a_database_that_cannot_be_reached_at_first_is_named() {
     say(&mut observed, json!({"readiness": "Starting", "database": {"failing": why}}), at(1));
     step(&mut observed, &mut memory, at(1));
     assert_eq!(condition(&observed.relays[0], "Ready"), ("False", "DatabaseUnavailable"));
-    assert_eq!(summary(&observed), "PostgreSQL at db:5432/shop: Connection refused");
+    assert_eq!(summary(&observed), why);
     // A wrong password ends the worker. Its last message is in the status of its pod.
     crash(&mut observed, "Error", REFUSED);
     observed.samples.clear();
@@ -183,6 +183,7 @@ fn stand_by_and_refused_login_are_read_from_fields_not_words() {
     say(&mut observed, status, at(5));
     step(&mut observed, &mut memory, at(5));
     assert_eq!(condition(&observed.relays[0], "Delivering"), ("False", "StandingBy"));
+    assert_eq!(summary(&observed), "standing by: Relay team/shop of cluster east works these tables");
     let database = json!({"failing": "in other words", "failingForSeconds": 60.0, "loginRefused": true});
     say(&mut observed, json!({"readiness": "Ready", "database": database}), at(6));
     step(&mut observed, &mut memory, at(6));

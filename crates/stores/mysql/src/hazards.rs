@@ -1,0 +1,54 @@
+//! What hides messages although every statement succeeds: an outbox in another database of the server.
+//!
+//! The other hazards don't exist here. The servers have no row-level security, the start refuses a view because it has
+//! no unique index, and InnoDB keeps `AUTO_INCREMENT` above the rows.
+
+use queuebox_core::ports::schema::Hazard;
+use queuebox_sql::{hazards::unserved_outbox, names::is_schema_name};
+
+use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
+
+/// Other databases in which this user was given a right. An administrator sees those of all applications, and asking
+/// the catalog for each of their tables is slow. A grant is a pattern, in which `_` may be escaped.
+const GRANTED: &str = "
+SELECT DISTINCT REPLACE(p.name, CHAR(92 USING ascii), '')
+  FROM (SELECT grantee, table_schema AS name FROM information_schema.schema_privileges
+        UNION ALL SELECT grantee, table_schema FROM information_schema.table_privileges) p
+ WHERE REPLACE(p.grantee, CHAR(39 USING ascii), '') = CURRENT_USER() ORDER BY 1 LIMIT 10";
+
+const IS_UNSERVED: &str = "
+SELECT 1 FROM {outbox} o WHERE o.{o.state} = 'pending' AND o.{o.sequence} IS NOT NULL
+   AND NOT EXISTS (SELECT 1 FROM {worker} w WHERE w.lease_expires_at > UTC_TIMESTAMP(6)) --if workers
+ LIMIT 1";
+
+impl MysqlStore {
+    /// Not blocking: the other outbox may belong to a Relay that is stopped.
+    pub(crate) async fn unserved_outboxes(&self) -> Result<Vec<Hazard>, Error> {
+        let (own, mut found) = (&self.config.target.database, Vec::new());
+        for row in &self.rows_if_allowed(GRANTED).await?.unwrap_or_default() {
+            let database: String = RowReader::of(row).next()?;
+            if database.eq_ignore_ascii_case(own) || !is_schema_name(&database) {
+                continue;
+            }
+            let names = self.names.in_schema(&database);
+            let waiting = match self.rows_if_allowed(&names.render(IS_UNSERVED, &["workers"])).await? {
+                Some(rows) => rows,
+                None => self.rows_if_allowed(&names.render(IS_UNSERVED, &[])).await?.unwrap_or_default(),
+            };
+            if !waiting.is_empty() {
+                let table = |database: &str| format!("{database}.{}", self.names.outbox());
+                found.push(unserved_outbox(&table(&database), &table(own), "database.mysql.database", false));
+            }
+        }
+        Ok(found)
+    }
+
+    /// `None` if the server refuses: there is no such table, or this user may not read it.
+    pub(crate) async fn rows_if_allowed(&self, sql: &str) -> Result<Option<Vec<sqlx::mysql::MySqlRow>>, Error> {
+        match self.db.rows_once(sql, Args::new()).await {
+            Ok(rows) => Ok(Some(rows)),
+            Err(error) if error.code().is_some() && !error.ends_connection() => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
