@@ -247,12 +247,12 @@ async fn publishing_as_documented_on_mysql() {
     assert_eq!(requests[0].header("x-message-key"), "customer-7");
 
     // As Django and SQLAlchemy write a UUID.
-    server.sql(&name, &ours(&both_forms)).await;
     let insert =
         |id: &str| format!("INSERT INTO {name}.outbox (id, topic, payload) VALUES ('{id}', 'order.paid', '1')");
     application.execute(&insert("0f8fad5bd9cb469fa16570867728950e")).await;
     let requests = world.receiver.wait_for(2, PATIENCE).await;
     assert_eq!(requests[1].header("x-message-id"), "0f8fad5b-d9cb-469f-a165-70867728950e");
+    server.sql(&name, &ours(&both_forms)).await;
     for repeated_or_invalid in ["0f8fad5b-d9cb-469f-a165-70867728950e", "zf8fad5bd9cb469fa16570867728950e"] {
         assert!(application.try_execute(&insert(repeated_or_invalid)).await.is_err());
     }

@@ -74,8 +74,14 @@ fn prepare_mysql(version: &str, folder: &Path) -> Result<(Launch, State)> {
     let port = crate::free_port();
     args.extend(settings(&data, port));
     args.extend(["--mysqlx=0", "--sync-binlog=0"].map(String::from));
-    let launch =
-        Launch { program, args, env: Vec::new(), unprivileged: false, before: String::new(), stop: Signal::Term };
+    let launch = Launch {
+        program,
+        args,
+        env: vec![machine_zone()],
+        unprivileged: false,
+        before: String::new(),
+        stop: Signal::Term,
+    };
     Ok((launch, State { port, user: USER.into(), password: PASSWORD.into() }))
 }
 
@@ -98,7 +104,7 @@ fn prepare_mariadb(folder: &Path) -> Result<(Launch, State)> {
         program,
         args: [vec!["--no-defaults".to_owned(), format!("--init-file={}", users.display())], settings(&data, port)]
             .concat(),
-        env: vec![("TMPDIR".to_owned(), temporary)],
+        env: vec![("TMPDIR".to_owned(), temporary), machine_zone()],
         unprivileged: true,
         before: String::new(),
         stop: Signal::Term,
@@ -114,6 +120,11 @@ fn init_database(data: &Path, temporary: &str) -> Result<()> {
     words.extend(["--skip-name-resolve", "--innodb-flush-method=nosync"].map(String::from));
     let args: Vec<&str> = words[1..].iter().map(String::as_str).collect();
     run_env(&words[0], &args, &[("TMPDIR", temporary)]).map(drop).context("cannot create the system tables of MariaDB")
+}
+
+/// Some times of the catalog are in this zone, and not in that of the server or the session.
+fn machine_zone() -> (String, String) {
+    ("TZ".to_owned(), "EST5".to_owned())
 }
 
 fn user_sql() -> String {

@@ -31,9 +31,11 @@ const ZONE_OFFSET: &str = "
 SELECT COALESCE(MAX(ABS(TIMESTAMPDIFF(MINUTE, t.at, CONVERT_TZ(t.at, '+00:00', @@global.time_zone)))), 0)
   FROM (SELECT UTC_TIMESTAMP() AS at UNION ALL SELECT UTC_TIMESTAMP() + INTERVAL 6 MONTH) t";
 
-/// Needs the right PROCESS, which a worker does without.
+/// Needs the right PROCESS, which a worker does without. `trx_started` is in the zone of the server's machine, whatever
+/// zone the server or the session has.
 const OLDEST_TRANSACTION: &str = "
-SELECT COALESCE(MAX(TIMESTAMPDIFF(SECOND, t.trx_started, NOW())), 0) FROM information_schema.innodb_trx t";
+SELECT COALESCE(MAX(TIMESTAMPDIFF(SECOND, t.trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM'))), 0)
+  FROM information_schema.innodb_trx t";
 
 /// Each right by a statement that needs it. None of them is carried out.
 const RIGHTS: [(&str, &str); 4] = [
@@ -83,6 +85,8 @@ impl MysqlStore {
         if rights.level == "ok" {
             findings.push(self.examine_states().await?);
             findings.push(self.examine_plans().await?);
+            findings.extend(self.examine_id_check().await?);
+            findings.extend(self.unserved_outboxes().await?.iter().map(queuebox_sql::hazards::finding));
         }
         findings.push(rights);
         Ok(findings)

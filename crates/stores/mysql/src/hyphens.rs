@@ -3,12 +3,23 @@
 //! The worker that first reads such a row adds the hyphens in the table, so all other statements know one form only. A trigger would
 //! do it earlier, but with a binary log only an administrator may create one.
 //!
-//! The table's owner widens `ck_outbox_id` for them. No migration does, because the server copies a table to change a CHECK.
+//! The server copies a table to change a CHECK. So a migration widens `ck_outbox_id` only in a new outbox, and the owner in any other.
 
-use queuebox_core::{Uuid, message::DeadCode, ports::Fence};
-use queuebox_sql::unreadable::Broken;
+use queuebox_core::{
+    Uuid,
+    message::DeadCode,
+    ports::{Fence, schema::Finding},
+};
+use queuebox_sql::{findings::ok, unreadable::Broken};
 
 use crate::{MysqlStore, db::Args, error::Error, values::json};
+
+/// The check of ids, as tables of earlier releases have it.
+const STRICT_CHECK: &str = "
+SELECT 1 FROM information_schema.check_constraints c
+ WHERE c.constraint_schema = DATABASE() AND c.constraint_name = 'ck_outbox_id' AND c.check_clause NOT LIKE '%32%'";
+
+const BOTH_FORMS: &str = "CHECK (id REGEXP '^[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$|^[0-9A-Fa-f]{32}$')";
 
 /// Rows by their id as it is; the second element of the array is the id with hyphens.
 const ADD_HYPHENS: &str = "
@@ -36,6 +47,16 @@ fn both_forms(row: &Broken) -> Option<(String, Uuid)> {
 }
 
 impl MysqlStore {
+    /// No warning: most applications leave the id to the database.
+    pub(crate) async fn examine_id_check(&self) -> Result<Option<Finding>, Error> {
+        let is_strict = self.rows_if_allowed(STRICT_CHECK).await?.is_some_and(|rows| !rows.is_empty());
+        let detail = format!(
+            "the outbox refuses ids without hyphens. If your ORM writes them, upgrade all workers, and run this while \
+             inserts may wait: ALTER TABLE outbox DROP CONSTRAINT ck_outbox_id, ADD CONSTRAINT ck_outbox_id {BOTH_FORMS}"
+        );
+        Ok((is_strict && self.names.renamed().is_empty()).then(|| ok("ids", &detail)))
+    }
+
     /// Repairs the outbox rows of `broken` that only lack hyphens, and takes them out. Returns whether there were any.
     pub(crate) async fn add_hyphens(&self, fence: &Fence, broken: &mut Vec<Broken>) -> Result<bool, Error> {
         let ids: Vec<_> = broken.iter().filter_map(both_forms).collect();

@@ -127,6 +127,7 @@ struct Counter {
 impl PostgresStore {
     /// The hazards for a worker. It raises a counter that is behind, if its role may.
     pub(crate) async fn current_hazards(&self) -> Result<Vec<Hazard>, Error> {
+        self.look_for_inbox_triggers().await?;
         let mut found = self.hidden_rows().await?;
         found.extend(self.other_outboxes().await?.iter().filter_map(OtherOutbox::hazard));
         let counter = match self.counter_behind().await {
@@ -264,6 +265,7 @@ impl PostgresStore {
         .await;
         // A counter keeps its value all the same.
         tx.rollback().await;
+        self.db.keep_warm(tx);
         rows
     }
 }

@@ -15,12 +15,15 @@ mod error;
 mod hazards;
 mod history;
 mod inbox;
+mod inbox_triggers;
+mod insert;
 mod lanes;
 mod layout;
 mod outbox;
 mod pauses;
 mod place;
 mod plans;
+mod portable;
 mod positions;
 mod retention;
 mod row_reader;
@@ -55,6 +58,8 @@ pub struct PostgresStore {
     merging_keys: AtomicBool,
     /// `queuebox_pause` was there when it was last looked for.
     has_pause_table: AtomicBool,
+    /// The inbox had a trigger that runs after inserts when one was last looked for.
+    has_inbox_trigger: AtomicBool,
     /// `outbox.max_attempts` has a default, as the check at start found.
     has_attempts_default: AtomicBool,
     /// What the check at start found to grant rights on.
@@ -74,6 +79,7 @@ impl PostgresStore {
         Ok(Self {
             names,
             db: Db::new(config.clone()),
+            has_inbox_trigger: AtomicBool::new(false),
             merging_keys: AtomicBool::new(false),
             has_pause_table: AtomicBool::new(true),
             has_attempts_default: AtomicBool::new(false),

@@ -274,8 +274,8 @@ impl From<Misconfigured> for Fault {
 
 /// The insert of a received message had no effect, and no row has its key. Trying again is safe.
 pub fn insert_skipped() -> Fault {
-    let detail =
-        "the inbox did not store a message and reported no error; look for a trigger or rule that skips inserts";
+    let detail = "the inbox did not store a message and reported no error; look for a trigger or rule that skips inserts or \
+         deletes new rows";
     Fault::transient("insert_skipped", detail)
 }
 

@@ -56,9 +56,12 @@ async fn run_patiently(conn: &mut Conn, statement: &str) -> Result<(), Error> {
     }
 }
 
+/// The word for statements that are too slow for an outbox with rows.
+const NEW_OUTBOX: &str = "new_outbox";
+
 /// The statements for an empty database.
 pub fn creation_statements(names: &Names, is_mariadb: bool) -> Vec<String> {
-    rendered(names, &CATALOG.creation(HISTORY_TABLE), if is_mariadb { &["mariadb"] } else { &[] })
+    rendered(names, &CATALOG.creation(HISTORY_TABLE), if is_mariadb { &["mariadb", NEW_OUTBOX] } else { &[NEW_OUTBOX] })
 }
 
 fn rendered(names: &Names, templates: &[String], words: &[&str]) -> Vec<String> {
@@ -72,7 +75,7 @@ impl MysqlStore {
         self.prepare().await?;
         let mut conn = self.migrators_lock().await?;
         let plan = self.plan(options).await?;
-        for statement in self.statements_of_plan(&plan) {
+        for statement in self.statements_of_plan(&plan).await? {
             run_patiently(&mut conn, &statement).await?;
         }
         Ok(plan.finish())
@@ -120,10 +123,14 @@ impl MysqlStore {
     pub(super) async fn statements_to_migrate(&self, options: MigrateOptions) -> Result<Vec<String>, Error> {
         refuse_renamed(&self.names)?;
         self.prepare().await?;
-        Ok(self.statements_of_plan(&self.plan(options).await?))
+        self.statements_of_plan(&self.plan(options).await?).await
     }
 
-    fn statements_of_plan(&self, plan: &Plan) -> Vec<String> {
-        rendered(&self.names, &plan.statements(HISTORY_TABLE), &self.words())
+    async fn statements_of_plan(&self, plan: &Plan) -> Result<Vec<String>, Error> {
+        let mut words = self.words();
+        if !plan.steps.is_empty() && !self.look().await?.has("outbox") {
+            words.push(NEW_OUTBOX);
+        }
+        Ok(rendered(&self.names, &plan.statements(HISTORY_TABLE), &words))
     }
 }

@@ -12,11 +12,6 @@ fn insert(id: Uuid, key: &str) -> String {
 
 async fn an_id_without_hyphens_keeps_its_value_and_its_place(server: MySql) {
     let w = world(server).await;
-    w.h.execute(
-        "ALTER TABLE outbox DROP CONSTRAINT ck_outbox_id, ADD CONSTRAINT ck_outbox_id
-         CHECK (id REGEXP '^[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$|^[0-9A-Fa-f]{32}$')",
-    )
-    .await;
     let fence = w.owner().await;
     let (first, keyless) = (Uuid::new_v4(), Uuid::new_v4());
     w.h.execute(&insert(first, "'k'")).await;
@@ -51,7 +46,32 @@ async fn an_index_with_the_right_name_and_wrong_columns_is_named(server: MySql) 
     );
 }
 
+async fn doctor_says_how_an_earlier_table_accepts_ids_without_hyphens(server: MySql) {
+    let w = world(server).await;
+    let ids = async || w.store.examine().await.unwrap().into_iter().find(|it| it.check == "ids");
+    w.h.execute(
+        "ALTER TABLE outbox DROP CONSTRAINT ck_outbox_id, ADD CONSTRAINT ck_outbox_id
+         CHECK (id REGEXP '^[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$')",
+    )
+    .await;
+    w.h.execute(ids().await.unwrap().detail.split_once(": ").unwrap().1).await;
+    w.h.execute(&insert(Uuid::new_v4(), "NULL")).await;
+    assert_eq!(ids().await, None);
+}
+
+/// The machine of the test's servers is five hours behind UTC.
+async fn a_young_transaction_is_not_old_in_another_zone(server: MySql) {
+    let w = world(server).await;
+    let mut open = w.h.begin().await;
+    open.execute(&insert(Uuid::new_v4(), "NULL")).await;
+    let found = w.store.examine().await.unwrap().into_iter().find(|it| it.check == "transactions").unwrap();
+    assert_eq!(found.level, "ok", "{found:?}");
+    open.commit().await;
+}
+
 on_both!(
-    shared: an_id_without_hyphens_keeps_its_value_and_its_place,
+    shared: doctor_says_how_an_earlier_table_accepts_ids_without_hyphens,
+    a_young_transaction_is_not_old_in_another_zone,
+    an_id_without_hyphens_keeps_its_value_and_its_place,
     an_index_with_the_right_name_and_wrong_columns_is_named,
 );

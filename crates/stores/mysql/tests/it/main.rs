@@ -4,6 +4,7 @@
 
 mod applications;
 mod harness;
+mod hazards;
 mod logins;
 mod own_tables;
 mod plans;

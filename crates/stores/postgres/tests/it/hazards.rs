@@ -3,7 +3,10 @@
 use queuebox_conformance::store::{Setup, StoreHarness};
 use queuebox_core::{
     Secret,
-    ports::schema::{Finding, HazardKind, MigrateOptions, Purpose, Schema},
+    ports::{
+        Admitted, Inbox,
+        schema::{Finding, HazardKind, MigrateOptions, Purpose, Schema},
+    },
 };
 use queuebox_postgres::{PostgresConfig, PostgresStore};
 use queuebox_testkit::{PoolMode, eventually, pgbouncer};
@@ -186,4 +189,22 @@ async fn a_cloned_outbox_that_the_worker_may_not_read_is_named() {
         eventually("the statistics", std::time::Duration::from_secs(30), async || hazards(&store).await.pop()).await;
     assert_eq!(found, (HazardKind::OtherTables, false));
     drop_role(&h, store).await;
+}
+
+#[tokio::test]
+async fn a_message_that_a_trigger_deletes_is_not_confirmed() {
+    let h = PostgresHarness::start(Setup::default()).await;
+    let store = h.open();
+    store.check().await.unwrap();
+    h.execute(
+        "CREATE FUNCTION swallow() RETURNS trigger LANGUAGE plpgsql AS
+             $$ BEGIN DELETE FROM inbox WHERE idempotency_key = 'b'; RETURN NULL; END $$;
+         CREATE TRIGGER swallow AFTER INSERT ON inbox FOR EACH ROW EXECUTE FUNCTION swallow()",
+    )
+    .await;
+    assert_eq!(hazards(&store).await, []);
+    let batch = ["a", "b"].map(|key| queuebox_conformance::store::inbox::message("s", key));
+    let skipped = Admitted::Refused(queuebox_sql::errors::insert_skipped());
+    assert_eq!(store.admit(&batch).await.unwrap(), [Admitted::New(batch[0].id), skipped.clone()]);
+    assert_eq!(store.admit(&batch).await.unwrap(), [Admitted::Duplicate, skipped]);
 }

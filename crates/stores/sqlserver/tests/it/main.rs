@@ -8,6 +8,7 @@ mod locks;
 mod mock;
 mod own_tables;
 mod server;
+mod takeover;
 mod tls;
 mod version_11;
 

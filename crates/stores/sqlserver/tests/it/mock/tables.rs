@@ -255,7 +255,7 @@ async fn a_policy_and_a_second_outbox_are_named_and_the_sequence_is_raised() {
         assert!(hazards[0].detail.contains("policy tenants on outbox"), "{hazards:?}");
         assert!(hazards[1].detail.starts_with("messages wait in [copy].[outbox]"), "{hazards:?}");
         assert_eq!(mock.requests("sp_sequence_get_range")[0].parameters, ["1499"]);
-        assert_eq!(hazards.get(2).map(|it| it.detail.ends_with("RESTART WITH 1500")), (!may_raise).then_some(true));
+        assert_eq!(hazards.get(2).map(|it| it.fix.ends_with("RESTART WITH 1500")), (!may_raise).then_some(true));
     }
 }
 
