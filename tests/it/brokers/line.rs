@@ -197,6 +197,14 @@ impl Line {
         }
     }
 
+    /// Deletes the records before `offset`, as retention does (Kafka).
+    pub async fn delete_before(&self, offset: i64) {
+        let admin: AdminClient<DefaultClientContext> = self.broker.kafka_config().create().unwrap();
+        let mut before = TopicPartitionList::new();
+        before.add_partition_offset(&self.name, 0, Offset::Offset(offset)).unwrap();
+        admin.delete_records(&before, &AdminOptions::new()).await.unwrap();
+    }
+
     /// Puts messages in, in order; all are with the broker when it returns.
     pub async fn publish(&self, messages: &[Message]) {
         self.try_publish(messages).await.unwrap();

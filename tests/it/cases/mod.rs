@@ -5,6 +5,7 @@ mod database_away;
 mod database_passwords;
 mod failover;
 mod idle_in_transaction;
+mod lagging_replica;
 mod numbers;
 mod pooler_of_two;
 mod secrets_in_errors;

@@ -37,6 +37,24 @@ async fn a_rabbitmq_stream_is_read_on_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kafka_with_latest_skips_no_record_after_its_offset_was_deleted() {
+    let line = Broker::shared(BrokerKind::Kafka).await.line().await;
+    let world = World::on(Kind::mysql_or(Kind::Sqlite)).await.source("events", line.as_source());
+    let world = world.source("events", json!({ "consumption": "pull" }));
+    line.publish(&numbered(0..3)).await;
+    let worker = world.start().await;
+    line.all_acknowledged().await;
+    worker.process.terminate(PATIENCE).await;
+    line.publish(&numbered(3..10)).await;
+    line.delete_before(5).await;
+    let world = world.source("events", json!({ "kafka": { "autoOffsetReset": "latest" } }));
+    let worker = world.start().await;
+    world.db.wait_states("inbox", &[("pending", 8)]).await;
+    worker.process.wait_output("messages may be missing", PATIENCE).await;
+    world.finish().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_worker_with_a_locked_inbox_uses_up_no_deliveries() {
     let broker = Broker::shared(BrokerKind::RabbitMq).await;
     let line = broker.line().await;

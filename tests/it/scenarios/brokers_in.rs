@@ -57,23 +57,22 @@ async fn broker_repeat_is_one_row(kind: BrokerKind) {
 
 on_every_broker!(broker_message_is_stored, broker_repeat_is_one_row);
 
+fn events_of_one_order() -> [Message; 2] {
+    ["created", "paid"].map(|status| Message::new(json!({ "id": 7, "status": status }).to_string()))
+}
+
 async fn events_with_the_same_default_key_are_both_kept(kind: BrokerKind) {
-    let broker = Broker::shared(kind).await;
-    let (line, own_ids) = (broker.line().await, broker.line().await);
+    let line = Broker::shared(kind).await.line().await;
     let world = World::on(Kind::mysql_or(Kind::Postgres))
         .await
         .source("events", line.as_source())
-        .source("events", json!({ "idempotencyKeyPath": null }))
-        .source("own-ids", own_ids.as_source())
-        .source("own-ids", json!({ "idempotencyKeyPath": [], "consumption": "pull" }));
+        .source("events", json!({ "idempotencyKeyPath": null }));
     let worker = world.start().await;
-    assert!(worker.process.output().contains("defaults to $.id"), "{}", worker.process.output());
-    let [created, paid] =
-        ["created", "paid"].map(|status| Message::new(json!({ "id": 7, "status": status }).to_string()));
-    own_ids.publish(&[created.clone(), paid.clone()]).await;
+    let [created, paid] = events_of_one_order();
     line.publish(&[created.clone(), paid.clone(), paid, created]).await;
+    world.db.wait_states("inbox", &[("processed", 1), ("dead", 1)]).await;
     worker.wait_metric("queuebox_inbox_messages_total", &[("status", "duplicate")], |n| n == 2.0).await;
-    world.db.wait_states("inbox", &[("processed", 1), ("dead", 1), ("pending", 2)]).await;
+    assert!(worker.process.output().contains("defaults to $.id"), "{}", worker.process.output());
     let moved = worker.admin("/admin/inbox/requeue", json!({ "code": "key_conflict" })).await;
     assert_eq!(moved.json()["moved"], 1, "{moved:?}");
     world.receiver.wait_for(2, PATIENCE).await;
@@ -84,7 +83,16 @@ async fn events_with_the_same_default_key_are_both_kept(kind: BrokerKind) {
     world.finish().await;
 }
 
-on_every_broker!(events_with_the_same_default_key_are_both_kept);
+async fn no_key_path_leaves_the_id_in_the_body_alone(kind: BrokerKind) {
+    let line = Broker::shared(kind).await.line().await;
+    let world = quiet(Kind::mysql_or(Kind::Sqlite), &line).await.source("events", json!({ "idempotencyKeyPath": [] }));
+    line.publish(&events_of_one_order()).await;
+    world.start().await;
+    world.db.wait_states("inbox", &[("pending", 2)]).await;
+    world.finish().await;
+}
+
+on_every_broker!(events_with_the_same_default_key_are_both_kept, no_key_path_leaves_the_id_in_the_body_alone);
 
 mod broker_acknowledges_after_commit {
     use super::*;
