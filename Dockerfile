@@ -17,7 +17,7 @@ COPY . .
 # Without the starter of servers for `queuebox bench`: in a container they are named.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo build --locked --release -p queuebox --no-default-features \
+    cargo build --locked --release -p queuebox --no-default-features --features aws \
     && install -D -m755 target/release/queuebox /out/queuebox
 
 FROM ${RUN_BASE}

@@ -57,7 +57,7 @@ jobs:
               macOS) OPENSSL_DIR=$(brew --prefix openssl@3) ;;
           esac
           export OPENSSL_LIB_DIR OPENSSL_INCLUDE_DIR OPENSSL_DIR
-          cargo build --locked --release -p queuebox --no-default-features --target ${{ matrix.target }}
+          cargo build --locked --release -p queuebox --no-default-features --features aws --target ${{ matrix.target }}
       - run: mkdir files && .ci/release archive ${{ matrix.target }} files
       - uses: actions/attest-build-provenance@v3
         with: {subject-path: "files/*.tar.gz"}

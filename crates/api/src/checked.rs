@@ -190,6 +190,19 @@ pub enum DatabaseLogin {
         /// Password.
         password: Option<Reference>,
     },
+    /// Part by part, with tokens of an AWS identity as the password.
+    AwsIam {
+        /// Host.
+        host: String,
+        /// Port.
+        port: u16,
+        /// Database.
+        database: String,
+        /// User.
+        username: Setting<String>,
+        /// Signs the tokens.
+        identity: crate::connectors::aws::AwsIdentity,
+    },
 }
 
 /// A value that stands in the manifest, or in a Secret.
@@ -243,16 +256,31 @@ pub struct Tls {
 }
 
 /// One of `spec.routes`.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Clone, PartialEq)]
 pub struct Route {
     /// Any of these.
     pub topics: Vec<Pattern>,
-    /// Names of Destinations; several = fan-out.
+    /// A JSONata condition, which compiles.
+    pub when: Option<String>,
+    /// Names of Destinations; several = fan-out, none = the route drops its messages.
     pub destinations: Vec<String>,
     /// Reshapes the payload first.
     pub transform: Option<Transform>,
     /// Wins over the destination's; carries its default for missing fields.
     pub routing_key: Option<Template>,
+}
+
+/// The hash of a configuration is taken from this text, so a route without a condition does not mention it.
+impl std::fmt::Debug for Route {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { topics, when, destinations, transform, routing_key } = self;
+        let mut route = f.debug_struct("Route");
+        route.field("topics", topics);
+        if let Some(when) = when {
+            route.field("when", when);
+        }
+        route.field("destinations", destinations).field("transform", transform).field("routing_key", routing_key).finish()
+    }
 }
 
 /// A transform; its expression compiles.
@@ -275,6 +303,8 @@ pub struct Outbox {
     pub on_sent: OnSent,
     /// Longest idle wait.
     pub poll_interval: Duration,
+    /// The manifest sets `pollInterval`.
+    pub has_poll_interval: bool,
     /// Rows per round trip.
     pub batch_size: u32,
     /// Unfinished publishes per worker.
@@ -329,6 +359,8 @@ pub struct Inbox {
 pub struct Forwarding {
     /// Longest idle wait.
     pub poll_interval: Duration,
+    /// The manifest sets `pollInterval`.
+    pub has_poll_interval: bool,
     /// Rows per round trip.
     pub batch_size: u32,
     /// Attempts of forwarded rows; `None` = `outbox.maxAttempts`.

@@ -96,6 +96,14 @@
 - {name: kafka login over TLS, kind: Destination, decides: accept, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: PLAIN, username: u, passwordFrom: {secretKeyRef: {name: s, key: k}}}}}}
 - {name: kafka login without a password, kind: Destination, decides: cel, spec: {kafka: {bootstrapServers: "k:9092", topic: t, sasl: {mechanism: PLAIN, username: u}}}}
 - {name: kafka login with a token, kind: Destination, decides: accept, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: OAUTHBEARER, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}}
+- {name: kafka login with an AWS identity, kind: Destination, decides: accept, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: OAUTHBEARER, awsIam: {region: eu-west-1}}}}}
+- {name: kafka login with an AWS identity and a token, kind: Destination, decides: cel, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: OAUTHBEARER, awsIam: {region: eu-west-1}, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}}
+- {name: sqs destination, kind: Destination, decides: accept, spec: {sqs: {queueUrl: "http://127.0.0.1:1/1/q.fifo", region: eu-west-1}}}
+- {name: sns destination, kind: Destination, decides: accept, spec: {sns: {topicArn: "arn:aws:sns:eu-west-1:1:t", endpoint: "http://127.0.0.1:1"}}}
+- {name: sqs source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, sqs: {queueUrl: "http://127.0.0.1:1/1/q", region: eu-west-1, unwrapSns: true}}}
+- {name: database login with an AWS identity, kind: Relay, decides: accept, spec: {database: {postgres: {host: h, database: d, username: u, awsIam: {region: eu-west-1}}}}}
+- {name: database login with an AWS identity and a URL, kind: Relay, decides: cel, spec: {database: {mysql: {urlFrom: {secretKeyRef: {name: s, key: k}}, awsIam: {region: eu-west-1}}}}}
+- {name: SQL Server with an AWS identity, kind: Relay, decides: cel, spec: {database: {sqlserver: {host: h, database: d, username: u, awsIam: {region: eu-west-1}}}}}
 - {name: kafka login without a token, kind: Destination, decides: cel, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: OAUTHBEARER}}}}
 - {name: kafka login with a token and a user, kind: Destination, decides: cel, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: OAUTHBEARER, username: u, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}}
 - {name: tls without encryption, kind: Destination, decides: check, spec: {rabbitmq: {url: "amqp://mq/", exchange: e, tls: {caFrom: {secretKeyRef: {name: s, key: k}}}}}}

@@ -49,7 +49,8 @@ fn binding(destination: &checked::Destination) -> Binding {
     match destination.connector {
         DestinationConnector::Http(_) => Binding::Http,
         DestinationConnector::RabbitMq(_) => Binding::RabbitMq,
-        DestinationConnector::Kafka(_) => Binding::Kafka,
+        // AWS has no binding. Its events are structured, so only the name of their content type comes from here.
+        DestinationConnector::Kafka(_) | DestinationConnector::Sqs(_) | DestinationConnector::Sns(_) => Binding::Kafka,
         DestinationConnector::Nats(_) => Binding::Nats,
     }
 }

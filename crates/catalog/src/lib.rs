@@ -21,6 +21,7 @@ use queuebox_engine::{
     expression::{Bounds, Expression},
     forward,
     intake::AdmissionLimits,
+    outbox::condition::Condition,
     retention::TableRetention,
     transform::Transform,
     worker::WorkerConfig,
@@ -49,6 +50,11 @@ impl CatalogError {
     fn new(kind: &'static str, name: &str, reason: impl Into<String>) -> Self {
         Self { kind, name: name.to_owned(), reason: reason.into() }
     }
+}
+
+/// The objects of a Relay that this program cannot run, because it was built without a cargo feature.
+pub fn unsupported(relay: &checked::Relay) -> Vec<CatalogError> {
+    if cfg!(feature = "aws") { Vec::new() } else { connectors::without_aws::unsupported(relay) }
 }
 
 /// Builds everything of one Relay.
@@ -83,6 +89,8 @@ impl<'a> Catalog<'a> {
         for route in &relay.routes {
             routes.push(Route {
                 topics: route.topics.clone(),
+                when: (route.when.as_deref().map(Condition::compile).transpose())
+                    .map_err(|error| CatalogError::new("Relay", &relay.name, format!("routes.when: {error}")))?,
                 destinations: route.destinations.clone(),
                 transform: optional_transform(route.transform.as_ref(), "Relay", &relay.name)?.map(Arc::new),
                 routing_key: route.routing_key.clone().map(Arc::new),
@@ -115,6 +123,7 @@ impl<'a> Catalog<'a> {
             self.relay.sources.iter().filter_map(|source| Some((source.name.clone(), source.topic.clone()?))).collect();
         forward::RelayConfig {
             poll_interval: inbox.poll_interval,
+            may_rest: !inbox.has_poll_interval && self.relay.sources.iter().all(|it| it.initial_delay.is_zero()),
             batch_size: inbox.batch_size,
             max_crashes: self.relay.inbox.max_crashes,
             topics,
@@ -133,6 +142,7 @@ impl<'a> Catalog<'a> {
 fn outbox(outbox: &checked::Outbox) -> OutboxConfig {
     OutboxConfig {
         poll_interval: outbox.poll_interval,
+        may_rest: !outbox.has_poll_interval,
         batch_size: outbox.batch_size,
         max_in_flight: outbox.max_in_flight,
         max_in_flight_bytes: outbox.max_in_flight_bytes,

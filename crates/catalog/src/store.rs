@@ -16,6 +16,7 @@ use queuebox_sqlite::SqliteConfig;
 use queuebox_sqlserver::{SqlServerConfig, SqlServerStore};
 
 use crate::{
+    connectors::aws,
     earlier_place, libpq_variables,
     secret::{optional, secret},
 };
@@ -25,6 +26,8 @@ use crate::{
 pub struct Opened {
     /// The database.
     pub store: Arc<dyn Store>,
+    /// The same, for new messages.
+    pub outbox: Arc<dyn queuebox_core::ports::insert::Insert>,
     /// LISTEN: `None` = not used, else whether it stands, or why not (contract 5.5).
     pub capture: Arc<dyn Fn() -> Option<Result<(), String>> + Send + Sync>,
     /// What is odd about the database URL or the environment. It has been logged.
@@ -60,7 +63,7 @@ pub fn connection_string_problem(relay: &checked::Relay, secrets: &Arc<dyn Secre
     };
     let has_value = |server: &checked::Server| match &server.login {
         checked::DatabaseLogin::Url(reference) => secrets.resolve(reference).is_ok(),
-        checked::DatabaseLogin::Parts { .. } => true,
+        checked::DatabaseLogin::Parts { .. } | checked::DatabaseLogin::AwsIam { .. } => true,
     };
     let is_read = has_value(server) && relay.wake_up.connection.iter().all(has_value);
     (is_read && fault.code == "url_from").then_some(fault.detail)
@@ -93,10 +96,14 @@ async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Resu
                 forwarded_attempts: forwarded_attempts(relay),
             };
             let store = Arc::new(queuebox_sqlite::open(config).await?);
-            Ok(Opened { store, capture: Arc::new(|| None), warnings })
+            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
         }
         checked::DatabaseServer::Postgres(server) => {
             let mut config = postgres(relay, server, secrets)?;
+            set_aws_password(&mut config.target, server).await?;
+            if let (WakeUp::Auto(Some(target)), Some(direct)) = (&mut config.wake_up, &relay.wake_up.connection) {
+                set_aws_password(target, direct).await?;
+            }
             warnings.extend(libpq_variables::warnings(&config.target, |name| std::env::var(name).ok()));
             if move_to_tables!(config, config.schema.as_deref(), &mut warnings)
                 && let (WakeUp::Auto(Some(target)), Some(direct)) = (&mut config.wake_up, &relay.wake_up.connection)
@@ -111,26 +118,34 @@ async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Resu
                 WakeState::Listening => Some(Ok(())),
                 WakeState::Down(why) => Some(Err(why)),
             });
-            Ok(Opened { store, capture, warnings })
+            Ok(Opened { outbox: store.clone(), store, capture, warnings })
         }
         checked::DatabaseServer::Mysql(server) => {
             let mut config = mysql(relay, server, secrets)?;
+            set_aws_password(&mut config.target, server).await?;
             move_to_tables!(config, None, &mut warnings);
             if config.names_a_schema {
                 let database = &config.target.database;
                 warnings.push(format!("the database URL names a schema, but MySQL has only databases: using {database}. Remove the parameter"));
             }
             let store = Arc::new(MysqlStore::open(config)?);
-            Ok(Opened { store, capture: Arc::new(|| None), warnings })
+            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
         }
         checked::DatabaseServer::SqlServer(server) => {
             let mut config = sqlserver(relay, server, secrets)?;
             move_to_tables!(config, config.schema.as_deref(), &mut warnings);
             let store = Arc::new(SqlServerStore::open(config)?);
-            Ok(Opened { store, capture: Arc::new(|| None), warnings })
+            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
         }
         other => Err(Fault::misconfigured("database_kind", format!("this release does not support {}", other.kind()))),
     }
+}
+
+async fn set_aws_password(target: &mut Target, server: &checked::Server) -> Result<(), Fault> {
+    if let checked::DatabaseLogin::AwsIam { identity, .. } = &server.login {
+        target.password = Some(Box::pin(aws::database_password(identity, target)).await?);
+    }
+    Ok(())
 }
 
 fn deletes(relay: &checked::Relay) -> bool {
@@ -249,25 +264,31 @@ fn url_fault(kind: &str, error: &UrlError) -> Fault {
 }
 
 fn target(login: &checked::DatabaseLogin, secrets: &Arc<dyn SecretResolver>) -> Result<Target, Fault> {
-    let checked::DatabaseLogin::Parts { host, port, database, username, password } = login else {
-        return Err(Fault::misconfigured("url_from", "a URL has no parts"));
+    let (host, port, database, username, password) = match login {
+        checked::DatabaseLogin::Parts { host, port, database, username, password } => {
+            (read(host, secrets)?, read(port, secrets)?, read(database, secrets)?, username, password.as_ref())
+        }
+        checked::DatabaseLogin::AwsIam { host, port, database, username, .. } => {
+            (host.clone(), *port, database.clone(), username, None)
+        }
+        checked::DatabaseLogin::Url(_) => return Err(Fault::misconfigured("url_from", "a URL has no parts")),
     };
     Ok(Target {
-        host: read(host, secrets)?,
-        port: read(port, secrets)?,
-        database: read(database, secrets)?,
+        host,
+        port,
+        database,
         username: match username {
             checked::Setting::Value(username) => Secret::fixed(username.as_str()),
             checked::Setting::From(reference) => secret(reference, secrets),
         },
-        password: optional(password.as_ref(), secrets),
+        password: optional(password, secrets),
         tls: Tls::default(),
     })
 }
 
 /// What the manifest says of TLS; the rest is as the URL says.
 fn set_tls(tls: &mut Tls, server: &checked::Server, secrets: &Arc<dyn SecretResolver>) -> Result<(), Fault> {
-    if server.tls.has_mode || matches!(server.login, checked::DatabaseLogin::Parts { .. }) {
+    if server.tls.has_mode || !matches!(server.login, checked::DatabaseLogin::Url(_)) {
         tls.mode = match server.tls.mode {
             TlsMode::Disable if tls.is_demanded => {
                 let detail = "the database URL demands TLS, but tls.mode is Disable; remove one of them";

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use anyhow::bail;
 use clap::Args;
+use queuebox_admin::replay::candidates;
 use queuebox_api::{Problem, Problems, Report, SecretResolver, Target, check, checked::Relay};
+use queuebox_engine::outbox::condition::{Condition, Subject, first_match};
 use serde_json::{Value, json};
 
 use crate::{
-    manifests::{self, Given},
+    manifests::{self, Given, WrongUsage},
     output::{Output, print_json},
+    sample::Sample,
 };
 
 /// `queuebox check`.
@@ -22,9 +25,13 @@ pub struct Options {
     #[arg(long)]
     cluster: bool,
 
-    /// Show which route and which destinations a message with this topic takes.
+    /// Show which route and which destinations a message with this topic takes. The conditions of routes see
+    /// --payload, --key and --header.
     #[arg(long, value_name = "TOPIC")]
     explain: Option<String>,
+
+    #[command(flatten)]
+    sample: Sample,
 
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
@@ -35,7 +42,10 @@ pub struct Options {
 ///
 /// # Errors
 /// All problems.
-pub fn run(options: &Options) -> anyhow::Result<()> {
+pub async fn run(options: &Options) -> anyhow::Result<()> {
+    if options.sample.is_given() && options.explain.is_none() {
+        return Err(WrongUsage("--payload, --key and --header require --explain TOPIC".to_owned()).into());
+    }
     let manifests = manifests::read(&options.given)?;
     let target = if options.cluster { Target::Cluster } else { Target::Local };
     let mut report = check(&manifests, target);
@@ -46,6 +56,10 @@ pub fn run(options: &Options) -> anyhow::Result<()> {
     let refused = report.relays.iter().filter_map(|relay| queuebox_catalog::connection_string_problem(relay, &secrets));
     let of_values: Vec<Problem> = refused.chain(odd).map(|message| Problem::of_file("", message)).collect();
     report.warnings.extend(of_values);
+    let unsupported = report.relays.iter().flat_map(queuebox_catalog::unsupported);
+    let unsupported: Vec<Problem> = unsupported.map(|error| Problem::of_file("", error.to_string())).collect();
+    // Pods run the image, not this program.
+    if options.cluster { &mut report.warnings } else { &mut report.problems }.extend(unsupported);
     if options.output == Output::Json && options.explain.is_none() {
         print_json(&json!({
             "problems": report.problems,
@@ -76,7 +90,7 @@ pub fn run(options: &Options) -> anyhow::Result<()> {
     }
     if let Some(topic) = &options.explain {
         let relay = report.into_relay(options.given.relay.as_deref())?;
-        return explain(&relay, topic, options.output);
+        return explain(&relay, topic, &options.sample, options.output).await;
     }
     if let Some(lacking) = lacking {
         bail!("{lacking}");
@@ -128,14 +142,44 @@ fn summary(relay: &Relay) -> Value {
     })
 }
 
-/// The route and the destinations of a topic.
-fn explain(relay: &Relay, topic: &str, output: Output) -> anyhow::Result<()> {
-    let found = relay.routes.iter().enumerate().find_map(|(index, route)| {
-        route.topics.iter().find(|pattern| pattern.matches(topic)).map(|pattern| (index, route, pattern))
-    });
-    let Some((index, route, pattern)) = found else {
-        bail!("no route matches topic {topic:?}: messages with it would become dead letters (no_route)");
+/// The index of the route that takes the message, and those before it whose condition is false.
+async fn route_of(relay: &Relay, topic: &str, sample: &Sample) -> anyhow::Result<(usize, Vec<usize>)> {
+    let mut routes = Vec::new();
+    for (index, route) in candidates(&relay.routes, Some(topic)) {
+        routes.push((index, route.when.as_deref().map(Condition::compile).transpose()?));
+    }
+    match routes.first() {
+        None => bail!("no route matches topic {topic:?}: messages with it would become dead letters (no_route)"),
+        Some((index, Some(_))) if !sample.is_given() => {
+            let hint = "give a sample message with --payload, --key or --header";
+            return Err(
+                WrongUsage(format!("the route of topic {topic:?} depends on routes[{index}].when: {hint}")).into()
+            );
+        }
+        Some(_) => {}
+    }
+    let subject = Subject {
+        id: queuebox_core::Uuid::new_v4(),
+        topic: topic.to_owned(),
+        key: sample.key.clone(),
+        headers: sample.headers()?,
+        payload: Ok(sample.payload()?.into()),
+        created_at_us: jiff::Timestamp::now().as_microsecond(),
     };
+    match first_match(&routes, &subject).await {
+        Ok(Some(found)) => Ok((found, routes.iter().map(|(index, _)| *index).filter(|index| *index < found).collect())),
+        Ok(None) => {
+            bail!("no condition for topic {topic:?} is true: the message would become a dead letter (no_route)")
+        }
+        Err(why) => bail!("the message would become a dead letter (condition): {why}"),
+    }
+}
+
+/// The route and the destinations of a message.
+async fn explain(relay: &Relay, topic: &str, sample: &Sample, output: Output) -> anyhow::Result<()> {
+    let (index, skipped) = route_of(relay, topic, sample).await?;
+    let route = &relay.routes[index];
+    let pattern = route.topics.iter().find(|pattern| pattern.matches(topic)).map_or("", |pattern| pattern.as_str());
     let connector = |name: &String| relay.destinations.iter().find(|destination| destination.name == *name);
     if output == Output::Json {
         let destinations: Vec<Value> = route
@@ -151,10 +195,18 @@ fn explain(relay: &Relay, topic: &str, output: Output) -> anyhow::Result<()> {
             })
             .collect();
         return print_json(&json!({
-            "topic": topic, "route": index, "pattern": pattern.as_str(), "destinations": destinations,
+            "topic": topic, "route": index, "pattern": pattern, "destinations": destinations,
+            "drop": route.destinations.is_empty(), "skipped": skipped,
         }));
     }
-    outln!("Topic {topic:?} matches the pattern {:?} of routes[{index}].", pattern.as_str());
+    for index in skipped {
+        outln!("The condition of routes[{index}] is false.");
+    }
+    let condition = if route.when.is_some() { ", and its condition is true" } else { "" };
+    outln!("Topic {topic:?} matches the pattern {pattern:?} of routes[{index}]{condition}.");
+    if route.destinations.is_empty() {
+        outln!("  -> dropped");
+    }
     for name in &route.destinations {
         let text = connector(name).map_or_else(String::new, |destination| {
             format!(" ({}, {})", destination.connector.kind(), destination.connector.endpoint())

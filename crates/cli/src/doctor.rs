@@ -8,6 +8,7 @@ use std::{fmt::Write as _, sync::Arc, time::Duration};
 use anyhow::bail;
 use clap::Args;
 use futures::future::join_all;
+use queuebox_api::checked::{DatabaseLogin, DatabaseServer, Relay};
 use queuebox_catalog::{BrokerSource, Catalog, open_store};
 use queuebox_core::{
     Fault,
@@ -82,7 +83,10 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
     };
     let examined = match tokio::time::timeout(PROBE_MAX, examining).await {
         Ok(Ok(findings)) => findings,
-        Ok(Err(fault)) => vec![unreachable_database(&fault)],
+        Ok(Err(fault)) => match aws_login_fix(&loaded.relay, &fault) {
+            Some(fix) => vec![finding("database", "error", &fault.detail, Some(fix))],
+            None => vec![unreachable_database(&fault)],
+        },
         Err(_) => vec![unreachable_database(&Fault::transient("timeout", "no response within 10s"))],
     };
     store.close().await;
@@ -137,6 +141,15 @@ fn retention(loaded: &Loaded) -> Finding {
     finding("retention", "ok", "old messages are deleted", None)
 }
 
+/// What helps if the database refuses a token of `awsIam`. The store takes that for a password.
+pub fn aws_login_fix(relay: &Relay, fault: &Fault) -> Option<&'static str> {
+    let (DatabaseServer::Postgres(server) | DatabaseServer::Mysql(server)) = &relay.database.server else {
+        return None;
+    };
+    (fault.code == "login" && matches!(server.login, DatabaseLogin::AwsIam { .. }))
+        .then_some("with awsIam, set no password: turn on IAM authentication for the user, and allow rds-db:connect")
+}
+
 fn unreachable_database(fault: &Fault) -> Finding {
     finding(
         "database",
@@ -146,8 +159,8 @@ fn unreachable_database(fault: &Fault) -> Finding {
     )
 }
 
-/// Connects to brokers, and checks everything that the manifests name there. An HTTP receiver is not contacted, since a
-/// request would be a delivery.
+/// Connects to brokers, and checks everything that the manifests name there. An HTTP receiver gets a connection but no
+/// request, since that would be a delivery.
 async fn destinations(loaded: &Loaded) -> Vec<Finding> {
     let catalog = Catalog::new(&loaded.relay, loaded.secrets.clone());
     let worker = match catalog.worker(loaded.version.clone(), "doctor".to_owned(), None) {
@@ -160,9 +173,9 @@ async fn destinations(loaded: &Loaded) -> Vec<Finding> {
 async fn probe(name: &str, port: Arc<dyn Destination>) -> Finding {
     let check = format!("destination {name}");
     if port.kind() == "http" {
-        return examined(&check, "Destination", "configured; HTTP receivers are not contacted", port.examine()).await;
+        return examined(&check, ("Destination", "receiver"), "connected; no request was sent", port.examine()).await;
     }
-    let finding = examined(&check, "Destination", CONNECTED, port.examine()).await;
+    let finding = examined(&check, ("Destination", "broker"), CONNECTED, port.examine()).await;
     port.close().await;
     finding
 }
@@ -174,7 +187,8 @@ async fn sources(loaded: &Loaded) -> Vec<Finding> {
         Err(error) => return vec![finding("sources", "error", &error.to_string(), None)],
     };
     let examine = async |broker: &BrokerSource| {
-        examined(&format!("source {}", broker.intake.name), "Source", CONNECTED, broker.source.examine()).await
+        examined(&format!("source {}", broker.intake.name), ("Source", "broker"), CONNECTED, broker.source.examine())
+            .await
     };
     join_all(sources.brokers.iter().map(examine)).await
 }
@@ -183,15 +197,20 @@ const CONNECTED: &str = "connected; everything that the manifest names exists";
 
 async fn examined(
     check: &str,
-    kind: &str,
+    (kind, server): (&str, &str),
     fine: &str,
     examining: impl Future<Output = Result<Option<String>, Fault>>,
 ) -> Finding {
     match tokio::time::timeout(PROBE_MAX, examining).await {
         Ok(Ok(None)) => finding(check, "ok", fine, None),
         Ok(Ok(Some(remark))) => finding(check, "ok", &format!("connected; {remark}"), None),
-        Ok(Err(fault)) => finding(check, "error", &fault.detail, Some(&format!("check the {kind} and the broker"))),
-        Err(_) => finding(check, "error", "no response within 10s", Some("check the network connection to the broker")),
+        Ok(Err(fault)) => finding(check, "error", &fault.detail, Some(&format!("check the {kind} and the {server}"))),
+        Err(_) => finding(
+            check,
+            "error",
+            "no response within 10s",
+            Some(&format!("check the network connection to the {server}")),
+        ),
     }
 }
 

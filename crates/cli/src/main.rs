@@ -10,6 +10,7 @@ mod check;
 mod dead_letters;
 mod demo;
 mod doctor;
+mod erase;
 mod generate;
 mod lab;
 mod listen;
@@ -20,12 +21,15 @@ mod migrate;
 mod one_line;
 mod operator;
 mod pause;
+mod sample;
+mod send;
 mod serve;
 mod signals;
 mod status;
 mod tail;
 mod takeover;
 mod traces;
+mod wait;
 
 use std::{process::ExitCode, time::Duration};
 
@@ -64,7 +68,7 @@ enum LogFormat {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a Relay: deliver messages and receive webhooks.
+    /// Run a Relay: deliver messages and receive webhooks. SIGHUP reloads its manifests.
     Run(manifests::RunOptions),
     /// Run the Kubernetes operator.
     Operator(operator::Options),
@@ -74,6 +78,8 @@ enum Command {
     Migrate(migrate::Options),
     /// Print the SQL that lets QueueBox deliver from an outbox table that you already have.
     Takeover(takeover::Options),
+    /// Insert a test message into the outbox.
+    Send(send::Options),
     /// List, show, replay or discard messages that could not be delivered.
     #[command(subcommand, visible_alias = "dlq", alias = "dead")]
     DeadLetters(dead_letters::DeadLetters),
@@ -84,6 +90,10 @@ enum Command {
     Pause(pause::Options),
     /// Resume a paused destination.
     Resume(pause::Options),
+    /// Wait until all messages that were committed before are delivered. Fails on a dead letter.
+    Wait(wait::Options),
+    /// Erase the payloads, headers and errors of one key from both tables, and cancel its waiting messages.
+    Erase(erase::Options),
     /// Show the state of a running worker: backlog, sources, destinations, database.
     Status(status::Options),
     /// Explain what is blocking messages, root cause first.
@@ -140,13 +150,16 @@ async fn run() -> ExitCode {
     let outcome = match arguments.command {
         Command::Run(options) => serve::run(&options).await,
         Command::Operator(options) => operator::run(options).await,
-        Command::Check(options) => check::run(&options),
+        Command::Check(options) => check::run(&options).await,
         Command::Migrate(options) => migrate::run(&options).await,
         Command::Takeover(options) => takeover::run(&options).await,
         Command::DeadLetters(command) => dead_letters::run(&command).await,
         Command::Replay(replay) => dead_letters::run(&dead_letters::DeadLetters::Replay(replay)).await,
+        Command::Send(options) => send::run(&options).await,
         Command::Pause(options) => pause::run(&options, true).await,
         Command::Resume(options) => pause::run(&options, false).await,
+        Command::Wait(options) => wait::run(&options).await,
+        Command::Erase(options) => erase::run(&options).await,
         Command::Status(options) => status::status(&options).await,
         Command::Explain(options) => status::explain(&options).await,
         Command::Tail(options) => tail::run(&options).await,
@@ -234,8 +247,8 @@ fn log_directives(text: &str) -> Result<String, String> {
 /// Client libraries log broken connections too, but connectors and stores already do that once, with names.
 const QUIET: &str = "lapin=off,async_nats=off,sqlx=off,sqlx_core=off,tiberius=off";
 
-/// The library logs returned messages with their payloads, which must not appear in a log.
-const NO_PAYLOADS: &str = "lapin::returned_messages=off";
+/// These libraries log payloads, and those of AWS also signed requests, which must not appear in a log.
+const NO_PAYLOADS: &str = "lapin::returned_messages=off,aws_=off";
 
 /// The filter for a level or filter. `usual` is the default.
 fn log_filter(given: Option<&str>, usual: &str) -> tracing_subscriber::EnvFilter {
@@ -250,6 +263,7 @@ fn start_log(arguments: &Arguments) {
     let usual = match arguments.command {
         Command::Run(_) | Command::Operator(_) => "info",
         Command::Doctor(_) => "error",
+        Command::Erase(_) => "error,queuebox_catalog::store=warn,queuebox_admin::erase=info",
         // A command must say if it works on other tables than the database URL names. `doctor` makes a finding of it.
         _ => "error,queuebox_catalog::store=warn",
     };
@@ -293,7 +307,7 @@ mod tests {
             tracing::error!(target: "lapin::io_loop", "broken pipe");
             tracing::error!(target: "async_nats::connector", "cannot connect");
             tracing::info!("ours");
-            tracing::info!(answer = %"busy\r\n2026-12-17T00:00:00Z  INFO Stopped.", "failed\nINFO Stopped.");
+            tracing::info!(answer = %"busy\r\n2026-12-17T00:00:00Z  INFO Stopped.", "failed\nINFO Stopped.\u{202e}");
             tracing::debug!("detail");
         });
         String::from_utf8(written.0.lock().unwrap().clone()).unwrap()
@@ -303,7 +317,7 @@ mod tests {
     fn one_event_is_one_line() {
         let log = logged(None);
         assert_eq!(log.lines().count(), 2, "{log}");
-        assert!(log.contains(r"failed\nINFO Stopped."), "{log}");
+        assert!(log.contains(r"failed\nINFO Stopped.\u202e"), "{log}");
     }
 
     #[test]

@@ -12,6 +12,7 @@
 #![allow(clippy::panic, clippy::expect_used, clippy::unwrap_used, clippy::disallowed_methods)]
 
 mod address;
+mod aws;
 mod browser;
 mod child;
 mod classic;
@@ -35,6 +36,7 @@ mod standby;
 mod tls;
 mod wait;
 
+pub use aws::{AWS_REGION, Aws, aws};
 pub use browser::Browser;
 pub use child::Signal;
 pub use classic::{CLASSIC_VERSION, classic_history, classic_tables};

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
 const STORES: [&str; 4] = ["queuebox-postgres", "queuebox-sqlite", "queuebox-mysql", "queuebox-sqlserver"];
-const CONNECTORS: [&str; 4] = ["queuebox-http", "queuebox-rabbitmq", "queuebox-kafka", "queuebox-nats"];
+const CONNECTORS: [&str; 5] = ["queuebox-http", "queuebox-rabbitmq", "queuebox-kafka", "queuebox-nats", "queuebox-aws"];
 
 /// What tests may use in addition, in every crate.
 const FOR_TESTS: [&str; 2] = ["queuebox-testkit", "queuebox-conformance"];
@@ -17,11 +17,14 @@ const FOR_TESTS: [&str; 2] = ["queuebox-testkit", "queuebox-conformance"];
 const COMPOSERS: [&str; 3] = ["queuebox", "queuebox-bench", "queuebox-tests"];
 
 /// Drivers that only some crates may use.
-const OWNED: [(&str, &[&str]); 10] = [
+const OWNED: [(&str, &[&str]); 13] = [
     // The benchmarks create the topics, queues and streams that they fill.
     ("rdkafka", &["queuebox-kafka", "queuebox-bench"]),
     ("lapin", &["queuebox-rabbitmq", "queuebox-bench"]),
     ("async-nats", &["queuebox-nats", "queuebox-bench"]),
+    ("aws-config", &["queuebox-aws"]),
+    ("aws-sdk-sns", &["queuebox-aws"]),
+    ("aws-sdk-sqs", &["queuebox-aws"]),
     ("tiberius", &["queuebox-sqlserver", "queuebox-lab", "queuebox-bench", "queuebox-testkit"]),
     (
         "sqlx",

@@ -122,7 +122,7 @@ impl World {
     /// Adds or changes a Source. Without anything else it is an HTTP source at `/NAME` with `$.id` for the key.
     pub fn source(mut self, name: &str, patch: Value) -> Self {
         let mut base = json!({ "relayRef": { "name": "shop" }, "idempotencyKeyPath": "$.id" });
-        if !["rabbitmq", "kafka", "nats"].iter().any(|kind| patch.get(kind).is_some()) {
+        if !["rabbitmq", "kafka", "nats", "sqs"].iter().any(|kind| patch.get(kind).is_some()) {
             merge(&mut base, json!({ "http": { "path": format!("/{name}") }, "topic": name }));
         }
         merge(self.others.entry(("Source", name.to_owned())).or_insert(base), patch);

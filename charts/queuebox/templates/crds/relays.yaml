@@ -626,6 +626,8 @@ spec:
                 x-kubernetes-validations:
                 - message: set exactly one of postgres, sqlserver, mysql, sqlite
                   rule: "[has(self.postgres), has(self.sqlserver), has(self.mysql), has(self.sqlite)].filter(x, x).size() == 1"
+                - message: awsIam is supported only on PostgreSQL and MySQL
+                  rule: "!has(self.sqlserver) || !has(self.sqlserver.awsIam)"
                 properties:
                   columnMapping:
                     description: Names of columns that differ from the defaults.
@@ -652,6 +654,10 @@ spec:
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           consumption:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
+                          contentType:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
@@ -692,6 +698,10 @@ spec:
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           payload:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
+                          payloadBytes:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
@@ -743,6 +753,10 @@ spec:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
+                          contentType:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
                           crashes:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
@@ -752,6 +766,10 @@ spec:
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           destination:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
+                          failedAttempts:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
@@ -784,6 +802,10 @@ spec:
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           payload:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
+                          payloadBytes:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
@@ -834,7 +856,25 @@ spec:
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
                       rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                    - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
+                      rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
+                          a password. Not for sqlserver.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       database:
                         description: Name of the database.
                         maxLength: 255
@@ -1006,8 +1046,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom is set and
-                              for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
+                              set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1104,7 +1144,25 @@ spec:
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
                       rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                    - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
+                      rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
+                          a password. Not for sqlserver.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       database:
                         description: Name of the database.
                         maxLength: 255
@@ -1276,8 +1334,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom is set and
-                              for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
+                              set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1372,7 +1430,25 @@ spec:
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
                       rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                    - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
+                      rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
+                          a password. Not for sqlserver.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       database:
                         description: Name of the database.
                         maxLength: 255
@@ -1544,8 +1620,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom is set and
-                              for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
+                              set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1732,7 +1808,9 @@ spec:
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       pollInterval:
-                        description: Longest pause between two reads of an idle worker. Default 100ms.
+                        description: |-
+                          Longest pause between two reads of an idle worker. Default 100ms, and 2s where the outbox is read that rarely,
+                          if the Relay has one worker and no Source has an initialDelay.
                         maxLength: 32
                         type: string
                         pattern: >-
@@ -2057,7 +2135,9 @@ spec:
                     pattern: >-
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                   pollInterval:
-                    description: Longest pause between two reads of an idle worker. Default 100ms.
+                    description: |-
+                      Longest pause between two reads of an idle worker. Default 100ms, and 2s after ten seconds without messages
+                      where PostgreSQL notifies the worker.
                     maxLength: 32
                     type: string
                     pattern: >-
@@ -3076,7 +3156,9 @@ spec:
                   description: Sends messages with certain topics to one or more destinations.
                   properties:
                     destinations:
-                      description: Names of Destinations. Each of them gets every message.
+                      description: >-
+                        Names of Destinations. Each of them gets every message. Required unless drop is
+                        true.
                       items:
                         maxLength: 253
                         minLength: 1
@@ -3084,6 +3166,9 @@ spec:
                       maxItems: 16
                       minItems: 1
                       type: array
+                    drop:
+                      description: Finishes the messages without delivering them. Default false.
+                      type: boolean
                     routingKey:
                       description: Template for the routing key or record key. It replaces that of the destination.
                       maxLength: 16384
@@ -3134,10 +3219,19 @@ spec:
                             ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       required:
                       - expression
+                    when:
+                      description: >-
+                        JSONata condition on the payload, $key and $headers. If it is false, the next
+                        route is tested.
+                      maxLength: 16384
+                      minLength: 1
+                      type: string
                   required:
-                  - destinations
                   - topics
                   type: object
+                  x-kubernetes-validations:
+                  - message: "set either destinations or drop: true"
+                    rule: has(self.destinations) != (has(self.drop) && self.drop)
                 maxItems: 256
                 type: array
               wakeUp:
@@ -3303,8 +3397,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom is set and
-                              for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
+                              set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer

@@ -1305,10 +1305,26 @@ spec:
                     description: Login.
                     x-kubernetes-validations:
                     - message: >-
-                        set one of tokenFrom, oauth2 for OAUTHBEARER, and username and passwordFrom for
-                        other mechanisms
-                      rule: "self.mechanism == 'OAUTHBEARER' ? (has(self.tokenFrom) != has(self.oauth2) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2))"
+                        set one of tokenFrom, oauth2, awsIam for OAUTHBEARER, and username and
+                        passwordFrom for other mechanisms
+                      rule: "self.mechanism == 'OAUTHBEARER' ? ((has(self.awsIam) ? !has(self.tokenFrom) && !has(self.oauth2) : has(self.tokenFrom) != has(self.oauth2)) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2) && !has(self.awsIam))"
                     properties:
+                      awsIam:
+                        description: >-
+                          Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER,
+                          instead of tokenFrom.
+                        type: object
+                        properties:
+                          region:
+                            description: "AWS region. Default: the one in the host name."
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                          roleArn:
+                            description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       mechanism:
                         description: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER.
                         enum:
@@ -1939,6 +1955,14 @@ spec:
               paused:
                 description: Stops receiving. Default false.
                 type: boolean
+              payloadFormat:
+                description: |-
+                  Json accepts only JSON. Bytes stores every body unchanged, with its content type, and reads nothing from it.
+                  Default Json.
+                enum:
+                - Json
+                - Bytes
+                type: string
               rabbitmq:
                 description: Reads a RabbitMQ queue.
                 x-kubernetes-validations:
@@ -2194,6 +2218,86 @@ spec:
                   JSONPath, or a list of them, of the time at which the message was published.
                   Requires initialDelay.
                 x-kubernetes-preserve-unknown-fields: true
+              sqs:
+                description: Reads an Amazon SQS queue.
+                type: object
+                properties:
+                  attributeHeaders:
+                    description: >-
+                      Names of the message attributes that contain idempotency key, aggregate ID and
+                      event type.
+                    type: object
+                    properties:
+                      aggregateId:
+                        description: Header with the aggregate ID. Default x-aggregate-id.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      eventType:
+                        description: Header with the event type. Default x-event-type.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      idempotencyKey:
+                        description: Header with the idempotency key. Default x-idempotency-key.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                  concurrency:
+                    description: >-
+                      Number of batches of up to 10 messages that a worker receives and stores at the
+                      same time. Default 4.
+                    type: integer
+                    maximum: 100
+                    minimum: 1
+                  endpoint:
+                    description: "URL to send requests to, such as that of a VPC endpoint or an emulator. Default: the host of queueUrl."
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  eventTypeFromHeader:
+                    description: >-
+                      States that messages contain an event type, so that topic can use {{ "{{" }} eventType
+                      }}. Default false.
+                    type: boolean
+                  queueUrl:
+                    description: URL of the queue.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  region:
+                    description: "AWS region. Default: the one in queueUrl."
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  roleArn:
+                    description: "IAM role to assume. Default: use the credentials of the worker as they are."
+                    maxLength: 2048
+                    minLength: 1
+                    type: string
+                  unwrapSns:
+                    description: |-
+                      Stores the message inside an SNS notification, with its attributes as headers. Other messages are stored as they
+                      are. Default false.
+                    type: boolean
+                  visibilityTimeout:
+                    description: |-
+                      Time after which SQS hands out a message again if its worker has died, in whole seconds up to 1h. It replaces
+                      that of the queue, and is extended while the message is being stored. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                  waitTime:
+                    description: >-
+                      How long one request waits for messages, in whole seconds up to 20s. Default
+                      20s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                required:
+                - queueUrl
               storedHeaders:
                 description: |-
                   The received headers that are stored and forwarded: names, or their beginnings followed by *. Default all but
@@ -2245,19 +2349,21 @@ spec:
             - relayRef
             type: object
             x-kubernetes-validations:
-            - message: set exactly one of http, rabbitmq, kafka, nats
-              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats)].filter(x, x).size() == 1"
+            - message: set exactly one of http, rabbitmq, kafka, nats, sqs
+              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs)].filter(x, x).size() == 1"
             - message: the kind of a Source is immutable; create a new object instead
               rule: >-
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
-                has(oldSelf.nats)
+                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs)
             - message: relayRef is immutable; create a new Source instead
               rule: "!has(self.relayRef) || !has(oldSelf.relayRef) || self.relayRef.name == oldSelf.relayRef.name"
             - message: a pull Source must not have a topic
               rule: "!has(self.topic) || !has(self.consumption) || self.consumption == 'push'"
             - message: scheduledAtHeader requires initialDelay
               rule: "!has(self.scheduledAtHeader) || has(self.initialDelay)"
+            - message: transform needs JSON, but payloadFormat is Bytes
+              rule: "!has(self.payloadFormat) || self.payloadFormat != 'Bytes' || !has(self.transform)"
           status:
             description: Status of a Source.
             type: object
@@ -2315,7 +2421,7 @@ spec:
                 type: string
                 maxLength: 2048
               type:
-                description: "Type: http, rabbitmq, kafka or nats."
+                description: "Type: http, rabbitmq, kafka, nats or sqs."
                 type: string
                 maxLength: 2048
             default:

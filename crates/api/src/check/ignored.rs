@@ -61,7 +61,8 @@ fn why_not_sent(name: &str, connector: &DestinationConnector) -> Option<&'static
         DestinationConnector::Kafka(_) => None,
         _ if is(&["x-message-key"]) => Some(OWN),
         DestinationConnector::Nats(_) if has_prefix(name, "nats-") => Some("NATS reserves this header"),
-        DestinationConnector::Nats(_) => of_connection,
+        _ if connector.aws().is_some_and(|aws| !aws.sends(name)) => Some("messageAttributes does not list it"),
+        DestinationConnector::Nats(_) | DestinationConnector::Sqs(_) | DestinationConnector::Sns(_) => of_connection,
         DestinationConnector::Http(http) if is(&credential_headers(http)) => Some("http.auth sets this header"),
         DestinationConnector::Http(http) if is(&signature_headers(http)) => Some("http.signing sets this header"),
         DestinationConnector::Http(http) if http.method == HttpMethod::Get && is(&["content-type"]) => {
@@ -111,7 +112,7 @@ fn retry_after(case: &Case<'_>, spec: &DestinationSpec, connector: &DestinationC
 pub(super) fn routing_keys(case: &Case<'_>, routes: &[checked::Route], destinations: &[checked::Destination]) {
     let has_none = |name: &String| {
         let connector = destinations.iter().find(|it| it.name == *name).map(|it| &it.connector);
-        matches!(connector, Some(DestinationConnector::Http(_) | DestinationConnector::Nats(_)))
+        connector.is_some_and(|it| !matches!(it, DestinationConnector::RabbitMq(_) | DestinationConnector::Kafka(_)))
     };
     for (index, route) in routes.iter().enumerate() {
         if route.routing_key.is_some() && route.destinations.iter().all(has_none) {

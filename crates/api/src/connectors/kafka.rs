@@ -220,6 +220,6 @@ fn check_cluster(case: &Case<'_>, at: &str, fields: &KafkaFields<'_>) -> KafkaCl
     KafkaCluster {
         bootstrap_servers: fields.servers.to_owned(),
         tls: case.tls(&format!("{at}.tls"), fields.tls),
-        sasl: fields.sasl.and_then(|spec| sasl::check(case, &format!("{at}.sasl"), spec, fields.tls.is_some())),
+        sasl: fields.sasl.and_then(|spec| sasl::check(case, &format!("{at}.sasl"), spec, fields)),
     }
 }

@@ -4,6 +4,7 @@
 //! to. The CRD rules, the error messages and the operator take the names from these lists. `catalog` builds the
 //! connectors, and does not compile while it lacks one.
 
+pub mod aws;
 mod broker;
 mod definition;
 pub mod http;
@@ -22,6 +23,10 @@ destinations! {
     kafka: kafka::KafkaDestinationSpec => Kafka(kafka::KafkaDestination),
     /// Publishes messages to a NATS subject.
     nats: nats::NatsDestinationSpec => Nats(nats::NatsDestination),
+    /// Sends messages to an Amazon SQS queue.
+    sqs: aws::SqsDestinationSpec => Sqs(aws::SqsDestination),
+    /// Publishes messages to an Amazon SNS topic.
+    sns: aws::SnsDestinationSpec => Sns(aws::SnsDestination),
 }
 
 sources! {
@@ -33,6 +38,19 @@ sources! {
     kafka: kafka::KafkaSourceSpec => Kafka(kafka::KafkaSource),
     /// Reads a NATS JetStream stream.
     nats: nats::NatsSourceSpec => Nats(nats::NatsSource),
+    /// Reads an Amazon SQS queue.
+    sqs: aws::SqsSourceSpec => Sqs(aws::SqsSource),
+}
+
+impl DestinationConnector {
+    /// How it sends, if it is SQS or SNS.
+    pub(crate) fn aws(&self) -> Option<&aws::AwsSending> {
+        match self {
+            Self::Sqs(sqs) => Some(&sqs.sending),
+            Self::Sns(sns) => Some(&sns.sending),
+            _ => None,
+        }
+    }
 }
 
 #[cfg(test)]

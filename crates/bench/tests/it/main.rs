@@ -101,6 +101,12 @@ async fn broker_suites_count_both_ways() {
     assert_counted(&measured, &wanted);
 }
 
+#[cfg(feature = "aws")]
+#[tokio::test]
+async fn the_mock_of_sqs_gets_every_message_in_order() {
+    assert_counted(&small(&[Suite::Sqs], Given::default()).await, &[("sqs", MESSAGES)]);
+}
+
 #[tokio::test]
 async fn another_program_is_a_suite() {
     let others =

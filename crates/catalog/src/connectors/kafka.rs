@@ -54,6 +54,7 @@ fn cluster(
             username: username.clone(),
             password: secret(password, secrets),
         }),
+        Some(manifest::Sasl::AwsIam(identity)) => Some(Sasl::Token(super::aws::kafka_tokens(identity)?)),
         Some(manifest::Sasl::Token(auth)) => Some(Sasl::Token(match outbound_auth(auth, secrets)? {
             OutboundAuth::Bearer(token) => Arc::new(token),
             OutboundAuth::OAuth2(grant) => {

@@ -2,10 +2,14 @@
 //!
 //! The matches here have no wildcard, so that a connector that manifests know does not compile without its constructor.
 
+#[cfg(feature = "aws")]
+pub(crate) mod aws;
 mod http;
 mod kafka;
 mod nats;
 mod rabbitmq;
+#[cfg_attr(feature = "aws", allow(dead_code))]
+pub(crate) mod without_aws;
 
 use std::sync::Arc;
 
@@ -21,6 +25,8 @@ use queuebox_engine::intake::SourceKind;
 use queuebox_http::HttpSource;
 
 pub use self::http::inbound_auth;
+#[cfg(not(feature = "aws"))]
+pub(crate) use self::without_aws as aws;
 
 /// What a constructor needs besides the settings of its connector.
 pub(crate) struct Context<'a, Object> {
@@ -67,6 +73,8 @@ pub(crate) fn destination(context: &DestinationContext<'_>) -> Result<Arc<dyn De
         DestinationConnector::RabbitMq(it) => Arc::new(rabbitmq::destination(it, context)),
         DestinationConnector::Kafka(it) => Arc::new(kafka::destination(it, context)?),
         DestinationConnector::Nats(it) => Arc::new(nats::destination(it, context)),
+        DestinationConnector::Sqs(it) => aws::sqs(it, &context.object.headers)?,
+        DestinationConnector::Sns(it) => aws::sns(it, &context.object.headers)?,
     })
 }
 
@@ -76,5 +84,6 @@ pub(crate) fn source(context: &SourceContext<'_>) -> Result<BuiltSource, String>
         SourceConnector::RabbitMq(it) => rabbitmq::source(it, context),
         SourceConnector::Kafka(it) => kafka::source(it, context)?,
         SourceConnector::Nats(it) => nats::source(it, context),
+        SourceConnector::Sqs(it) => BuiltSource::new(SourceKind::Sqs, Receiver::Broker(aws::source(it)?)),
     })
 }

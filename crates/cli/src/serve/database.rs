@@ -135,12 +135,8 @@ async fn notice_migration(store: Weak<dyn Store>) {
 
 /// The store names the fields of a login. With a URL, all of them are in one field, and `awsIam` has no password.
 fn add_field_hint(relay: &Relay, mut fault: Fault) -> Fault {
-    if let DatabaseServer::Postgres(server) | DatabaseServer::Mysql(server) = &relay.database.server
-        && fault.code == "login"
-        && matches!(server.login, DatabaseLogin::AwsIam { .. })
-    {
-        fault.detail +=
-            "; with awsIam, the user needs no password but IAM authentication, and the policy rds-db:connect";
+    if let Some(fix) = crate::doctor::aws_login_fix(relay, &fault) {
+        fault.detail += &format!("; {fix}");
     }
     let DatabaseServer::Postgres(server) = &relay.database.server else { return fault };
     if fault.code == "login" && matches!(server.login, DatabaseLogin::Url(_)) {

@@ -23,6 +23,8 @@ pub enum SourceKind {
     Kafka,
     /// NATS JetStream.
     Nats,
+    /// Amazon SQS.
+    Sqs,
 }
 
 impl SourceKind {
@@ -33,6 +35,7 @@ impl SourceKind {
             Self::RabbitMq => "rabbitmq",
             Self::Kafka => "kafka",
             Self::Nats => "nats",
+            Self::Sqs => "sqs",
         }
     }
 

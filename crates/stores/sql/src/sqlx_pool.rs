@@ -29,6 +29,13 @@ use crate::errors::{Driver, Error};
 const WARM_MAX: usize = 3;
 /// Then it goes back to the pool, which closes connections that have become too old.
 const WARM_FOR: Duration = Duration::from_secs(300);
+/// While there are idle connections, secrets are read this often: the pool replaces one that is old or broken, and by then
+/// a token may have expired.
+const REFRESH_EVERY: Duration = Duration::from_secs(1);
+/// A connection that is not used for so long goes back to the pool, which closes it after as long again.
+const UNUSED_FOR: Duration = Duration::from_secs(20);
+/// While a new connection cannot be opened, as on a full server, the pool is asked this often for one that became free.
+const FREED_EVERY: Duration = Duration::from_millis(500);
 /// A health check waits this long for a connection before it looks for the reason.
 pub const REASON_AFTER: Duration = Duration::from_millis(500);
 /// How long that look may take.
@@ -48,6 +55,7 @@ pub struct SqlxPool<DB: Database> {
     statement_timeout: Duration,
     last_failure: LastFailure,
     waiting: AtomicU32,
+    refreshed: Mutex<Instant>,
     /// Connections that ran a statement a moment ago, and when. They are used next: sqlx hands connections out in turn, so the poll
     /// would run in another process of the server each time, whose plans and data the processor has forgotten.
     warm: Mutex<Vec<(Link<DB>, Instant)>>,
@@ -67,8 +75,9 @@ impl<DB: Database> SqlxPool<DB> {
             let is_suspect = failure.lock().is_some_and(|at| meta.idle_for >= at.elapsed());
             if is_suspect { writable(conn) } else { Box::pin(std::future::ready(Ok(true))) }
         });
-        let pool = options.connect_lazy_with(connect);
-        Self { pool, statement_timeout, last_failure, waiting: AtomicU32::new(0), warm: Mutex::default() }
+        let pool = options.idle_timeout(UNUSED_FOR).connect_lazy_with(connect);
+        let refreshed = Mutex::new(Instant::now());
+        Self { pool, statement_timeout, last_failure, waiting: AtomicU32::new(0), refreshed, warm: Mutex::default() }
     }
 
     /// For the connections that are opened from now on.
@@ -114,15 +123,30 @@ impl<DB: Database> SqlxPool<DB> {
         }
         if self.pool.num_idle() == 0 {
             refresh_secrets()?;
+        } else if self.refreshed.lock().elapsed() >= REFRESH_EVERY {
+            // An idle connection may well do without them.
+            let _ = refresh_secrets();
+            *self.refreshed.lock() = Instant::now();
         }
         let early_reason = async {
             tokio::time::sleep(reason_after?).await;
             Box::pin(reason()).await
         };
+        let freed = async {
+            loop {
+                tokio::time::sleep(FREED_EVERY).await;
+                // It comes without the check after a failure.
+                let is_trusted = self.last_failure.lock().is_none_or(|at| at.elapsed() > 2 * UNUSED_FOR);
+                if is_trusted && let Some(inner) = self.pool.try_acquire() {
+                    break inner;
+                }
+            }
+        };
         let acquired = tokio::select! {
             biased;
             // Boxed: the future of every statement would have room for a whole login, and so would its stack.
             acquired = Box::pin(self.pool.acquire()) => acquired,
+            inner = freed => Ok(inner),
             // Without a reason the server is there, and all connections are in use.
             Some(error) = early_reason => return Err(error),
         };
@@ -159,6 +183,7 @@ impl<DB: Database> SqlxPool<DB> {
     /// Keeps a connection at hand that has responded well; it is used next.
     pub fn keep_warm(&self, link: Link<DB>) {
         let mut warm = self.warm.lock();
+        warm.retain(|(_, used)| used.elapsed() < UNUSED_FOR);
         let is_wanted = self.waiting.load(Ordering::SeqCst) > 0;
         let is_fit = !link.is_dirty && !link.in_transaction && link.acquired.elapsed() < WARM_FOR;
         if is_fit && warm.len() < WARM_MAX && !is_wanted && !self.pool.is_closed() {
@@ -240,5 +265,59 @@ impl<DB: Database> Drop for Link<DB> {
         if self.is_dirty || self.in_transaction {
             self.inner.close_on_drop();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use queuebox_core::Class;
+    use sqlx::Sqlite;
+
+    use super::*;
+
+    #[derive(Debug)]
+    struct Any;
+
+    impl Driver for Any {
+        type Error = sqlx::Error;
+        type Code = ();
+        const NAME: &str = "";
+        const FIELD: &str = "";
+        const READ_ONLY: &str = "";
+        const RIGHTS: &str = "";
+
+        fn code(_: &sqlx::Error) -> Option<()> {
+            None
+        }
+
+        fn text(error: &sqlx::Error) -> String {
+            error.to_string()
+        }
+
+        fn classify(_: &sqlx::Error) -> (Class, &'static str) {
+            (Class::Transient, "")
+        }
+
+        fn ends_connection(_: &sqlx::Error) -> bool {
+            true
+        }
+    }
+
+    #[tokio::test]
+    async fn secrets_are_read_before_an_idle_connection_may_be_replaced() {
+        let (options, minute) = ("sqlite::memory:".parse().unwrap(), Duration::from_secs(60));
+        let pool = SqlxPool::<Sqlite>::new(PoolOptions::new(), options, minute, |_| Box::pin(async { Ok(true) }));
+        pool.pool.acquire().await.unwrap().return_to_pool().await;
+        assert_eq!(pool.pool.num_idle(), 1);
+        *pool.refreshed.lock() -= REFRESH_EVERY;
+        let is_read = Cell::new(false);
+        let unreadable = || {
+            is_read.set(true);
+            Err(Error::<Any>::Timeout(minute))
+        };
+        pool.get(None, unreadable, || async { None }, Error::Sql).await.unwrap();
+        assert!(is_read.get());
     }
 }

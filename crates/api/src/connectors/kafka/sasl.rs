@@ -4,9 +4,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
+use super::KafkaFields;
 use crate::{
     check::{Case, http::outbound_auth},
     checked::OutboundAuth,
+    connectors::aws::{AwsIamSpec, AwsIdentity},
     crd::rule,
     secret::Reference,
     spec::{
@@ -51,9 +53,10 @@ impl SaslMechanism {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rule(
     "self.mechanism == 'OAUTHBEARER' \
-     ? (has(self.tokenFrom) != has(self.oauth2) && !has(self.username) && !has(self.passwordFrom)) \
-     : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2))",
-    "set one of tokenFrom, oauth2 for OAUTHBEARER, and username and passwordFrom for other mechanisms")))]
+     ? ((has(self.awsIam) ? !has(self.tokenFrom) && !has(self.oauth2) : has(self.tokenFrom) != has(self.oauth2)) \
+     && !has(self.username) && !has(self.passwordFrom)) \
+     : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2) && !has(self.awsIam))",
+    "set one of tokenFrom, oauth2, awsIam for OAUTHBEARER, and username and passwordFrom for other mechanisms")))]
 pub struct SaslSpec {
     /// PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER.
     pub mechanism: SaslMechanism,
@@ -66,6 +69,8 @@ pub struct SaslSpec {
     pub token_from: Option<SecretRef>,
     /// OAuth 2 client credentials that get the access tokens for OAUTHBEARER, instead of tokenFrom.
     pub oauth2: Option<OAuth2Spec>,
+    /// Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER, instead of tokenFrom.
+    pub aws_iam: Option<AwsIamSpec>,
 }
 
 /// A SASL login.
@@ -82,14 +87,21 @@ pub enum Sasl {
     },
     /// `OAUTHBEARER`, with the bearer token that an HTTP request would have.
     Token(Box<OutboundAuth>),
+    /// `OAUTHBEARER`, with tokens that this identity signs.
+    AwsIam(AwsIdentity),
 }
 
-pub(super) fn check(case: &Case<'_>, at: &str, spec: &SaslSpec, is_encrypted: bool) -> Option<Sasl> {
+pub(super) fn check(case: &Case<'_>, at: &str, spec: &SaslSpec, cluster: &KafkaFields<'_>) -> Option<Sasl> {
+    let is_encrypted = cluster.tls.is_some();
     let of_password = [("username", spec.username.is_some()), ("passwordFrom", spec.password_from.is_some())];
-    let of_token = [("tokenFrom", spec.token_from.is_some()), ("oauth2", spec.oauth2.is_some())];
+    let of_token = [
+        ("tokenFrom", spec.token_from.is_some()),
+        ("oauth2", spec.oauth2.is_some()),
+        ("awsIam", spec.aws_iam.is_some()),
+    ];
     let has_token = spec.mechanism == SaslMechanism::OAuthBearer;
-    let unused = if has_token { of_password } else { of_token };
-    for (field, _) in unused.into_iter().filter(|(_, is_set)| *is_set) {
+    let unused = if has_token { &of_password[..] } else { &of_token[..] };
+    for (field, _) in unused.iter().filter(|(_, is_set)| *is_set) {
         case.error(&format!("{at}.{field}"), format!("has no effect with {}; remove it", spec.mechanism.as_str()));
     }
     if !is_encrypted && (has_token || spec.mechanism == SaslMechanism::Plain) {
@@ -98,6 +110,10 @@ pub(super) fn check(case: &Case<'_>, at: &str, spec: &SaslSpec, is_encrypted: bo
     }
     if has_token {
         case.exactly_one(at, &of_token);
+        if let Some(iam) = &spec.aws_iam {
+            let region = cluster.servers.split(':').next().and_then(|host| AwsIamSpec::region_of_host(host.trim()));
+            return iam.check(case, &format!("{at}.awsIam"), "bootstrapServers", region).map(Sasl::AwsIam);
+        }
         let token = case.optional_reference(&format!("{at}.tokenFrom"), spec.token_from.as_ref());
         let grant = OutboundAuthSpec { oauth2: spec.oauth2.clone(), ..OutboundAuthSpec::default() };
         let auth = outbound_auth(case, at, Some(&grant)).or(token.map(OutboundAuth::Bearer));

@@ -1,5 +1,5 @@
-//! `Nats-Msg-Id`: a stream drops a message whose id it has seen within its duplicate window. It reports a duplicate,
-//! which counts as delivered.
+//! Ids by which a broker drops duplicates: `Nats-Msg-Id`, and the deduplication ID of SQS and SNS. A message whose id
+//! the broker has seen a short time ago counts as delivered.
 //!
 //! - **After a crash** between publish and settle, the next worker sends the message again. It must have the same id.
 //! - **A replay** has the same outbox id but must be delivered once more. It must have a new id.
@@ -18,20 +18,22 @@ const UNKNOWN_MAX: usize = 8192;
 
 /// The ids that the attempts of one destination use.
 #[derive(Default)]
-pub(super) struct MessageIds {
+pub struct MessageIds {
     unknown: Mutex<Unknown>,
 }
 
-/// A `Nats-Msg-Id`.
+/// The id of one attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct MessageId {
-    pub(super) text: String,
+pub struct MessageId {
+    /// What the broker gets.
+    pub text: String,
     /// Whether the previous attempt had the same id.
     is_repeated: bool,
 }
 
 impl MessageIds {
-    pub(super) fn next(&self, delivery: &Delivery) -> MessageId {
+    /// The id for this attempt.
+    pub fn next(&self, delivery: &Delivery) -> MessageId {
         match self.unknown().before(delivery.id, delivery.attempt) {
             Some(text) => MessageId { text, is_repeated: true },
             None => MessageId { text: format!("{}.{}", delivery.id, delivery.scheduled_at), is_repeated: false },
@@ -40,7 +42,7 @@ impl MessageIds {
 
     /// Records an outcome. The id stays in use from the first unknown outcome until the message is done. `failure` is
     /// `None` after a success.
-    pub(super) fn learn(&self, delivery: &Delivery, id: MessageId, failure: Option<Class>) {
+    pub fn learn(&self, delivery: &Delivery, id: MessageId, failure: Option<Class>) {
         match failure {
             // This attempt was not counted, so the next one has the same number.
             Some(Class::NotConnected) => {}
@@ -56,7 +58,7 @@ impl MessageIds {
     }
 }
 
-/// Messages of this process whose last outcome is unknown: outbox id to attempt and `Nats-Msg-Id`.
+/// Messages of this process whose last outcome is unknown: outbox id to attempt and id.
 #[derive(Default)]
 struct Unknown {
     ids: HashMap<Uuid, (i32, String)>,
@@ -90,11 +92,12 @@ impl Unknown {
 
 #[cfg(test)]
 mod tests {
+    use queuebox_conformance::destination::delivery;
+
     use super::*;
-    use crate::destination::tests::delivery;
 
     fn at(attempt: i32, scheduled_at: i64) -> Delivery {
-        Delivery { attempt, scheduled_at, ..delivery() }
+        Delivery { id: Uuid::from_u128(7), attempt, scheduled_at, ..delivery(0) }
     }
 
     #[test]

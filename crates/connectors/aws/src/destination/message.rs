@@ -1,0 +1,231 @@
+//! A delivery as SQS and SNS take it, and their limits. They are checked here, because one message that breaks a limit
+//! can fail its whole batch, and because SNS accepts messages that it then cannot pass on to a queue.
+
+use std::fmt::Write as _;
+
+use queuebox_core::{headers, ports::Delivery};
+use sha2::{Digest, Sha256};
+
+use crate::{
+    config::DestinationConfig,
+    fault::{Error, Kind},
+};
+
+const ATTRIBUTES_MAX: usize = 10;
+const NAME_MAX: usize = 256;
+const GROUP_MAX: usize = 128;
+
+/// The data type of all attributes. It counts towards the size.
+pub(super) const STRING: &str = "String";
+
+#[derive(Debug)]
+pub(super) struct Message {
+    pub body: String,
+    pub attributes: Vec<(String, String)>,
+    /// Only for FIFO, like the deduplication ID.
+    pub group: Option<String>,
+    pub deduplication_id: Option<String>,
+}
+
+impl Message {
+    pub fn new(config: &DestinationConfig, delivery: &Delivery, deduplication_id: Option<&str>) -> Result<Self, Error> {
+        let invalid = |reason| Error::new(Kind::Invalid, reason);
+        let message = Self {
+            body: body(&delivery.payload).map_err(invalid)?,
+            attributes: attributes(config, delivery).map_err(invalid)?,
+            group: config.target.is_fifo().then(|| group(delivery)),
+            deduplication_id: deduplication_id.map(str::to_owned),
+        };
+        let (bytes, max) = (message.bytes(), config.target.bytes_max());
+        if bytes > max {
+            return Err(invalid(format!("it has {bytes} bytes with its attributes, and the limit is {max}")));
+        }
+        Ok(message)
+    }
+
+    /// Its size as AWS counts it.
+    pub fn bytes(&self) -> usize {
+        let attributes = self.attributes.iter().map(|(name, value)| name.len() + STRING.len() + value.len());
+        self.body.len() + attributes.sum::<usize>()
+    }
+}
+
+fn body(payload: &[u8]) -> Result<String, String> {
+    if payload.is_empty() {
+        return Err("it has no payload, and a body must have at least one character".to_owned());
+    }
+    let text = str::from_utf8(payload).map_err(|_| "its payload is binary, and a body must be UTF-8 text")?;
+    check_characters(text).map_err(|reason| format!("its payload {reason}"))?;
+    Ok(text.to_owned())
+}
+
+/// AWS allows the characters of XML.
+fn check_characters(text: &str) -> Result<(), String> {
+    let is_forbidden =
+        |c: &char| matches!(c, '\0'..='\x08' | '\x0b' | '\x0c' | '\x0e'..='\x1f' | '\u{fffe}' | '\u{ffff}');
+    match text.chars().find(is_forbidden) {
+        Some(character) => Err(format!("contains the character U+{:04X}, which is not allowed", u32::from(character))),
+        None => Ok(()),
+    }
+}
+
+/// The destination's headers, the row's, then the standard ones. A later one replaces an earlier one of the same name.
+fn attributes(config: &DestinationConfig, delivery: &Delivery) -> Result<Vec<(String, String)>, String> {
+    let (id, attempt) = (delivery.id.to_string(), delivery.attempt.to_string());
+    let standard = [
+        ("x-message-id", id.as_str()),
+        ("x-topic", &delivery.topic),
+        ("x-attempt", &attempt),
+        ("x-message-key", delivery.key.as_deref().unwrap_or_default()),
+    ];
+    let given = config.headers.iter().chain(&delivery.headers).map(|(name, value)| (name.as_str(), value.as_str()));
+    let given = given.filter(|(name, _)| !headers::is_hop_by_hop(name));
+    let content_type = delivery.format.content_type().map(|content_type| ("content-type", content_type));
+    let mut all = headers::merge(given.chain(content_type).chain(standard));
+    let is_wanted = |name: &str| {
+        config.message_attributes.as_ref().is_none_or(|wanted| wanted.iter().any(|it| it.eq_ignore_ascii_case(name)))
+    };
+    // An attribute cannot be empty, and an empty header counts as missing elsewhere too.
+    all.retain(|(name, value)| !value.is_empty() && is_wanted(name));
+    const CHOOSE: &str = "list the headers to send in messageAttributes";
+    if all.len() > ATTRIBUTES_MAX {
+        let count = all.len();
+        return Err(format!("it has {count} headers, and the limit is {ATTRIBUTES_MAX} message attributes; {CHOOSE}"));
+    }
+    for (name, value) in &all {
+        let checked = check_name(name).and_then(|()| check_characters(value));
+        checked.map_err(|reason| format!("its header \"{}\" {reason}; {CHOOSE}", name.escape_debug()))?;
+    }
+    Ok(all.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    let rule = if name.len() > NAME_MAX {
+        "have at most 256 characters"
+    } else if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte)) {
+        "consist of letters, digits, \"_\", \"-\" and \".\""
+    } else if name.split('.').any(str::is_empty) {
+        "have other characters before and after each dot"
+    } else if headers::has_prefix(name, "aws.") || headers::has_prefix(name, "amazon.") {
+        "not begin with \"AWS.\" or \"Amazon.\""
+    } else {
+        return Ok(());
+    };
+    Err(format!("cannot be a message attribute, whose name must {rule}"))
+}
+
+/// The key, or its digest if AWS does not allow it as a group ID. A message without a key waits for no other.
+fn group(delivery: &Delivery) -> String {
+    match &delivery.key {
+        None => delivery.id.to_string(),
+        Some(key) if key.len() <= GROUP_MAX && key.bytes().all(|byte| byte.is_ascii_graphic()) => key.clone(),
+        Some(key) => Sha256::digest(key).iter().fold("sha256:".to_owned(), |mut text, byte| {
+            let _ = write!(text, "{byte:02x}");
+            text
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use queuebox_conformance::destination::delivery;
+    use queuebox_core::message::Format;
+
+    use super::*;
+    use crate::{Credentials, Identity, Service, Target};
+
+    fn config(target: Target) -> DestinationConfig {
+        let identity = Identity::with_credentials("eu-west-1", Credentials::new("a", "b", None, None, "test"));
+        let service = Service { identity, endpoint: Some("http://127.0.0.1:1".to_owned()) };
+        DestinationConfig { service, target, headers: Vec::new(), message_attributes: None, timeout: Duration::ZERO }
+    }
+
+    fn queue() -> DestinationConfig {
+        config(Target::Queue("http://127.0.0.1:1/1/orders.fifo".to_owned()))
+    }
+
+    fn refusal(config: &DestinationConfig, delivery: &Delivery) -> Option<String> {
+        let fault = Message::new(config, delivery, None).err()?.fault(&config.target);
+        assert_eq!(fault.class, queuebox_core::Class::Refused);
+        Some(fault.detail)
+    }
+
+    fn with_headers(headers: &[(&str, &str)]) -> Delivery {
+        Delivery { headers: headers.iter().map(|it| (it.0.to_owned(), it.1.to_owned())).collect(), ..delivery(0) }
+    }
+
+    fn with_payload(payload: impl Into<Vec<u8>>) -> Delivery {
+        Delivery { payload: payload.into().into(), ..delivery(0) }
+    }
+
+    #[test]
+    fn attributes_count_towards_the_size_limit() {
+        for (config, max) in [(queue(), 1_048_576), (config(Target::Topic("arn:t".to_owned())), 262_144)] {
+            let config = DestinationConfig { message_attributes: Some(vec!["X-Tenant".to_owned()]), ..config };
+            let room = max - "x-tenantStringa".len();
+            assert_eq!(refusal(&config, &with_payload("x".repeat(room))), None);
+            let reason = refusal(&config, &with_payload("x".repeat(room + 1))).unwrap();
+            assert!(reason.ends_with(&format!("{} bytes with its attributes, and the limit is {max}", max + 1)));
+        }
+    }
+
+    #[test]
+    fn a_body_is_text_with_the_characters_of_xml() {
+        assert_eq!(refusal(&queue(), &with_payload("\t\n\r \x7f\u{d7ff}\u{e000}\u{fffd}\u{10000}\u{10ffff}")), None);
+        for (payload, reason) in [
+            (&b""[..], "no payload"),
+            (b"\xff", "binary"),
+            (b"a\0", "U+0000"),
+            (b"\x0b", "U+000B"),
+            (b"\x1f", "U+001F"),
+            ("\u{fffe}".as_bytes(), "U+FFFE"),
+            ("\u{ffff}".as_bytes(), "U+FFFF"),
+        ] {
+            assert!(refusal(&queue(), &with_payload(payload)).unwrap().contains(reason), "{reason}");
+        }
+    }
+
+    #[test]
+    fn text_that_is_not_json_is_sent_with_its_content_type() {
+        let xml = Delivery { format: Format::Bytes(Some("text/xml".into())), ..with_payload("<a/>") };
+        let message = Message::new(&queue(), &xml, None).unwrap();
+        assert_eq!(message.body, "<a/>");
+        assert!(message.attributes.contains(&("content-type".to_owned(), "text/xml".to_owned())));
+    }
+
+    #[test]
+    fn an_eleventh_attribute_is_refused_unless_the_manifest_chooses() {
+        let headers = ["a", "b", "c", "d", "e", "f", "g"].map(|name| (name, "1"));
+        let ten = [&headers[..6], &[("empty", ""), ("Host", "h")]].concat();
+        assert_eq!(Message::new(&queue(), &with_headers(&ten), None).unwrap().attributes.len(), 10);
+        assert!(refusal(&queue(), &with_headers(&headers)).unwrap().contains("11 headers, and the limit is 10"));
+        let chosen = DestinationConfig { message_attributes: Some(vec!["G".to_owned(), "z".to_owned()]), ..queue() };
+        let message = Message::new(&chosen, &with_headers(&headers), None).unwrap();
+        assert_eq!(message.attributes, [("g".to_owned(), "1".to_owned())]);
+    }
+
+    #[test]
+    fn an_attribute_that_aws_does_not_allow_is_named() {
+        for name in ["a.b-c_D9", "awsome", &"n".repeat(256)] {
+            assert_eq!(refusal(&queue(), &with_headers(&[(name, "ü")])), None);
+        }
+        for name in ["", ".a", "a.", "a..b", "a b", "a:b", "ü", "aws.a", "AMAZON.a", &"n".repeat(257)] {
+            assert!(refusal(&queue(), &with_headers(&[(name, "1")])).unwrap().contains("whose name must"), "{name}");
+        }
+        assert!(refusal(&queue(), &with_headers(&[("a", "\x01")])).unwrap().contains("\"a\" contains the character"));
+    }
+
+    #[test]
+    fn every_key_has_a_group_that_aws_allows() {
+        let of = |key: &str| group(&Delivery { key: Some(key.to_owned()), ..delivery(0) });
+        for key in ["order-1", "!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~", &"k".repeat(128)] {
+            assert_eq!(of(key), key);
+        }
+        assert_eq!(of("a b"), "sha256:c8687a08aa5d6ed2044328fa6a697ab8e96dc34291e8c2034ae8c38e6fcc6d65");
+        assert!(of("ü").starts_with("sha256:") && of(&"k".repeat(129)).len() == 71);
+        let keyless = Delivery { key: None, ..delivery(0) };
+        assert_eq!(group(&keyless), keyless.id.to_string());
+    }
+}

@@ -1,0 +1,158 @@
+//! What a failed request means for its messages.
+//!
+//! > If AWS has certainly not taken a message, and the message is not to blame, no attempt is counted.
+
+use std::{error::Error as StdError, time::Duration};
+
+use aws_sdk_sqs::{
+    config::http::HttpResponse,
+    error::{ProvideErrorMetadata, SdkError},
+};
+use queuebox_connect::NoSession;
+use queuebox_core::{Class, Fault, redact::redact};
+
+use crate::{config::Target, identity::Identity};
+
+/// Why a request, or one entry of a batch, failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// Nothing was sent, or the service said that it is unavailable.
+    Unreachable,
+    /// No credentials, or AWS does not accept them.
+    Credentials,
+    /// A policy forbids the action, or the KMS key cannot be used.
+    Denied,
+    Throttled,
+    /// The queue or topic does not exist.
+    Missing,
+    /// A message can never be accepted.
+    Invalid,
+    /// Not accepted, for a reason that is not known here.
+    Rejected,
+    /// The messages may have arrived.
+    Unknown,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Error {
+    pub kind: Kind,
+    reason: String,
+}
+
+impl Error {
+    pub fn new(kind: Kind, reason: impl Into<String>) -> Self {
+        Self { kind, reason: reason.into() }
+    }
+
+    /// From the error code of a response or an entry. `otherwise` is for codes that are not known here.
+    pub fn of_code(code: &str, message: Option<&str>, otherwise: Kind) -> Self {
+        let kind = match code.trim_start_matches("AWS.SimpleQueueService.").trim_end_matches("Exception") {
+            "ServiceUnavailable" => Kind::Unreachable,
+            "NonExistentQueue" | "QueueDoesNotExist" | "NotFound" => Kind::Missing,
+            "ExpiredToken"
+            | "RequestExpired"
+            | "InvalidClientTokenId"
+            | "UnrecognizedClient"
+            | "InvalidSecurity"
+            | "SignatureDoesNotMatch"
+            | "InvalidSignature"
+            | "IncompleteSignature"
+            | "MissingAuthenticationToken" => Kind::Credentials,
+            code if code.contains("Throttl") || code == "OverLimit" => Kind::Throttled,
+            "AccessDenied" | "AuthorizationError" | "NotAuthorized" | "OptInRequired" => Kind::Denied,
+            code if code.starts_with("KMS") || code.starts_with("Kms") => Kind::Denied,
+            "InvalidMessageContents"
+            | "BatchRequestTooLong"
+            | "InvalidParameterValue"
+            | "InvalidParameter"
+            | "ParameterValueInvalid" => Kind::Invalid,
+            _ => otherwise,
+        };
+        // After a wrong signature AWS repeats the request, with its session token, in further lines.
+        match message.and_then(|message| message.lines().next()) {
+            Some(message) => Self::new(kind, format!("{message} ({code})")),
+            None => Self::new(kind, code),
+        }
+    }
+
+    fn of_request<E: ProvideErrorMetadata + StdError + 'static>(error: &SdkError<E, HttpResponse>) -> Self {
+        match error {
+            SdkError::ServiceError(failure) => {
+                let status = failure.raw().status().as_u16();
+                let otherwise = match status {
+                    429 => Kind::Throttled,
+                    503 => Kind::Unreachable,
+                    401 | 403 => Kind::Denied,
+                    300..500 => Kind::Rejected,
+                    _ => Kind::Unknown,
+                };
+                match failure.err().code() {
+                    Some(code) => Self::of_code(code, failure.err().message(), otherwise),
+                    None => Self::new(otherwise, format!("HTTP status {status}")),
+                }
+            }
+            SdkError::ConstructionFailure(_) => Self::new(Kind::Unreachable, causes(error)),
+            // After any failure the destination checks the connection before it sends again. So only the messages that
+            // are on their way when an outage begins get here.
+            _ => Self::new(Kind::Unknown, causes(error)),
+        }
+    }
+
+    /// Whether no other message would be accepted either.
+    pub fn is_of_connection(&self) -> bool {
+        !matches!(self.kind, Kind::Invalid | Kind::Rejected)
+    }
+
+    /// The failure of a request without messages.
+    pub fn without_messages(self) -> Self {
+        let may_cost_an_attempt = matches!(self.kind, Kind::Invalid | Kind::Rejected | Kind::Unknown);
+        Self { kind: if may_cost_an_attempt { Kind::Unreachable } else { self.kind }, ..self }
+    }
+
+    pub fn fault(&self, target: &Target) -> Fault {
+        let (class, code, what) = match self.kind {
+            Kind::Unreachable => (Class::NotConnected, "unreachable", "cannot be reached"),
+            Kind::Credentials => (Class::NotConnected, "login_refused", "needs a valid login"),
+            Kind::Denied => (Class::NotConnected, "forbidden", "denies access; check the IAM policy"),
+            Kind::Throttled => (Class::NotConnected, "throttled", "throttles requests"),
+            Kind::Missing => (Class::NotConnected, "not_found", "does not exist"),
+            Kind::Invalid => (Class::Refused, "invalid_message", "cannot accept the message"),
+            Kind::Rejected => (Class::Transient, "rejected", "rejected the request"),
+            Kind::Unknown => (Class::Ambiguous, "no_response", "did not confirm the request"),
+        };
+        let fault = Fault::new(class, code, redact(&format!("{target} {what}: {}", self.reason)));
+        if matches!(class, Class::Transient | Class::Ambiguous) { fault.tripping() } else { fault }
+    }
+}
+
+impl From<NoSession> for Error {
+    fn from(reason: NoSession) -> Self {
+        Self::new(Kind::Unreachable, reason.to_string())
+    }
+}
+
+/// Sends a request of a client that `identity` signs for, and waits at most `limit` for the response.
+pub(crate) async fn request<T, E: ProvideErrorMetadata + StdError + 'static>(
+    identity: &Identity,
+    limit: Duration,
+    sending: impl Future<Output = Result<T, SdkError<E, HttpResponse>>>,
+) -> Result<T, Error> {
+    // The SDK would report this like a lost connection.
+    identity.credentials().await.map_err(|reason| Error::new(Kind::Credentials, reason))?;
+    let error = match tokio::time::timeout(limit, sending).await {
+        Ok(Ok(response)) => return Ok(response),
+        Ok(Err(error)) => Error::of_request(&error),
+        Err(_) => Error::new(Kind::Unknown, format!("no response within {limit:?}")),
+    };
+    if error.kind == Kind::Credentials {
+        identity.forget();
+    }
+    Err(error)
+}
+
+/// The last causes of an error. The SDK's outer ones, such as "dispatch failure", say nothing.
+pub(crate) fn causes(error: &(dyn StdError + 'static)) -> String {
+    let chain: Vec<String> = std::iter::successors(Some(error), |&it| it.source()).map(ToString::to_string).collect();
+    let last = chain[chain.len().saturating_sub(2).max(1).min(chain.len() - 1)..].join(": ");
+    redact(last.lines().next().unwrap_or_default())
+}

@@ -1,0 +1,166 @@
+//! The shared suite of sources, and what only SQS has.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use queuebox_aws::{SourceConfig, SqsSource};
+use queuebox_conformance::{
+    source::{Capabilities, FakeIntake, HANG, Outgoing, Running, SourceHarness, Trouble, until},
+    source_tests,
+};
+use queuebox_core::{headers::last, ports::Source};
+use queuebox_testkit::{Answer, Aws, Proxy, Recorder, aws, unique};
+use serde_json::{Value, json};
+
+use crate::{disturb, service};
+
+// Without `headers_and_bodies_are_whole`, whose empty and binary bodies SQS cannot have. The first test below replaces it.
+source_tests!(@each Harness;
+    messages_are_stored_and_acknowledged
+    messages_come_in_order
+    nothing_is_acknowledged_before_the_answer
+    duplicates_and_filtered_ones_are_acknowledged
+    a_failed_store_comes_again
+    nothing_is_acknowledged_past_a_failure
+    a_failing_store_is_met_with_pauses
+    unacknowledged_messages_are_bounded
+    a_message_that_is_not_utf8_harms_no_other
+    messages_wait_at_the_broker_until_the_inbox_is_writable
+    what_is_not_acknowledged_comes_after_a_restart
+    run_ends_with_a_hanging_intake
+    run_ends_while_the_broker_is_away
+    run_ends_while_the_broker_is_silent
+    a_cut_connection_is_made_again
+    a_broker_that_was_away_is_used_again
+    a_removed_object_is_named_and_used_again
+);
+
+struct Harness {
+    aws: Aws,
+    proxy: Proxy,
+    name: String,
+    url: String,
+}
+
+fn config(endpoint: String, queue_url: &str) -> SourceConfig {
+    SourceConfig {
+        service: service(endpoint),
+        queue_url: queue_url.to_owned(),
+        visibility_timeout: Duration::from_secs(2),
+        wait_time: Duration::from_secs(1),
+        // The suite expects one order of all messages.
+        concurrency: 1,
+        unwrap_sns: false,
+    }
+}
+
+#[async_trait]
+impl SourceHarness for Harness {
+    async fn start() -> Self {
+        let (aws, name) = (aws().await, unique("qb"));
+        Self { proxy: Proxy::to(aws.port()).await, url: aws.create_queue(&name).await, aws, name }
+    }
+
+    async fn source(&self) -> Arc<dyn Source> {
+        Arc::new(SqsSource::new(config(self.proxy.url(), &self.url)))
+    }
+
+    async fn publish(&self, messages: Vec<Outgoing>) {
+        for batch in messages.chunks(10) {
+            let entry = |(id, message): (usize, &Outgoing)| json!({ "Id": id.to_string(), "MessageBody": str::from_utf8(&message.body).unwrap() });
+            let entries: Vec<Value> = batch.iter().enumerate().map(entry).collect();
+            self.aws.boto3("sqs", "send_message_batch", json!({ "QueueUrl": self.url, "Entries": entries })).await;
+        }
+    }
+
+    async fn publish_not_utf8(&self, body: Vec<u8>) {
+        let (body, attributes) = (String::from_utf8(body).unwrap(), attributes());
+        let message = json!({ "QueueUrl": self.url, "MessageBody": body, "MessageAttributes": attributes });
+        self.aws.boto3("sqs", "send_message", message).await;
+    }
+
+    fn origin(&self) -> (&'static str, String) {
+        ("x-received-queue", self.name.clone())
+    }
+
+    async fn outstanding(&self) -> u64 {
+        self.aws.outstanding(&self.url).await
+    }
+
+    async fn trouble(&self, trouble: Trouble) {
+        disturb(&self.proxy, trouble);
+    }
+
+    async fn remove_object(&self) {
+        self.aws.boto3("sqs", "delete_queue", json!({ "QueueUrl": self.url })).await;
+    }
+
+    async fn make_object(&self) {
+        self.aws.create_queue(&self.name).await;
+    }
+
+    fn object_name(&self) -> String {
+        self.name.clone()
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities { byte_headers: true, stops_at_a_failure: false }
+    }
+}
+
+fn attributes() -> Value {
+    json!({
+        "X-Text": { "DataType": "String", "StringValue": "Müller" },
+        "x-bytes": { "DataType": "Binary", "BinaryValue": "/wA=" },
+        "x-received-queue": { "DataType": "String", "StringValue": "elsewhere" },
+    })
+}
+
+#[tokio::test]
+async fn messages_are_whole_with_and_without_an_sns_envelope() {
+    let Harness { aws, name, url, .. } = Harness::start().await;
+    let (topic, body) = (aws.create_topic_for(&name, false).await, "{\"a\": \"ü \\\" 😀\"}\n");
+    let notification = json!({ "TopicArn": topic, "Message": body, "MessageAttributes": attributes() });
+    let published = aws.boto3("sns", "publish", notification).await;
+    let message = json!({ "QueueUrl": url, "MessageBody": "plain", "MessageAttributes": attributes() });
+    let sent = aws.boto3("sqs", "send_message", message).await;
+
+    let source = SqsSource::new(SourceConfig { unwrap_sns: true, ..config(aws.url(), &url) });
+    let running = Running::start(Arc::new(source), FakeIntake::new());
+    running.intake.stores(2).await;
+    let expected = [(body, &published, Some(topic.as_str())), ("plain", &sent, None)];
+    for ((_, received, _), (body, response, topic)) in running.intake.log().iter().zip(expected) {
+        assert_eq!(received.body, body);
+        assert_eq!(received.message_id.as_deref(), response["MessageId"].as_str());
+        let headers =
+            ["x-text", "x-bytes", "x-received-queue", "x-received-topic"].map(|it| last(&received.headers, it));
+        assert_eq!(headers, [Some("Müller"), Some("base64:/wA="), Some(&name), topic]);
+        assert!(received.published_at_us.is_some() && !received.is_redelivered);
+    }
+    running.stop().await;
+}
+
+#[tokio::test]
+async fn a_message_stays_hidden_while_it_is_stored_and_is_deleted_afterwards() {
+    let sqs = Recorder::start().await;
+    let message = json!({ "ReceiptHandle": "receipt", "Body": "{}", "Attributes": { "MessageGroupId": "order-1" } });
+    sqs.answer_next([Answer::status(200).body(json!({ "Messages": [message] }).to_string())]);
+    sqs.answer_always(Answer::status(200).body("{}").after(Duration::from_millis(50)));
+    let entries = |action: &str| -> Vec<Value> {
+        let requests = sqs.requests().into_iter().filter(|request| request.header("x-amz-target").ends_with(action));
+        requests.map(|request| request.json()["Entries"].take()).collect()
+    };
+    let intake = FakeIntake::new();
+    intake.hold();
+    let running = Running::start(Arc::new(SqsSource::new(config(sqs.url(), &sqs.url_for("/1/q")))), intake);
+    sqs.wait_for(3, HANG).await;
+    let extended = json!([{ "Id": "0", "ReceiptHandle": "receipt", "VisibilityTimeout": 2 }]);
+    assert_eq!(entries("ChangeMessageVisibilityBatch")[..2], [extended.clone(), extended]);
+    assert!(entries("DeleteMessageBatch").is_empty());
+
+    running.intake.release();
+    let deleted = until("the deletion", || async { entries("DeleteMessageBatch").pop() }).await;
+    assert_eq!(deleted, json!([{ "Id": "0", "ReceiptHandle": "receipt" }]));
+    assert_eq!(running.intake.log()[0].1.record_key.as_deref(), Some("order-1"));
+    running.stop().await;
+}

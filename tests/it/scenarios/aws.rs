@@ -1,0 +1,147 @@
+//! SQS, and the identity of a pod, against an emulator.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use parking_lot::Mutex;
+use queuebox_testkit::{self as testkit, AWS_REGION, Answer, Authority, Aws, CANARY, Proxy, ProxyMode, Recorder};
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+};
+
+use crate::support::{Db, Kind, OutboxRow, PATIENCE, World, number, text};
+
+fn with_environment(world: World, aws: &Aws) -> World {
+    aws.environment().iter().fold(world, |world, (name, value)| world.env(name, value))
+}
+
+#[tokio::test]
+async fn rows_reach_a_fifo_queue_once_and_in_order_through_a_kill() {
+    let aws = testkit::aws().await;
+    let (url, proxy) = (aws.create_queue(&(testkit::unique("qb") + ".fifo")).await, Proxy::to(aws.port()).await);
+    let role = "arn:aws:iam::123456789012:role/queuebox";
+    let sqs = json!({ "queueUrl": url, "region": AWS_REGION, "endpoint": proxy.url(), "roleArn": role });
+    let world = with_environment(World::on(Kind::Sqlite).await, &aws)
+        .destination("queue", json!({ "sqs": sqs }))
+        .routes(&[("**", &["queue"])]);
+    let rows = |numbers: std::ops::Range<i64>| numbers.map(|n| OutboxRow::new("t", n).key(&format!("k{}", n % 3)));
+    let worker = world.start().await;
+    world.db.insert_all(rows(0..3)).await;
+    world.db.wait_states("outbox", &[("sent", 3)]).await;
+
+    // The worker dies without knowing that the queue has a message.
+    proxy.set(ProxyMode::HoldReplies);
+    world.db.insert_all(rows(3..30)).await;
+    testkit::eventually("an unconfirmed message", PATIENCE, async || (aws.outstanding(&url).await > 3).then_some(()))
+        .await;
+    worker.process.kill9().await;
+    proxy.set(ProxyMode::Pass);
+    world.start().await;
+    world.db.wait_states("outbox", &[("sent", 30)]).await;
+
+    let messages = aws.drain(&url).await;
+    for key in 0..3 {
+        let of_key = messages.iter().filter(|message| message["Attributes"]["MessageGroupId"] == format!("k{key}"));
+        let numbers = of_key.map(|message| number(&serde_json::from_str(text(message, "Body")).unwrap(), "n"));
+        assert_eq!(numbers.collect::<Vec<_>>(), (key..30).step_by(3).collect::<Vec<_>>());
+    }
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn a_message_of_a_queue_is_stored_once() {
+    let (aws, name) = (testkit::aws().await, testkit::unique("qb"));
+    let (url, topic) = (aws.create_queue(&name).await, aws.create_topic_for(&name, false).await);
+    aws.boto3("sns", "publish", json!({ "TopicArn": topic, "Message": r#"{"n":1}"# })).await;
+    // SNS delivers the same notification twice.
+    let notification = aws.boto3("sqs", "receive_message", json!({ "QueueUrl": url, "VisibilityTimeout": 1 })).await;
+    let again = json!({ "QueueUrl": url, "MessageBody": notification["Messages"][0]["Body"] });
+    aws.boto3("sqs", "send_message", again).await;
+
+    let sqs =
+        json!({ "queueUrl": url, "region": AWS_REGION, "endpoint": aws.url(), "unwrapSns": true, "waitTime": "1s" });
+    let world = with_environment(World::on(Kind::Sqlite).await, &aws)
+        .source("orders", json!({ "sqs": sqs, "idempotencyKeyPath": [] }));
+    world.start().await;
+    testkit::eventually("both are deleted", PATIENCE, async || (aws.outstanding(&url).await == 0).then_some(())).await;
+    assert_eq!(world.db.count("SELECT count(*) FROM inbox").await, 1);
+    assert_eq!(world.receiver.wait_for(1, PATIENCE).await[0].json(), json!({ "n": 1 }));
+    world.finish().await;
+}
+
+/// Like RDS, asks for the password as it is, over TLS. Then connects the client to a server that asks for none.
+async fn ask_for_a_token(
+    mut client: TcpStream,
+    tls: tokio_rustls::TlsAcceptor,
+    server: u16,
+    tokens: Arc<Mutex<Vec<String>>>,
+) -> std::io::Result<()> {
+    client.read_u64().await?;
+    client.write_all(b"S").await?;
+    let mut client = tls.accept(client).await?;
+    let length = client.read_u32().await?;
+    let mut startup = vec![0; length as usize - 4];
+    client.read_exact(&mut startup).await?;
+    client.write_all(b"R\0\0\0\x08\0\0\0\x03").await?;
+    client.flush().await?;
+    client.read_u8().await?;
+    let mut password = vec![0; client.read_u32().await? as usize - 4];
+    client.read_exact(&mut password).await?;
+    tokens.lock().push(String::from_utf8_lossy(&password).trim_end_matches('\0').to_owned());
+    let mut server = TcpStream::connect(("127.0.0.1", server)).await?;
+    server.write_all(&[&length.to_be_bytes()[..], &startup].concat()).await?;
+    tokio::io::copy_bidirectional(&mut client, &mut server).await.map(drop)
+}
+
+#[tokio::test]
+async fn the_identity_of_a_pod_logs_in_to_postgres_with_fresh_tokens() {
+    let (aws, authority, agent) = (testkit::aws().await, Authority::new(), Recorder::start().await);
+    let credentials = json!({ "AccessKeyId": "pod", "SecretAccessKey": CANARY, "Token": CANARY, "Expiration": "2100-01-01T00:00:00Z" });
+    agent.answer_always(Answer::status(200).body(credentials.to_string()));
+    let server =
+        testkit::private_postgres_with(&[("pg_hba", "local all all trust\nhost all all 127.0.0.1/32 trust\n")]).await;
+    let (rds, tokens) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(Mutex::new(Vec::new())));
+    let (port, behind, seen) = (rds.local_addr().unwrap().port(), server.port(), tokens.clone());
+    let tls = tokio_rustls::TlsAcceptor::from(Arc::new(authority.server_config(&authority.server())));
+    tokio::spawn(async move {
+        while let Ok((client, _)) = rds.accept().await {
+            tokio::spawn(ask_for_a_token(client, tls.clone(), behind, seen.clone()));
+        }
+    });
+
+    let name = server.fresh_database_name().await;
+    let world = World::with(Db::postgres(server.url_of(&name)).await, tempfile::tempdir().unwrap()).await;
+    let token_file = world.folder().join("token");
+    std::fs::write(&token_file, "of-the-pod").unwrap();
+    let postgres = json!({
+        "urlFrom": null, "host": "127.0.0.1", "port": port, "database": name, "username": server.user(),
+        "awsIam": { "region": AWS_REGION }, "tls": { "caFrom": { "file": authority.ca_path() } },
+    });
+    // What EKS Pod Identity sets.
+    let world = with_environment(world, &aws)
+        .env("AWS_ACCESS_KEY_ID", "")
+        .env("AWS_CONTAINER_CREDENTIALS_FULL_URI", &agent.url())
+        .env("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", token_file.to_str().unwrap())
+        .relay(json!({ "database": { "postgres": postgres } }));
+    world.start().await;
+    world.db.insert(OutboxRow::new("t", 1)).await;
+    world.db.wait_states("outbox", &[("sent", 1)]).await;
+    assert_eq!(agent.requests()[0].header("authorization"), "of-the-pod");
+
+    let before = tokens.lock().clone();
+    let token = testkit::eventually("a login with a new token", PATIENCE, async || {
+        world
+            .db
+            .execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'queuebox'")
+            .await;
+        tokens.lock().iter().find(|token| !before.contains(token)).cloned()
+    });
+    let token = token.await;
+    let date = &token.split_once("X-Amz-Date=").unwrap().1[..16];
+    let asked = json!({ "keys": ["pod", CANARY, CANARY], "date": date, "host": "127.0.0.1", "port": port, "user": server.user() });
+    let expected: Value = aws.boto3("test", "database_token", asked).await;
+    let parts = |token: &str| token.split(['?', '&']).map(str::to_owned).collect::<BTreeSet<_>>();
+    assert!(parts(&token) == parts(expected.as_str().unwrap()), "the token is not that of boto3");
+    world.finish().await;
+}
