@@ -93,6 +93,9 @@ async fn management_port(worker: &Worker, rows: &Rows, found: &mut Found) {
     for path in probes.into_iter().chain(["/metrics", "/console", "/admin/outbox", "/admin/inbox"]) {
         found.add_response(&format!("GET {path}"), &worker.get(path).await);
     }
+    for path in ["outbox/groups", "inbox/groups", "outbox/export", "inbox/export"] {
+        found.add_response(&format!("GET /admin/{path}"), &worker.get(&format!("/admin/{path}")).await);
+    }
     let unknown = uuid::Uuid::nil().to_string();
     for (table, id) in
         [("outbox", &rows.dead), ("outbox", &rows.parent), ("outbox", &unknown), ("inbox", &rows.received)]
@@ -102,6 +105,9 @@ async fn management_port(worker: &Worker, rows: &Rows, found: &mut Found) {
     for path in ["replay", "outbox/requeue", "outbox/discard", "inbox/requeue", "inbox/discard"] {
         let response = worker.admin(&format!("/admin/{path}"), json!({"ids": [rows.dead], "dryRun": true})).await;
         found.add_response(&format!("POST /admin/{path}"), &response);
+    }
+    for (path, body) in [("erase", json!({"key": "ada"})), ("wait", json!({"key": "none"})), ("wait", json!({}))] {
+        found.add_response(&format!("POST /admin/{path}"), &worker.admin(&format!("/admin/{path}"), body).await);
     }
     for expression in ["n", "("] {
         let response =
@@ -130,9 +136,12 @@ async fn commands(world: &World, worker: &Worker, rows: &Rows, found: &mut Found
         ("probe", worker.management_url("/readyz")),
         ("dead-letters list", file.clone()),
         ("dead-letters list --table inbox", file.clone()),
+        ("dead-letters groups", file.clone()),
         ("dead-letters show", format!("{} {file}", rows.dead)),
         ("dead-letters replay", format!("--dry-run --id {} {file}", rows.dead)),
         ("dead-letters discard", format!("--dry-run --id {} {file}", rows.dead)),
+        ("wait", format!("--key none {file}")),
+        ("erase", format!("--key ada {file}")),
         ("lab dual-write", "--orders 2 --seed 1".to_owned()),
         ("pause", format!("audit {file}")),
         ("resume", format!("audit {file}")),
@@ -165,6 +174,12 @@ async fn routes_and_json_fields_are_those_of_the_list() {
     let rows = fill(&world, &worker, &mut found).await;
     management_port(&worker, &rows, &mut found).await;
     commands(&world, &worker, &rows, &mut found).await;
+    let later =
+        world.db.insert(OutboxRow::new("order.made", 3).set("scheduled_at", &world.db.in_seconds(86_400))).await;
+    for (id, verb, body) in [(&rows.dead, "correct", json!({"payload": 1})), (&later, "cancel", json!({}))] {
+        let response = worker.admin(&format!("/admin/outbox/{id}/{verb}"), body).await;
+        found.add_response(&format!("POST /admin/outbox/ID/{verb}"), &response);
+    }
     world.finish().await;
 
     let listed: BTreeSet<String> = LISTED.lines().map(str::to_owned).collect();

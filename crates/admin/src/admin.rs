@@ -3,6 +3,9 @@
 //! Invariants: nothing under `/admin` is read before the credentials are checked, over the body as received. Unknown
 //! parameters and fields are refused, so that a misspelt `dryRun` never moves a row.
 
+pub(crate) mod dead_letters;
+mod operations;
+
 use std::{
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     sync::Arc,
@@ -65,12 +68,24 @@ pub(crate) fn router(admin: Arc<Admin>) -> Router {
             "/destinations/{name}/resume",
             post(|shared, caller, name, body| pause(shared, caller, name, body, false)),
         )
+        .route("/outbox/{id}/cancel", post(dead_letters::cancel))
+        .route("/wait", post(operations::wait))
+        .route("/erase", post(operations::erase))
         .route("/tail", get(follow))
         .route("/transform/test", post(test_transform));
     for (name, table) in [("outbox", Scope::Outbox), ("inbox", Scope::Inbox)] {
         router = router
             .route(&format!("/{name}"), get(move |shared, uri| list(shared, uri, table)))
             .route(&format!("/{name}/{{id}}"), get(move |shared, uri, id| show(shared, uri, id, table)))
+            .route(&format!("/{name}/groups"), get(move |shared, uri| dead_letters::groups(shared, uri, table)))
+            .route(
+                &format!("/{name}/export"),
+                get(move |shared, caller, uri| dead_letters::export(shared, caller, uri, table)),
+            )
+            .route(
+                &format!("/{name}/{{id}}/correct"),
+                post(move |shared, caller, id, body| dead_letters::correct(shared, caller, id, body, table)),
+            )
             .route(
                 &format!("/{name}/requeue"),
                 post(move |shared, caller, body| act(shared, caller, body, table, Verb::Replay)),

@@ -22,6 +22,7 @@ mod cause_log;
 mod causes;
 mod console;
 mod database_check;
+pub mod erase;
 mod health;
 pub mod pause;
 pub mod replay;
@@ -29,6 +30,7 @@ mod startup_router;
 mod status;
 mod tail;
 mod transform_test;
+pub mod wait;
 
 use std::sync::{Arc, OnceLock};
 

@@ -12,6 +12,30 @@ function isBusy(main) {
   return document.hidden || types || selects || main.querySelector("details[open]");
 }
 
+// What a control does, which stays when its text changes.
+function purpose(control) {
+  const target = control.getAttribute("href") ?? control.form?.getAttribute("action") ?? control.className;
+  return `${control.tagName} ${target}`;
+}
+
+function controlsFor(wanted) {
+  return [...document.querySelectorAll("a, button, summary, [tabindex]")].filter((it) => purpose(it) === wanted);
+}
+
+// Returns a function that gives the focus to the successor of the control that has it now.
+function rememberFocus() {
+  const before = document.activeElement ?? document.body;
+  const { scrollTop } = before;
+  const wanted = purpose(before);
+  const place = controlsFor(wanted).indexOf(before);
+  return () => {
+    const after = before.isConnected ? null : controlsFor(wanted)[place];
+    if (!after) return;
+    after.focus({ preventScroll: true });
+    after.scrollTop = scrollTop;
+  };
+}
+
 async function refresh() {
   const main = document.querySelector("main[data-live]");
   if (!main) return;
@@ -21,11 +45,11 @@ async function refresh() {
       const page = new DOMParser().parseFromString(await response.text(), "text/html");
       const next = page.querySelector("main[data-live]");
       if (next && !isBusy(main)) {
-        const focused = main.contains(document.activeElement) && document.activeElement.getAttribute("href");
+        const restoreFocus = rememberFocus();
         main.replaceChildren(...next.childNodes);
         document.querySelector("header.top nav")?.replaceWith(page.querySelector("header.top nav"));
-        if (focused) main.querySelector(`a[href="${CSS.escape(focused)}"]`)?.focus();
         addCopyButtons();
+        restoreFocus();
       }
       setOffline(!next);
     } catch {
@@ -75,11 +99,23 @@ const OUTCOMES = {
   failed: ["warning", "Failed"],
   dead: ["bad", "Dead letter"],
   expanded: ["quiet", "Split"],
+  dropped: ["quiet", "Dropped"],
 };
+
+// The characters that invisible.rs marks in pages.
+const INVISIBLE = /([\u061c\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff])/;
+
+function invisible(character) {
+  const box = document.createElement("span");
+  box.className = "invisible";
+  box.dataset.name = `U+${character.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}`;
+  box.textContent = character;
+  return box;
+}
 
 function element(name, text, className) {
   const made = document.createElement(name);
-  if (text) made.textContent = text;
+  if (text) made.append(...text.split(INVISIBLE).map((part, index) => (index % 2 ? invisible(part) : part)));
   if (className) made.className = className;
   return made;
 }

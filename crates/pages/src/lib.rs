@@ -4,6 +4,8 @@
 //! - Pages read without JavaScript; nothing is loaded from elsewhere, and no text of a message is ever markup.
 //! - A page that needs no login answers only where no web site can reach it under a name of its own.
 
+mod invisible;
+
 use axum::{
     Router,
     http::{HeaderMap, HeaderName, HeaderValue, header},
@@ -36,7 +38,7 @@ pub fn document(title: &str, menu: Option<Markup>, body: &Markup) -> Html<String
             }
         }
     };
-    Html(page.into_string())
+    Html(invisible::marked(page.into_string()))
 }
 
 /// The name at the top, which leads to the first page.

@@ -132,6 +132,7 @@ impl From<RequestError> for Problem {
                 title: "The database does not answer",
                 detail: error.to_string(),
             },
+            RequestError::NotFound(why) => Self::not_found(why.clone()),
             _ => Self::invalid(error),
         }
     }
@@ -159,11 +160,16 @@ impl IntoResponse for Problem {
 /// The state of a message in a word.
 pub(super) fn state_badge(row: &HistoryRow) -> Markup {
     match row.state {
+        _ if row.is_erased() => badge(Tone::Quiet, "Erased"),
         State::Pending if row.attempt > 0 => badge(Tone::Warning, "Retrying"),
+        State::Pending if super::edit::is_scheduled(row) => badge(Tone::Busy, "Scheduled"),
         State::Pending => badge(Tone::Busy, "Waiting"),
         State::Processing => badge(Tone::Busy, "In progress"),
         // Its children are what is delivered.
         State::Sent if is_expanded(row) => badge(Tone::Quiet, "Routed"),
+        State::Sent if row.destination.as_deref() == Some(queuebox_core::message::DROPPED) => {
+            badge(Tone::Quiet, "Dropped")
+        }
         State::Sent => badge(Tone::Good, "Delivered"),
         State::Processed => badge(Tone::Good, "Processed"),
         State::Dead => badge(Tone::Bad, "Dead letter"),

@@ -27,10 +27,10 @@ use super::{
 };
 use crate::{
     admin, causes,
-    replay::{self, Caller, DryRun, Outcome, Request, Verb},
+    replay::{self, Caller, DryRun, Export, Outcome, Request, Verb},
 };
 
-/// Messages that one request moves at most, oldest first. The rest needs another one.
+/// Messages that one request moves at most, oldest first, unless it has a limit. The rest needs another one.
 const LIMIT: u64 = 10_000;
 
 /// Which rows are meant, and what is done with them.
@@ -46,6 +46,7 @@ impl Asked {
         let verb = match verb {
             "replay" => Verb::Replay,
             "discard" => Verb::Discard,
+            "export" => Verb::Export,
             _ => return Err(Problem::not_found("There is no such page.")),
         };
         let table = match value(pairs, "table") {
@@ -59,7 +60,9 @@ impl Asked {
             (name.clone(), if name.starts_with("created") { in_utc(value) } else { value.clone() })
         });
         let mut fields = admin::fields_of(fields).map_err(|failure| Problem::invalid(failure.error))?;
-        fields.entry("limit").or_insert(json!(LIMIT));
+        if verb != Verb::Export {
+            fields.entry("limit").or_insert(json!(LIMIT));
+        }
         Ok(Self { verb, table, fields })
     }
 
@@ -158,7 +161,7 @@ async fn consequences(console: &Console, asked: &Asked, found: &DryRun) -> Marku
                 li { "Each starts again with all of its attempts, under the same id." }
                 @if found.keys > 0 { li { "They have " (count(found.keys, "key")) ". Later messages of " @if found.keys == 1 { "this key" } @else { "these keys" } " may have been delivered already; these arrive after them." } }
             }
-            @if found.matched >= LIMIT { li { "These are the oldest " (number(LIMIT)) ". Repeat it for the rest." } }
+            @if asked.fields.get("limit").and_then(Value::as_u64) == Some(found.matched) { li { "These are the oldest " (number(found.matched)) ". Repeat it for the rest." } }
         }
     }
 }
@@ -229,6 +232,19 @@ pub(super) async fn result(
     Ok(Page::new("Dead letters", Section::DeadLetters, content).live().show(&console, &visitor))
 }
 
+/// `GET /console/dead-letters/export`.
+pub(super) async fn export(
+    State(console): State<Arc<Console>>,
+    Extension(visitor): Extension<Visitor>,
+    Query(pairs): Query<Pairs>,
+) -> Result<Response, Problem> {
+    let Asked { verb, table, fields } = Asked::parse("export", &pairs)?;
+    let (history, relay) = (console.parts.history.clone(), console.parts.relay.clone());
+    let request = Request::parse(table, verb, &fields)?;
+    let export = Export { history, relay, table, request, with_payloads: console.shows_payloads() };
+    Ok(admin::dead_letters::download(export, &Caller(visitor.name)).await?)
+}
+
 async fn rows_of(console: &Console, table: Scope, ids: &[Uuid]) -> Result<Vec<HistoryRow>, Problem> {
     if ids.is_empty() {
         return Ok(Vec::new());
@@ -255,9 +271,10 @@ pub(super) fn of_message(visitor: &Visitor, table: Scope, row: &HistoryRow) -> M
                     input type="hidden" name="ids" value=(row.id);
                     button.primary type="submit" { "Send again" }
                 }
+                a.button href={ (message_path(table, row.id)) "/correct" } { "Correct…" }
                 a.button href=(link("discard")) { "Discard…" }
             },
-            MessageState::Sent if is_expanded(row) => {},
+            MessageState::Sent | MessageState::Processed if is_expanded(row) || row.is_erased() => {},
             MessageState::Sent | MessageState::Processed => div.actions { a.button href=(link("replay")) { "Send again…" } },
             MessageState::Pending | MessageState::Processing => {},
         }

@@ -8,7 +8,11 @@ use queuebox_core::{
     ports::history::{HistoryFilter, HistoryRow},
 };
 
-use super::{Filter, reason::has_reason};
+pub(super) use super::routing::destinations;
+use super::{
+    Filter,
+    reason::{fingerprint, reason_of},
+};
 
 /// A filter, and the routes that its `destination` needs.
 #[derive(Clone, Copy)]
@@ -39,6 +43,8 @@ impl Matcher<'_> {
             created_after_us: filter.created_after_us,
             created_before_us: filter.created_before_us,
             parent_id: None,
+            includes_locked: false,
+            idempotency_key: None,
         }
     }
 
@@ -50,6 +56,7 @@ impl Matcher<'_> {
             || filter.topics.iter().any(is_pattern)
             || filter.destination.is_some()
             || filter.error.is_some()
+            || filter.reason.is_some()
             || (filter.source.is_some() && !filter.sources.is_empty())
     }
 
@@ -61,16 +68,15 @@ impl Matcher<'_> {
 
     /// Whether a replay selects this row. Unless it is a child, it goes where its route leads now, whatever its column says.
     /// A dead letter of one destination is not that of another.
-    pub fn matches_replay(&self, row: &HistoryRow) -> bool {
+    pub fn matches_replay(&self, row: &HistoryRow, routed_to: &[String]) -> bool {
         let Some(name) = self.filter.destination.as_ref().filter(|_| row.parent_id.is_none()) else {
             return self.matches(row);
         };
-        routed_to(row, self.routes).contains(name)
-            && if row.state == State::Sent { self.matches_columns(row) } else { self.matches(row) }
+        routed_to.contains(name) && if row.state == State::Sent { self.matches_columns(row) } else { self.matches(row) }
     }
 
     /// All conditions except the destination.
-    fn matches_columns(&self, row: &HistoryRow) -> bool {
+    pub fn matches_columns(&self, row: &HistoryRow) -> bool {
         let filter = self.filter;
         let topic = |pattern: &Pattern| row.topic.as_deref().is_some_and(|topic| pattern.matches(topic));
         let same = |wanted: &Option<String>, found: &Option<String>| wanted.is_none() || wanted == found;
@@ -82,23 +88,9 @@ impl Matcher<'_> {
             && same(&filter.event_type, &row.event_type)
             && filter.consumption.is_none_or(|consumption| row.consumption == Some(consumption))
             && filter.code.is_none_or(|code| code_of(row) == Some(code))
-            && filter.error.as_deref().is_none_or(|error| has_reason(row, error))
+            && filter.error.as_deref().is_none_or(|error| reason_of(row) == error)
+            && filter.reason.as_deref().is_none_or(|reason| fingerprint(&reason_of(row)) == reason)
     }
-}
-
-/// The destination of a row: its column, or for a row without one the first matching route (contract 11, rule 3).
-pub(crate) fn destinations<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> Vec<&'a str> {
-    match &row.destination {
-        Some(column) => vec![column],
-        None => routed_to(row, routes).iter().map(String::as_str).collect(),
-    }
-}
-
-/// The destinations of the first route that matches the topic of a row.
-pub(super) fn routed_to<'a>(row: &HistoryRow, routes: &'a [Route]) -> &'a [String] {
-    let Some(topic) = &row.topic else { return &[] };
-    let route = routes.iter().find(|route| route.topics.iter().any(|pattern| pattern.matches(topic)));
-    route.map_or(&[], |route| &route.destinations)
 }
 
 /// The code at the start of `last_error` (contract 3.3), if it is a known one.

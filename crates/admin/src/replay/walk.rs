@@ -20,6 +20,7 @@ use super::{
     BATCH, Request, RequestError, Verb,
     matching::{Matcher, code_of},
     requeue::Requeue,
+    routing::Rerouting,
 };
 
 /// Maximum number of ids that a dry run shows.
@@ -111,6 +112,7 @@ struct Keys {
 struct Walk<'a> {
     history: &'a dyn MessageHistory,
     matcher: Matcher<'a>,
+    rerouting: Rerouting<'a>,
     table: Scope,
     request: &'a Request,
     verb: Verb,
@@ -133,7 +135,7 @@ impl<'a> Walk<'a> {
             Verb::Discard => *state == State::Dead,
             _ => !matches!(state, State::Pending | State::Processing),
         });
-        Self { history, matcher, table, request, verb, states, left_rejected: 0 }
+        Self { history, matcher, rerouting: Rerouting::new(routes), table, request, verb, states, left_rejected: 0 }
     }
 
     async fn run(mut self, caller: &Caller, progress: Progress<'_>) -> Result<Outcome, RequestError> {
@@ -185,7 +187,7 @@ impl<'a> Walk<'a> {
                     (_, Scope::Inbox) => {
                         *done += self.history.requeue(self.table, &ids, &self.states).await?.len() as u64
                     }
-                    (_, Scope::Outbox) => requeue.run(batch, &self.states, done).await?,
+                    (_, Scope::Outbox) => requeue.run(batch, &self.rerouting, &self.states, done).await?,
                 }
                 progress(*done);
             }
@@ -240,8 +242,18 @@ impl<'a> Walk<'a> {
         let mut rows = read.await?;
         pages.is_over = rows.len() < BATCH as usize;
         pages.after = rows.last().map(|row| row.cursor);
-        let matches = if self.verb == Verb::Replay { Matcher::matches_replay } else { Matcher::matches };
-        rows.retain(|row| matches(&self.matcher, row) && !self.stays_rejected(row));
+        rows.retain(|row| !row.is_erased());
+        if self.verb == Verb::Replay && self.table == Scope::Outbox {
+            rows.retain(|row| self.matcher.matches_columns(row));
+            self.rerouting.evaluate(self.history, &rows).await?;
+        }
+        rows.retain(|row| {
+            let matches = match self.verb {
+                Verb::Replay => self.matcher.matches_replay(row, self.rerouting.routed_to(row)),
+                _ => self.matcher.matches(row),
+            };
+            matches && !self.stays_rejected(row)
+        });
         Ok(Some(rows))
     }
 

@@ -5,13 +5,16 @@
 //! `queuebox-conformance` against its real server.
 
 pub mod destination;
+pub mod erasure;
 pub mod history;
 pub mod inbox;
+pub mod insert;
 pub mod lanes;
 pub mod outbox;
 pub mod pauses;
 pub mod schema;
 pub mod source;
+pub mod undelivered;
 
 pub use destination::{Delivery, Destination};
 pub use history::MessageHistory;

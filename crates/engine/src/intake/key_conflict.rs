@@ -17,7 +17,7 @@ use serde_json::{Number, Value};
 use crate::attributes::{KEY_CHARACTERS_MAX, digest};
 
 /// The stored header with the digest of the body. It is not forwarded.
-pub(crate) const BODY_DIGEST: &str = "x-queuebox-body-digest";
+pub(crate) const BODY_DIGEST: &str = queuebox_core::ports::erasure::BODY_DIGEST;
 
 /// Larger payloads are compared by their bytes only: a parsed one takes many times its size.
 const PARSED_BYTES_MAX: usize = 256 << 10;

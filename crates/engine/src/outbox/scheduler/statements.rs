@@ -5,8 +5,8 @@
 
 use queuebox_core::{
     Uuid,
-    message::{Position, RowVersion},
-    ports::outbox::{Outcome, Polled, Read, Routing, Settle},
+    message::{DROPPED, Position, RowVersion},
+    ports::outbox::{Destinations, Outcome, Polled, Read, Routing, Settle},
 };
 use tokio::time::Instant;
 
@@ -75,7 +75,12 @@ impl Scheduler {
             match &message.stage {
                 Stage::Claim => claims.push((position, version)),
                 Stage::Route(to) => routings.push(Routing { position, version, to: to.clone() }),
-                Stage::Settle(outcome) => settles.push(Settle { position, version, outcome: outcome.clone() }),
+                Stage::Settle(outcome) => settles.push(Settle {
+                    position,
+                    version,
+                    outcome: outcome.clone(),
+                    failed_attempt: message.failed_attempt.clone(),
+                }),
                 Stage::Publish { .. } => {}
             }
         }
@@ -92,16 +97,25 @@ impl Scheduler {
     pub fn succeeded(&mut self, statement: Statement, response: Polled, now: Instant) -> bool {
         for id in statement.ids {
             let is_lost = response.lost.contains(&id);
-            let Some(message) = self.started.get_mut(&id) else { continue };
+            let Some(message) = self.started.get(&id) else { continue };
             if let Some(batch) = self.batches.get_mut(&message.queue) {
                 batch.refusal.take_if(|refusal| refusal.id == id);
-                batch.read_again |= is_lost && message.published_at.is_some();
             }
+            if is_lost && message.published_at.is_some() {
+                // What changed this row may have changed those behind it, as an erasure of their key does.
+                let queue = message.queue.clone();
+                self.read_again(&queue);
+            }
+            let Some(message) = self.started.get_mut(&id) else { continue };
             match message.stage {
                 Stage::Claim if is_lost => self.finish(id, Outcome::Release),
                 Stage::Claim => {
                     message.row.version.claimed = true;
                     self.publish(id, now);
+                }
+                Stage::Route(Destinations::One(ref to)) if to == DROPPED && !is_lost => {
+                    message.stage = Stage::Settle(Outcome::Sent);
+                    self.unwritten.outcomes.push(id);
                 }
                 _ => self.written(id, is_lost, statement.is_retry, now),
             }

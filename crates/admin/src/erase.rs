@@ -1,0 +1,200 @@
+//! Erases the messages of one key from both tables. The admin API, the console and the command line call the same function.
+//!
+//! Workers and handlers go on meanwhile, so the order matters:
+//! 1. The inbox comes first. What was forwarded until then is found in the outbox afterwards.
+//! 2. Waiting messages go before dead letters, and newest first. Otherwise the end of one would release those behind it.
+//! 3. Each table is read once more. That finds the copies that a worker made of a message between reading and erasing it.
+//!    Copies have no copies.
+
+use std::collections::HashSet;
+
+use queuebox_core::{
+    Class, Fault, Uuid,
+    message::State,
+    ports::{
+        MessageHistory, Scope,
+        history::{Direction, HistoryFilter, HistoryRow},
+    },
+    redact::redact,
+};
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use crate::replay::{Caller, Progress, RequestError, unknown_field};
+
+/// Rows of a page. No index has the keys of finished rows, so each page may read the whole table.
+const PAGE: u32 = 5_000;
+/// Rows of a statement.
+const BATCH: usize = 500;
+/// How often a statement is tried. It may lose a deadlock against a worker.
+const TRIES: u32 = 3;
+/// Ids that a result shows.
+const SAMPLE: usize = 10;
+
+const FIELDS: [&str; 2] = ["key", "confirm"];
+
+/// What to erase.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Request {
+    key: String,
+    is_confirmed: bool,
+}
+
+impl Request {
+    /// `key` is that of the outbox and the aggregate id of the inbox. Unless `is_confirmed`, the messages are only counted.
+    ///
+    /// # Errors
+    /// No message can have this key.
+    pub fn new(key: &str, is_confirmed: bool) -> Result<Self, RequestError> {
+        let problem = match key {
+            "" => "must not be empty",
+            _ if key.contains('\0') => "must not contain the character U+0000",
+            _ => return Ok(Self { key: key.to_owned(), is_confirmed }),
+        };
+        Err(RequestError::Invalid(format!("key: {problem}")))
+    }
+
+    /// Reads the body of a request.
+    ///
+    /// # Errors
+    /// [`RequestError::Invalid`] with the name of the field.
+    pub fn parse(fields: &Map<String, Value>) -> Result<Self, RequestError> {
+        if let Some(name) = fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
+            return Err(RequestError::Invalid(unknown_field(name, &FIELDS)));
+        }
+        let [key, confirm] = FIELDS.map(|name| fields.get(name).filter(|value| !value.is_null()));
+        let problem = match (key.map(Value::as_str), confirm.map_or(Some(false), Value::as_bool)) {
+            (Some(Some(key)), Some(is_confirmed)) => return Self::new(key, is_confirmed),
+            (None, _) => "key: required",
+            (Some(None), _) => "key: must be a string",
+            (_, None) => "confirm: must be true or false",
+        };
+        Err(RequestError::Invalid(problem.to_owned()))
+    }
+}
+
+/// What was erased, or would be.
+#[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Outcome {
+    /// False for a preview.
+    pub erased: bool,
+    /// Rows of the outbox, with copies.
+    pub outbox: u64,
+    /// Rows of the inbox.
+    pub inbox: u64,
+    /// Those of them that were waiting or in progress.
+    pub cancelled: u64,
+    /// Those that were dead letters.
+    pub dead_letters: u64,
+    /// The newest rows of each table, as they were before.
+    #[serde(skip)]
+    pub sample: Vec<(Scope, HistoryRow)>,
+}
+
+impl Outcome {
+    /// Rows of both tables.
+    pub fn rows(&self) -> u64 {
+        self.outbox + self.inbox
+    }
+
+    fn add(&mut self, table: Scope, row: &HistoryRow) {
+        let rows = if table == Scope::Outbox { &mut self.outbox } else { &mut self.inbox };
+        if *rows < SAMPLE as u64 {
+            self.sample.push((table, row.clone()));
+        }
+        *rows += 1;
+        self.cancelled += u64::from(matches!(row.state, State::Pending | State::Processing));
+        self.dead_letters += u64::from(row.state == State::Dead);
+    }
+}
+
+/// Erases the messages of a key in batches, each its own transaction, or only counts them.
+///
+/// # Errors
+/// The database failed; batches before that are committed. Dropping the future ends the work too.
+pub async fn erase(
+    history: &dyn MessageHistory,
+    request: &Request,
+    caller: &Caller,
+    progress: Progress<'_>,
+) -> Result<Outcome, RequestError> {
+    let (inbox, outbox) = ((Scope::Inbox, &[][..]), (Scope::Outbox, &[][..]));
+    let waiting = (Scope::Outbox, &[State::Pending, State::Processing][..]);
+    let passes = if request.is_confirmed { vec![inbox, inbox, waiting, outbox, outbox] } else { vec![inbox, outbox] };
+    let outcome = Outcome { erased: request.is_confirmed, ..Outcome::default() };
+    let caller = redact(&caller.0);
+    let mut eraser =
+        Eraser { history, request, caller, progress, outcome, written: HashSet::new(), is_complete: false };
+    for (table, states) in passes {
+        let passed = eraser.pass(table, states).await;
+        let done = if request.is_confirmed { eraser.outcome.rows() } else { 0 };
+        passed.map_err(|fault| RequestError::Database { done, fault })?;
+    }
+    eraser.is_complete = true;
+    Ok(eraser.outcome.clone())
+}
+
+struct Eraser<'a> {
+    history: &'a dyn MessageHistory,
+    request: &'a Request,
+    caller: String,
+    progress: Progress<'a>,
+    outcome: Outcome,
+    written: HashSet<(Scope, Uuid)>,
+    is_complete: bool,
+}
+
+impl Eraser<'_> {
+    async fn pass(&mut self, table: Scope, states: &[State]) -> Result<(), Fault> {
+        let key = Some(self.request.key.clone());
+        let filter = HistoryFilter { states: states.to_vec(), key, includes_locked: true, ..HistoryFilter::default() };
+        let mut after = None;
+        loop {
+            let mut rows = self.history.page(table, &filter, Direction::NewestFirst, after, PAGE).await?;
+            let is_last = rows.len() < PAGE as usize;
+            after = rows.last().map(|row| row.cursor);
+            // Some collations ignore case, or blanks at the end.
+            rows.retain(|row| row.key == filter.key && !row.is_erased());
+            for batch in rows.chunks(BATCH) {
+                if self.request.is_confirmed {
+                    self.write(table, batch).await?;
+                }
+                batch.iter().for_each(|row| self.outcome.add(table, row));
+                (self.progress)(self.outcome.rows());
+            }
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn write(&mut self, table: Scope, rows: &[HistoryRow]) -> Result<(), Fault> {
+        let ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
+        let kept = ids.iter().find(|id| self.written.contains(&(table, **id)));
+        let mut tried = 1;
+        while let Err(fault) = self.history.erase(table, &ids, &self.caller).await {
+            if fault.class != Class::Transient || tried == TRIES {
+                return Err(fault);
+            }
+            tried += 1;
+        }
+        if let Some(id) = kept {
+            let detail = format!("message {id} is still there; look for a trigger or policy, or an id that is no UUID");
+            return Err(Fault::misconfigured("not_erased", detail));
+        }
+        self.written.extend(ids.into_iter().map(|id| (table, id)));
+        Ok(())
+    }
+}
+
+/// Logs what was done and for whom, also if the request failed or was cancelled.
+impl Drop for Eraser<'_> {
+    fn drop(&mut self) {
+        let Outcome { erased, outbox, inbox, cancelled, .. } = self.outcome;
+        if erased {
+            let (caller, key, complete) = (&self.caller, &self.request.key, self.is_complete);
+            tracing::info!(caller, key, outbox, inbox, cancelled, complete, "messages erased");
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! `queuebox erase`: the messages of one key, directly in the Relay's database.
+
+use anyhow::Context as _;
+use clap::Args;
+use queuebox_admin::{
+    erase::{Outcome, Request, erase},
+    replay::Caller,
+};
+use queuebox_catalog::open_store;
+
+use crate::{
+    manifests::{self, Given, WrongUsage},
+    output::{Output, Progress, print_json},
+};
+
+/// `queuebox erase`.
+#[derive(Debug, Args)]
+pub struct Options {
+    #[command(flatten)]
+    given: Given,
+
+    /// The key in the outbox, which is the aggregate ID in the inbox.
+    #[arg(long, value_name = "KEY")]
+    key: String,
+
+    /// Erase the messages. Without it, only show what would be erased.
+    #[arg(long)]
+    confirm: bool,
+
+    /// Output format.
+    #[arg(long, value_enum, default_value_t)]
+    output: Output,
+}
+
+/// Carries it out.
+///
+/// # Errors
+/// An invalid key, or the database.
+pub async fn run(options: &Options) -> anyhow::Result<()> {
+    let request = Request::new(&options.key, options.confirm).map_err(|error| WrongUsage(error.to_string()))?;
+    let loaded = manifests::load(&options.given)?;
+    loaded.needs_database()?;
+    let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
+    store.check().await.context("cannot use the database")?;
+    let user = std::env::var("USER").map(|user| format!(", user {user:?}")).unwrap_or_default();
+    let shown = Progress::of_rows(if options.confirm { "Erasing" } else { "Searching" }, options.output);
+    let outcome =
+        erase(store.as_ref(), &request, &Caller(format!("command line{user}")), &|rows| shown.at(rows)).await?;
+    drop(shown);
+    match options.output {
+        Output::Json => print_json(&outcome)?,
+        Output::Text => print(&options.key, &outcome),
+    }
+    Ok(())
+}
+
+fn print(key: &str, outcome: &Outcome) {
+    let Outcome { erased, outbox, inbox, cancelled, dead_letters, .. } = outcome;
+    if outcome.rows() == 0 {
+        return outln!("Nothing to erase for the key {key:?}.");
+    }
+    let messages = if outcome.rows() == 1 { "message" } else { "messages" };
+    let would_be = if *erased { "" } else { "would be " };
+    outln!("{} {messages} with the key {key:?} {would_be}erased.", outcome.rows());
+    outln!("  In the outbox: {outbox}\n  In the inbox: {inbox}");
+    outln!("  Of these, waiting and {would_be}cancelled: {cancelled}\n  Of these, dead letters: {dead_letters}");
+    if !erased {
+        outln!("Nothing was changed. To erase them for ever, repeat the command with --confirm.");
+    }
+}

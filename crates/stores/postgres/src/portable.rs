@@ -1,0 +1,59 @@
+//! Runs the statements that all databases share, see [`queuebox_sql::portable`].
+
+use queuebox_core::{
+    Fault,
+    ports::{Scope, undelivered::Undelivered},
+};
+use queuebox_sql::{
+    portable::{Portable, Statement, Value},
+    template::expand,
+    undelivered::group,
+};
+use sqlx::postgres::PgRow;
+
+use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader, values::Ticks};
+
+impl PostgresStore {
+    async fn run_portable(&self, statement: Statement) -> Result<Vec<PgRow>, Error> {
+        let layout = self.layout().clone();
+        let template = expand(&statement.template, &|name, argument| layout.fragment(name, argument));
+        let words: Vec<&str> = self.words().into_iter().chain(layout.words()).collect();
+        let args = statement.values.into_iter().fold(Args::new(), |args, value| match value {
+            Value::Text(text) => args.bind(text),
+            Value::Number(number) => args.bind(number),
+            Value::Time(us) => args.bind(Ticks::from_unix_us(us)),
+            Value::Id(id) => args.bind(id),
+        });
+        self.db.rows_planned(&self.names.render(&template, &words).into(), args).await
+    }
+}
+
+impl Portable for PostgresStore {
+    const FRAGMENTS: &[(&str, &str)] = &[
+        ("now", "statement_timestamp()"),
+        ("word", "'{1}'"),
+        ("key", "{1}::text"),
+        ("as_text", "{1}::text"),
+        ("as_bytes", "{1}"),
+        ("readable", "convert_to({1}::text, {encoding})"),
+        ("as_number", "{1}::bigint"),
+        ("as_time", "{1}"),
+        ("only_member", "jsonb_strip_nulls(jsonb_build_object('{2}', {1}::jsonb ->> '{2}'))"),
+    ];
+
+    fn parameter(number: usize, _: &Value) -> String {
+        format!("${number}")
+    }
+
+    fn deletes_sent(&self) -> bool {
+        self.config.on_sent_delete
+    }
+
+    async fn change(&self, statement: Statement) -> Result<(), Fault> {
+        Ok(self.run_portable(statement).await.map(drop)?)
+    }
+
+    async fn groups(&self, table: Scope, statement: Statement) -> Result<Vec<Undelivered>, Fault> {
+        self.run_portable(statement).await?.iter().map(|row| Ok(group(table, &mut RowReader::of(row))?)).collect()
+    }
+}

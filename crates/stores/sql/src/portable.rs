@@ -1,0 +1,78 @@
+//! Statements that are written once for all databases: [`erasure`](crate::erasure) and [`undelivered`](crate::undelivered).
+//!
+//! A store brings these fragments:
+//! - `{now}`: the database's time.
+//! - `{word W}`: a constant text, such as a state, in the form that its partial indexes have.
+//! - `{key X}`: a key that is compared with a text. `{as_text X}`: an id as text. `{as_bytes X}`: a constant for a binary column.
+//! - `{readable X}`, `{as_number X}` and `{as_time X}`: values for [`Cells::text`], [`Cells::bigint`] and [`Cells::time`].
+//! - `{only_member COLUMN | NAME}`: a JSON object with nothing but that member of the column, if it has it.
+
+use queuebox_core::{
+    Fault, Uuid,
+    ports::{Scope, undelivered::Undelivered},
+};
+
+#[cfg(doc)]
+use crate::rows::Cells;
+use crate::template::{expand, fragment};
+
+/// The value of a parameter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Value {
+    /// A text.
+    Text(String),
+    /// A number.
+    Number(i64),
+    /// Microseconds since 1970.
+    Time(i64),
+    /// An id.
+    Id(Uuid),
+}
+
+/// A store that runs such statements.
+pub trait Portable: Sync {
+    /// The fragments that the head of this module lists.
+    const FRAGMENTS: &[(&str, &str)];
+
+    /// The parameter with this number, counted from 1.
+    fn parameter(number: usize, value: &Value) -> String;
+
+    /// `onSent: Delete`.
+    fn deletes_sent(&self) -> bool;
+
+    /// Runs a statement that changes rows.
+    fn change(&self, statement: Statement) -> impl Future<Output = Result<(), Fault>> + Send;
+
+    /// Runs a statement, and decodes its rows by [`group`](crate::undelivered::group).
+    fn groups(
+        &self,
+        table: Scope,
+        statement: Statement,
+    ) -> impl Future<Output = Result<Vec<Undelivered>, Fault>> + Send;
+}
+
+/// A template for the store to render, and its values.
+#[derive(Debug, Default)]
+pub struct Statement {
+    /// It has the names of tables and columns and `--if` lines left to fill.
+    pub template: String,
+    /// Each is used once, in this order.
+    pub values: Vec<Value>,
+}
+
+impl Statement {
+    /// Appends a piece. Each `{?}` in it stands for the next of `values`.
+    pub(crate) fn push<P: Portable>(&mut self, piece: &str, values: impl IntoIterator<Item = Value>) {
+        let piece = expand(piece, &|name, arguments| fragment(P::FRAGMENTS, name, arguments));
+        let mut values = values.into_iter();
+        for (index, text) in piece.split("{?}").enumerate() {
+            if index > 0
+                && let Some(value) = values.next()
+            {
+                self.template.push_str(&P::parameter(self.values.len() + 1, &value));
+                self.values.push(value);
+            }
+            self.template.push_str(text);
+        }
+    }
+}

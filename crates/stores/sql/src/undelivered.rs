@@ -1,0 +1,91 @@
+//! Counts the rows that are not delivered, see [`queuebox_core::ports::undelivered`].
+
+use queuebox_core::{
+    Fault,
+    message::State,
+    ports::{
+        Scope,
+        undelivered::{Undelivered, UndeliveredFilter},
+    },
+};
+
+use crate::{
+    portable::{Portable, Statement, Value},
+    rows::Cells,
+    template::fill,
+};
+
+const BEGIN: &str = "SELECT u.state, u.topic, u.target, u.is_scheduled, COUNT(*), MAX(u.place), MIN(u.id) FROM (";
+
+/// One of these for each state, since each has an index of its own.
+const OUTBOX: &str = "
+SELECT {word {state}} AS state, {readable o.{o.topic}} AS topic, {readable o.{o.destination}} AS target,
+       CASE WHEN o.{o.attempt} = 0 AND o.{o.crashes} = 0 AND o.{o.scheduled_at} > o.{o.created_at} AND o.{o.scheduled_at} > {now}
+            THEN 1 ELSE 0 END AS is_scheduled,
+       {as_number o.{o.sequence}} AS place, {as_text o.{o.id}} AS id
+  FROM {outbox} o WHERE o.{o.state} = {word {state}}";
+
+const INBOX: &str = "
+SELECT {word {state}} AS state, {readable i.{i.topic}} AS topic, {readable i.{i.consumption}} AS target,
+       CASE WHEN i.{i.attempt} = 0 AND i.{i.crashes} = 0 AND i.{i.scheduled_at} > i.{i.created_at} AND i.{i.scheduled_at} > {now}
+            THEN 1 ELSE 0 END AS is_scheduled,
+       {as_time i.{i.created_at}} AS place, {as_text i.{i.id}} AS id
+  FROM {inbox} i WHERE i.{i.state} = {word {state}}";
+
+const END: &str = "\n) u GROUP BY u.state, u.topic, u.target, u.is_scheduled";
+
+/// Implements [`MessageHistory::undelivered`](queuebox_core::ports::MessageHistory::undelivered).
+///
+/// # Errors
+/// The database failed.
+pub async fn count<P: Portable>(
+    store: &P,
+    table: Scope,
+    filter: &UndeliveredFilter,
+) -> Result<Vec<Undelivered>, Fault> {
+    // A column may be more precise than a microsecond, so times are compared with the next one.
+    let next = |us: i64| Value::Time(us.saturating_add(1));
+    let (key, after) = (filter.key.clone().map(Value::Text), filter.created_after_us.map(next));
+    let (rows, conditions) = match table {
+        Scope::Outbox => (
+            OUTBOX,
+            [
+                (" AND {key o.{o.key}} = {?}", key),
+                (" AND o.{o.created_at} >= {?}", after),
+                (" AND o.{o.sequence} <= {?}", filter.up_to.map(Value::Number)),
+            ],
+        ),
+        Scope::Inbox => (
+            INBOX,
+            [
+                (" AND i.{i.aggregate_id} = {?}", key),
+                (" AND i.{i.created_at} >= {?}", after),
+                (" AND i.{i.created_at} < {?}", filter.up_to.map(next)),
+            ],
+        ),
+    };
+    let mut statement = Statement::default();
+    for (before, state) in [(BEGIN, State::Pending), ("\n UNION ALL", State::Processing), ("\n UNION ALL", State::Dead)]
+    {
+        statement.push::<P>(&format!("{before}{}", fill(rows, &[("state", state.as_str())])), []);
+        for (condition, value) in conditions.iter().filter(|(_, value)| value.is_some()) {
+            statement.push::<P>(condition, value.clone());
+        }
+    }
+    statement.push::<P>(END, []);
+    store.groups(table, statement).await
+}
+
+/// Decodes a row of that statement.
+pub fn group<C: Cells>(table: Scope, cells: &mut C) -> Result<Undelivered, C::Error> {
+    let state = cells.text()?.as_deref().and_then(State::parse).unwrap_or(State::Pending);
+    Ok(Undelivered {
+        state,
+        topic: cells.text()?,
+        target: cells.text()?,
+        is_scheduled: cells.int()? == Some(1) && state == State::Pending,
+        rows: cells.bigint()?.unwrap_or_default().unsigned_abs(),
+        last: if table == Scope::Outbox { cells.bigint()? } else { cells.time()?.map(C::unix_us) }.unwrap_or_default(),
+        example: cells.text()?.and_then(|id| id.parse().ok()).unwrap_or_default(),
+    })
+}

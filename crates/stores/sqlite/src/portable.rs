@@ -1,0 +1,62 @@
+//! Runs the statements that all databases share, see [`queuebox_sql::portable`].
+
+use queuebox_core::{
+    Fault,
+    ports::{Scope, undelivered::Undelivered},
+};
+use queuebox_sql::{
+    portable::{Portable, Statement, Value},
+    undelivered::group,
+};
+use sqlx::sqlite::SqliteRow;
+
+use crate::{OnSent, SqliteStore, classify, row_reader::RowReader, session::Session, ticks};
+
+impl SqliteStore {
+    async fn run_portable(&self, mut session: Session, statement: Statement) -> Result<Vec<SqliteRow>, Fault> {
+        let sql = self.render(&statement.template, &self.inner.statements.read().features);
+        let query = sqlx::query(queuebox_sql::statement(sql));
+        let query = statement.values.into_iter().fold(query, |query, value| match value {
+            Value::Text(text) => query.bind(text),
+            Value::Number(number) => query.bind(number),
+            Value::Time(us) => query.bind(ticks::text(us)),
+            Value::Id(id) => query.bind(id.to_string()),
+        });
+        let rows = query.fetch_all(session.connection()).await.map_err(|error| classify(&error))?;
+        session.commit().await.map(|()| rows)
+    }
+}
+
+impl Portable for SqliteStore {
+    const FRAGMENTS: &[(&str, &str)] = &[
+        ("now", "strftime('%Y-%m-%dT%H:%M:%f000Z', 'now')"),
+        ("word", "'{1}'"),
+        ("key", "{1}"),
+        ("as_text", "{1}"),
+        ("as_bytes", "CAST({1} AS BLOB)"),
+        ("readable", "{1}"),
+        ("as_number", "{1}"),
+        ("as_time", "{1}"),
+        (
+            "only_member",
+            r#"json_patch('{}', json_object('{2}', CASE WHEN json_valid({1}) THEN {1} ->> '$."{2}"' END))"#,
+        ),
+    ];
+
+    fn parameter(number: usize, _: &Value) -> String {
+        format!("?{number}")
+    }
+
+    fn deletes_sent(&self) -> bool {
+        self.inner.config.on_sent == OnSent::Delete
+    }
+
+    async fn change(&self, statement: Statement) -> Result<(), Fault> {
+        self.run_portable(self.write(None).await?, statement).await.map(drop)
+    }
+
+    async fn groups(&self, table: Scope, statement: Statement) -> Result<Vec<Undelivered>, Fault> {
+        let rows = self.run_portable(self.read(None).await?, statement).await?;
+        rows.iter().map(|row| group(table, &mut RowReader::at(row, 0))).collect()
+    }
+}

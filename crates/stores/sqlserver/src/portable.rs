@@ -1,0 +1,62 @@
+//! Runs the statements that all databases share, see [`queuebox_sql::portable`].
+
+use queuebox_core::{
+    Fault,
+    ports::{Scope, undelivered::Undelivered},
+};
+use queuebox_sql::{
+    portable::{Portable, Statement, Value},
+    undelivered::group,
+};
+use tiberius::Row;
+
+use crate::{
+    SqlServerStore,
+    error::Error,
+    values::{Args, RowReader, ticks},
+};
+
+impl SqlServerStore {
+    async fn run_portable(&self, statement: Statement) -> Result<Vec<Row>, Error> {
+        let args = statement.values.into_iter().fold(Args::new(), |args, value| match value {
+            Value::Text(text) => args.text(text),
+            Value::Number(number) => args.number(number),
+            Value::Time(us) => args.time(ticks(us)),
+            Value::Id(id) => args.uuid(id),
+        });
+        self.db.rows(&self.templates.render(&statement.template), args).await
+    }
+}
+
+impl Portable for SqlServerStore {
+    const FRAGMENTS: &[(&str, &str)] = &[
+        ("now", "SYSUTCDATETIME()"),
+        ("word", "N'{1}'"),
+        ("key", "{1}"),
+        ("as_text", "CONVERT(NVARCHAR(36), {1})"),
+        ("as_bytes", "CONVERT(VARBINARY(MAX), {1})"),
+        ("readable", "{1}"),
+        ("as_number", "{1}"),
+        ("as_time", "{1}"),
+        (
+            "only_member",
+            r#"COALESCE(CASE WHEN ISJSON({1}) = 1 THEN N'{"{2}":"' + JSON_VALUE({1}, '$."{2}"') + N'"}' END, N'{}')"#,
+        ),
+    ];
+
+    fn parameter(number: usize, _: &Value) -> String {
+        format!("?{number}")
+    }
+
+    fn deletes_sent(&self) -> bool {
+        self.config.on_sent_delete
+    }
+
+    async fn change(&self, statement: Statement) -> Result<(), Fault> {
+        Ok(self.run_portable(statement).await.map(drop)?)
+    }
+
+    async fn groups(&self, table: Scope, statement: Statement) -> Result<Vec<Undelivered>, Fault> {
+        self.run_portable(statement).await?.into_iter().map(|row| Ok(group(table, &mut RowReader::of(row))?)).collect()
+    }
+}
