@@ -355,7 +355,8 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
         }
         status::DestinationState::Failing => {
             // The backlog may be that of other destinations.
-            let has_own = seen.queued > 0 || seen.in_flight > 0 || seen.retries_until.is_some_and(|at| at.elapsed() < RECENT);
+            let has_own =
+                seen.queued > 0 || seen.in_flight > 0 || seen.retries_until.is_some_and(|at| at.elapsed() < RECENT);
             let is_wanted = state.backlog.counted_at.is_none() || (state.backlog.outbox.pending > 0 && has_own);
             let is_recent = seen.last_failure.as_ref().is_none_or(|(_, at)| at.elapsed() < RECENT);
             let cause =

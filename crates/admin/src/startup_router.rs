@@ -4,7 +4,7 @@
 //! Kubernetes probes pods from their first second on. A worker that waits for its database must look alive, or it would
 //! be restarted, which cannot help.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use axum::{Json, Router, extract::Request, http::StatusCode, response::IntoResponse, routing::get};
 use parking_lot::Mutex;
@@ -18,7 +18,7 @@ use crate::{answer::Failure, causes::words, console, health};
 /// A router that answers probes at once, and passes on everything else once it is open.
 #[derive(Clone, Default)]
 pub struct StartupRouter {
-    behind: Arc<OnceLock<Router>>,
+    behind: Arc<Mutex<Option<Router>>>,
     waiting: Arc<Mutex<Option<Waiting>>>,
 }
 
@@ -56,9 +56,9 @@ impl Waiting {
 }
 
 impl StartupRouter {
-    /// Passes requests to `router` from now on. Only the first call counts.
+    /// Passes requests to `router` from now on, also those on connections that are open.
     pub fn open(&self, router: Router) {
-        let _ = self.behind.set(router);
+        *self.behind.lock() = Some(router);
     }
 
     /// The response of `/status` before the worker has reached its database: why it waits, and which secrets are
@@ -99,7 +99,7 @@ impl StartupRouter {
             .fallback(|| async { Failure::new(StatusCode::SERVICE_UNAVAILABLE, "Starting") });
         let behind = self.behind.clone();
         Router::new().fallback(move |request: Request| {
-            let router = behind.get().unwrap_or(&starting).clone();
+            let router = behind.lock().as_ref().unwrap_or(&starting).clone();
             async move { router.oneshot(request).await }
         })
     }

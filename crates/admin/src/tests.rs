@@ -265,6 +265,7 @@ async fn what_is_down_says_why_without_a_secret() {
             pause: None,
             failing: None,
             last_failure: None,
+            retries_until: None,
             silent_since: None,
             limited_by: None,
             throttled_until: None,
@@ -313,6 +314,7 @@ fn hook(state: &mut WorkerState) -> &mut DestinationState {
         held_because: None,
         failing: None,
         last_failure: None,
+        retries_until: None,
         silent_since: None,
         limited_by: None,
         throttled_until: None,
@@ -348,16 +350,19 @@ async fn causes_have_their_reason_and_duration() {
 #[tokio::test(start_paused = true)]
 async fn old_failure_is_no_cause_where_nothing_waits() {
     tokio::time::advance(Duration::from_secs(1_000)).await;
-    let failed = |pending: u64| {
+    let failed = |pending: u64, retries_until: Instant| {
         move |state: &mut WorkerState| {
             state.backlog.outbox.pending = pending;
             let hook = hook(state);
+            (hook.in_flight, hook.retries_until) = (0, Some(retries_until));
             hook.failing = Some((5, ago(80)));
             hook.last_failure = Some(("HTTP 500".to_owned(), ago(60)));
         }
     };
-    assert_eq!(causes(failed(0)).await, Vec::<String>::new());
-    assert_eq!(causes(failed(1)).await.len(), 1);
+    let later = Instant::now() + Duration::from_secs(60);
+    assert_eq!(causes(failed(0, later)).await, Vec::<String>::new());
+    assert_eq!(causes(failed(1, later)).await.len(), 1);
+    assert_eq!(causes(failed(1, ago(60))).await, Vec::<String>::new(), "the message is that of another destination");
 }
 
 #[tokio::test(start_paused = true)]

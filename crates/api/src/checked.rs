@@ -279,7 +279,11 @@ impl std::fmt::Debug for Route {
         if let Some(when) = when {
             route.field("when", when);
         }
-        route.field("destinations", destinations).field("transform", transform).field("routing_key", routing_key).finish()
+        route
+            .field("destinations", destinations)
+            .field("transform", transform)
+            .field("routing_key", routing_key)
+            .finish()
     }
 }
 

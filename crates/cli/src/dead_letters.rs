@@ -1,5 +1,8 @@
 //! `queuebox dead-letters`: finished messages, by the rules of contract 11, directly in the Relay's database.
 
+mod bulk;
+mod edit;
+
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
@@ -25,8 +28,16 @@ use crate::{
 pub enum DeadLetters {
     /// List dead letters with their reasons, newest first.
     List(Find),
-    /// Show one message with its payload and headers.
+    /// Count dead letters by destination and reason. Shows the 50 largest groups.
+    Groups(bulk::Groups),
+    /// Show one message with its payload, headers and failed attempts.
     Show(Show),
+    /// Write dead letters with their payloads as JSON Lines, oldest first.
+    Export(bulk::Export),
+    /// Replace the payload or the headers of one dead letter, and deliver it again.
+    Correct(edit::Correct),
+    /// Delete one message that is scheduled for later.
+    Cancel(edit::Cancel),
     /// Deliver messages again. With --state, also messages that were delivered.
     #[command(alias = "requeue")]
     Replay(Replay),
@@ -38,6 +49,8 @@ pub enum DeadLetters {
 const COUNT_BOUND: u64 = 100_000;
 /// Characters of a reason in a list.
 const REASON_MAX: usize = 160;
+/// The same for topics and keys. A UUID fits.
+const NAME_MAX: usize = 40;
 
 /// The table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -98,9 +111,13 @@ pub struct Filters {
     #[arg(long, value_name = "CODE")]
     code: Option<String>,
 
-    /// Failed with a similar error: the text of another message. IDs and long numbers in it are ignored.
+    /// Failed with a similar error: the text of another message. Times, numbers and IDs in it are ignored.
     #[arg(long, value_name = "TEXT")]
     error: Option<String>,
+
+    /// In this group: a reason that `dead-letters groups` shows.
+    #[arg(long, value_name = "REASON")]
+    reason: Option<String>,
 
     /// Created after this time (ISO 8601).
     #[arg(long, value_name = "TIME")]
@@ -113,11 +130,6 @@ pub struct Filters {
     /// Largest number of messages.
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
-
-    /// Output format.
-    #[arg(long, value_enum, default_value_t)]
-    #[serde(skip)]
-    output: Output,
 }
 
 /// States, for commands that let the user choose them.
@@ -135,6 +147,11 @@ pub struct Find {
     #[command(flatten)]
     #[serde(flatten)]
     filters: Filters,
+
+    /// Output format.
+    #[arg(long, value_enum, default_value_t)]
+    #[serde(skip)]
+    output: Output,
 
     #[command(flatten)]
     #[serde(flatten)]
@@ -182,6 +199,11 @@ pub struct Change {
     #[command(flatten)]
     #[serde(flatten)]
     filters: Filters,
+
+    /// Output format.
+    #[arg(long, value_enum, default_value_t)]
+    #[serde(skip)]
+    output: Output,
 
     /// Only show how many messages match, with a sample.
     #[arg(long)]
@@ -251,6 +273,10 @@ async fn open(given: &Given) -> anyhow::Result<(Arc<checked::Relay>, Arc<dyn Sto
 pub async fn run(command: &DeadLetters) -> anyhow::Result<()> {
     match command {
         DeadLetters::List(find) => print_list(find).await,
+        DeadLetters::Groups(options) => bulk::groups(options).await,
+        DeadLetters::Export(options) => bulk::export(options).await,
+        DeadLetters::Correct(options) => edit::correct(options).await,
+        DeadLetters::Cancel(options) => edit::cancel(options).await,
         DeadLetters::Show(one) => print_row(one).await,
         DeadLetters::Replay(replay) => apply(&replay.change, Verb::Replay, replay).await,
         DeadLetters::Discard(change) => apply(change, Verb::Discard, change).await,
@@ -262,7 +288,7 @@ async fn print_list(find: &Find) -> anyhow::Result<()> {
     let (relay, store) = open(&find.filters.given).await?;
     let page = list(store.as_ref(), &relay.routes, find.filters.table.scope(), &request).await?;
     let page = page.with_max_attempts(relay.outbox.max_attempts);
-    if find.filters.output == Output::Json {
+    if find.output == Output::Json {
         return print_json(&page);
     }
     if find.filters.table == TableName::Outbox {
@@ -282,10 +308,10 @@ async fn print_list(find: &Find) -> anyhow::Result<()> {
         table.add_row([
             row.id.to_string(),
             row.state.as_str().to_owned(),
-            row.topic.clone().or_else(|| row.source.clone()).unwrap_or_default(),
-            row.key.clone().unwrap_or_default(),
+            short(row.topic.as_deref().or(row.source.as_deref()).unwrap_or_default(), NAME_MAX),
+            short(row.key.as_deref().unwrap_or_default(), NAME_MAX),
             row.attempt.to_string(),
-            short(row.last_error.as_deref().unwrap_or_default()),
+            short(row.last_error.as_deref().unwrap_or_default(), REASON_MAX),
         ]);
     }
     outln!("{table}");
@@ -295,13 +321,10 @@ async fn print_list(find: &Find) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A list shows reasons in one line. `show` prints them completely.
-fn short(error: &str) -> String {
-    let line = error.lines().next().unwrap_or_default();
-    match line.char_indices().nth(REASON_MAX) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line.to_owned(),
-    }
+/// A list shows the start of a text in one line. `show` prints it completely.
+fn short(text: &str, max: usize) -> String {
+    let line: String = text.lines().next().unwrap_or_default().chars().take(max).collect();
+    format!("{}{}", crate::output::printable(&line), if line.len() < text.len() { "…" } else { "" })
 }
 
 async fn print_row(one: &Show) -> anyhow::Result<()> {
@@ -310,6 +333,10 @@ async fn print_row(one: &Show) -> anyhow::Result<()> {
         bail!("message {} not found in the {:?} table", one.id, one.table);
     };
     let entry = entry.with_max_attempts(relay.outbox.max_attempts);
+    let has_failed = one.table == TableName::Outbox && entry.entry.row.attempt > 0;
+    if let Some(lack) = store.lack("outbox", "failed_attempts").filter(|_| has_failed) {
+        eprintln!("Only the last error is kept. To keep all attempts: {lack}");
+    }
     if one.output == Output::Json {
         return print_json(&entry);
     }
@@ -330,14 +357,14 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
         (false, Verb::Discard) => "Discarding",
         (false, _) => "Moving to pending",
     };
-    let shown = Progress::of_rows(what, change.filters.output);
+    let shown = Progress::of_rows(what, change.output);
     let progress = |rows: u64| shown.at(rows);
     let outcome = match verb {
         Verb::Discard => discard(store.as_ref(), &relay.routes, table, &request, &caller, &progress).await?,
         _ => replay(store.as_ref(), &relay.routes, table, &request, &caller, &progress).await?,
     };
     drop(shown);
-    if change.filters.output == Output::Json {
+    if change.output == Output::Json {
         return print_json(&outcome.to_json());
     }
     let word = if verb == Verb::Discard { "discarded" } else { "moved to pending" };

@@ -48,14 +48,14 @@ pub struct Parts {
     pub references: Vec<UsedReference>,
     /// `<number>/<content hash>` of the configuration.
     pub config: String,
+    /// Checks the requests of the admin API.
+    pub admin_auth: Option<AdminAuth>,
     /// Who may open the console.
     pub console: ConsoleAccess,
 }
 
 /// The routes, and the switch for readiness.
-///
-/// # Errors The admin API cannot be created.
-pub fn router(parts: Parts) -> anyhow::Result<(Router, watch::Sender<Readiness>)> {
+pub fn router(parts: Parts) -> (Router, watch::Sender<Readiness>) {
     let (ready, readiness) = watch::channel(Readiness::Starting);
     let capture = parts.database.capture.clone();
     let schema_report = Arc::new(OnceLock::new());
@@ -73,7 +73,7 @@ pub fn router(parts: Parts) -> anyhow::Result<(Router, watch::Sender<Readiness>)
         schema: parts.database.store,
         schema_report,
         metrics: parts.metrics,
-        admin_auth: admin_auth(&parts.relay, &parts.secrets)?,
+        admin_auth: parts.admin_auth,
         console: parts.console,
         rates: Rates::default(),
         tail: parts.tail,
@@ -93,7 +93,7 @@ pub fn router(parts: Parts) -> anyhow::Result<(Router, watch::Sender<Readiness>)
     };
     // Ends with the worker.
     tokio::spawn(watch_causes(parts.clone()));
-    Ok((queuebox_admin::router(parts), ready))
+    (queuebox_admin::router(parts), ready)
 }
 
 /// References that currently have no value.
@@ -129,7 +129,10 @@ fn sources(
     }
 }
 
-fn admin_auth(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> anyhow::Result<Option<AdminAuth>> {
+/// The check of `admin.auth`.
+///
+/// # Errors It cannot be built.
+pub fn admin_auth(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> anyhow::Result<Option<AdminAuth>> {
     let Some(auth) = relay.admin.as_ref().and_then(|admin| admin.auth.as_ref()) else {
         return Ok(None);
     };

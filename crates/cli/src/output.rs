@@ -50,14 +50,24 @@ pub fn write(text: fmt::Arguments<'_>, end: &str) {
     }
 }
 
-/// Removes control characters, which could affect a terminal. Topics, keys and errors come from senders and remote
-/// servers.
+/// Writes invisible characters as in JSON, such as `\u202e`, so that JSON keeps its meaning. U+202E would reverse the
+/// text behind it, and U+200B makes two keys look alike. Joiners stay, since emoji and some scripts need them.
+pub fn visible(text: &str) -> Cow<'_, str> {
+    let is_invisible = |c: char| matches!(c, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}' | '\u{2066}'..='\u{2069}' | '\u{feff}');
+    if !text.contains(is_invisible) {
+        return text.into();
+    }
+    text.chars().map(|c| if is_invisible(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() }).collect()
+}
+
+/// Removes control characters, which could affect a terminal, and shows invisible ones. Topics, keys and errors come
+/// from senders and remote servers.
 pub fn printable(text: &str) -> Cow<'_, str> {
     let acts = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
     if !text.contains(acts) {
-        return text.into();
+        return visible(text);
     }
-    text.replace("\r\n", "\n").replace(acts, "\u{fffd}").into()
+    visible(&text.replace("\r\n", "\n").replace(acts, "\u{fffd}")).into_owned().into()
 }
 
 /// Prints a result as one line of JSON.
@@ -117,6 +127,14 @@ impl Drop for Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn invisible_characters_are_shown_and_json_keeps_its_meaning() {
+        assert_eq!(printable("a\u{202e}b\u{200b}\r"), "a\\u202eb\\u200b\u{fffd}");
+        let key = "ü\\\u{202e}";
+        let json = serde_json::to_string(key).unwrap();
+        assert_eq!(serde_json::from_str::<String>(&printable(&json)).unwrap(), key);
+    }
 
     #[test]
     fn control_characters_do_not_reach_the_terminal() {

@@ -1,27 +1,32 @@
 //! `queuebox run`: one Relay in one process, from checking its manifests to a clean stop (contract 12.4).
 
 mod database;
+mod ports;
+mod reload;
 mod secrets;
 
-use std::{
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context, bail};
-use queuebox_admin::{ConsoleAccess, Readiness, StartupRouter};
+use anyhow::bail;
+use queuebox_admin::{AdminAuth, ConsoleAccess, Readiness};
 use queuebox_api::Target;
-use queuebox_catalog::{BrokerSource, Catalog, HttpSourceParts};
-use queuebox_core::ports::{Source, Store};
+use queuebox_catalog::{BrokerSource, Catalog, HttpSourceParts, Opened, Sources};
+use queuebox_core::ports::{Source, Store, schema::SchemaReport};
 use queuebox_engine::{
     metrics::Metrics,
-    worker::{Worker, lease_manager::fresh_seed},
+    worker::{Worker, WorkerConfig, lease_manager::fresh_seed},
 };
 use queuebox_http::DataPort;
-use tokio::{net::TcpListener, sync::watch, task::JoinHandle, time::Instant};
-use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+use tokio::{
+    net::TcpListener,
+    signal::unix::{SignalKind, signal},
+    sync::watch,
+    task::JoinHandle,
+    time::Instant,
+};
+use tokio_util::sync::CancellationToken;
 
+use self::ports::Ports;
 use crate::{
     management,
     manifests::{self, Loaded, RunOptions},
@@ -35,6 +40,64 @@ use crate::{
 /// # Errors
 /// Invalid manifests, an unreachable database, or a port that is in use.
 pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
+    let mut hangups = signal(SignalKind::hangup())?;
+    let loaded = load(options)?;
+    let has_address = options.address.is_some() || loaded.relay.http.address.is_some();
+    let mut signals = Signals::new()?;
+    let (mut server, ports) = tokio::select! {
+        started = Box::pin(start(loaded, options)) => started?,
+        () = signals.next() => bail!("stopped before QueueBox was ready"),
+    };
+    if !has_address && ports.data.ip().is_loopback() {
+        tracing::info!(
+            "listening on {} only, which other hosts cannot reach; for all addresses, set Relay.spec.http.address or \
+             --address to 0.0.0.0",
+            ports.data.ip()
+        );
+    }
+    if server.serving.has_console {
+        tracing::info!("console: http://{}/console", ports.management);
+    }
+    tracing::info!(
+        "ready: inbox on http://{}, health and metrics on http://{}; stop with Ctrl-C",
+        ports.data,
+        ports.management
+    );
+    loop {
+        let prepared = async {
+            hangups.recv().await;
+            tracing::info!("reloading the manifests");
+            Box::pin(reload::prepare(options, &ports)).await
+        };
+        let prepared = tokio::select! {
+            biased;
+            () = signals.next() => break,
+            prepared = prepared => prepared,
+        };
+        match prepared {
+            Ok(prepared) => {
+                let config = prepared.loaded.version.clone();
+                server = Box::pin(reload::replace(server, prepared, &ports)).await?;
+                tracing::info!(config, "reloaded the manifests");
+            }
+            Err(error) => {
+                tracing::error!(
+                    "cannot reload, keeping the old manifests: {}",
+                    crate::without_secrets(&crate::chain(&error))
+                );
+            }
+        }
+    }
+    tracing::info!("stopping: finishing deliveries; a second signal stops at once");
+    let _management = ports.release_data();
+    tokio::select! {
+        () = server.stop() => tracing::info!("stopped"),
+        () = signals.next() => tracing::warn!("stopped at once; unfinished messages are delivered again when the lease ends"),
+    }
+    Ok(())
+}
+
+fn load(options: &RunOptions) -> anyhow::Result<Loaded> {
     let target = if options.cluster { Target::Cluster } else { Target::Local };
     let mut loaded = manifests::load_for(&options.given, target)?;
     if let Some(version) = &options.config_version {
@@ -45,97 +108,98 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
         queuebox_engine::memory::MemoryLimit(limit).make_current();
         memory_limit::fit(Arc::make_mut(&mut loaded.relay), limit);
     }
-    let has_address = options.address.is_some() || loaded.relay.http.address.is_some();
-    let mut signals = Signals::new()?;
-    let server = tokio::select! {
-        server = Server::start(loaded, options.usual_address()) => server?,
-        () = signals.next() => bail!("stopped before QueueBox was ready"),
-    };
-    if !has_address && server.data_port.ip().is_loopback() {
-        tracing::info!(
-            "listening on {} only, which other hosts cannot reach; for all addresses, set Relay.spec.http.address or \
-             --address to 0.0.0.0",
-            server.data_port.ip()
-        );
+    Ok(loaded)
+}
+
+/// Waits for the database, migrates, checks the schema, then starts.
+async fn start(loaded: Loaded, options: &RunOptions) -> anyhow::Result<(Server, Ports)> {
+    let Loaded { relay, secrets, references, waits_for_secrets, .. } = &loaded;
+    secrets::check(relay, references, secrets, *waits_for_secrets)?;
+    // Ports first, so that a port in use is found before anything changes in the database.
+    let ports = Ports::open(relay, options.usual_address()).await?;
+    let parts = Parts::build(&loaded, &ports)?;
+    if *waits_for_secrets {
+        secrets::wait(relay, references, secrets, &ports.startup).await;
     }
-    if server.has_console {
-        tracing::info!("console: http://{}/console", server.management_port);
+    let (database, schema) = database::open(relay, secrets, &ports.startup).await?;
+    Ok((Server::launch(Prepared { loaded, parts, database, schema }, &ports)?, ports))
+}
+
+/// What is built from the manifests. Nothing of it runs or connects yet.
+struct Parts {
+    worker: WorkerConfig,
+    sources: Sources,
+    listener: TcpListener,
+    admin_auth: Option<AdminAuth>,
+    metrics: Arc<Metrics>,
+    traces: Option<Traces>,
+}
+
+impl Parts {
+    fn build(Loaded { relay, secrets, version, cluster, .. }: &Loaded, ports: &Ports) -> anyhow::Result<Self> {
+        let catalog = Catalog::new(relay, secrets.clone());
+        let mut sources = catalog.sources()?;
+        if ports::is_one_port(relay) {
+            sources.port.fallback = Some(ports.startup.router());
+        }
+        let mut worker = catalog.worker(version.clone(), host_name(), cluster.as_deref())?;
+        let traces = Traces::of_environment(relay, &host_name())?;
+        worker.tracer = traces.as_ref().map(Traces::spans);
+        Ok(Self {
+            worker,
+            sources,
+            listener: ports.data_listener()?,
+            admin_auth: management::admin_auth(relay, secrets)?,
+            metrics: Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?),
+            traces,
+        })
     }
-    tracing::info!(
-        "ready: inbox on http://{}, health and metrics on http://{}; stop with Ctrl-C",
-        server.data_port,
-        server.management_port
-    );
-    signals.next().await;
-    tracing::info!("stopping: finishing deliveries; a second signal stops at once");
-    tokio::select! {
-        () = server.stop() => tracing::info!("stopped"),
-        () = signals.next() => tracing::warn!("stopped at once; unfinished messages are delivered again when the lease ends"),
-    }
-    Ok(())
+}
+
+/// A Relay that can start at once.
+struct Prepared {
+    loaded: Loaded,
+    parts: Parts,
+    database: Opened,
+    schema: SchemaReport,
 }
 
 /// A running Relay.
-pub struct Server {
-    worker: Worker,
-    store: Arc<dyn Store>,
-    drain: Drain,
-    data_port: SocketAddr,
-    management_port: SocketAddr,
-    has_console: bool,
-    stop_receiving: CancellationToken,
-    ready: watch::Sender<Readiness>,
-    traces: Option<Traces>,
-    tasks: Vec<JoinHandle<()>>,
-    management: Option<AbortOnDropHandle<()>>,
+struct Server {
+    working: Working,
+    serving: Serving,
 }
 
-#[derive(Debug, Clone, Copy)]
-struct Drain {
-    shutdown_delay: Duration,
-    timeout: Duration,
+/// The worker and the broker sources.
+struct Working {
+    worker: Worker,
+    pollers: Vec<JoinHandle<()>>,
+    stop_polling: CancellationToken,
+    drain_timeout: Duration,
+}
+
+/// What is behind the ports. It works without the worker.
+struct Serving {
+    port: Arc<DataPort>,
+    task: JoinHandle<()>,
+    stop: CancellationToken,
+    ready: watch::Sender<Readiness>,
+    has_console: bool,
+    store: Arc<dyn Store>,
+    traces: Option<Traces>,
+    drain_timeout: Duration,
 }
 
 impl Server {
-    /// Waits for the database, migrates, checks the schema, then starts. `address`: where ports listen if the manifest
-    /// has no address.
-    ///
-    /// # Errors
-    /// See [`run`].
-    pub async fn start(loaded: Loaded, address: IpAddr) -> anyhow::Result<Self> {
-        let Loaded { relay, secrets, references, waits_for_secrets, version, cluster } = loaded;
-        secrets::check(&relay, &references, &secrets, waits_for_secrets)?;
-        let catalog = Catalog::new(&relay, secrets.clone());
-        // Ports first, so that a port in use is found before anything changes in the database.
-        let data = listen(relay.http.address.unwrap_or(address), relay.http.port, "http.port").await?;
-        let (startup, data_port) = (StartupRouter::default(), data.local_addr()?);
-        let (management, management_port) = if one_port(&relay) {
-            (None, data_port)
-        } else {
-            let address = relay.http.management_address.unwrap_or(address);
-            let listener = listen(address, relay.http.management_port, "http.managementPort").await?;
-            let port = listener.local_addr()?;
-            // Health checks work while this waits for the database.
-            (Some(AbortOnDropHandle::new(tokio::spawn(serve_management(listener, startup.router())))), port)
-        };
-        let mut sources = catalog.sources()?;
-        if one_port(&relay) {
-            sources.port.fallback = Some(startup.router());
-        }
-        let mut worker_config = catalog.worker(version.clone(), host_name(), cluster.as_deref())?;
-        let traces = Traces::of_environment(&relay, &host_name())?;
-        worker_config.tracer = traces.as_ref().map(Traces::spans);
-        let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
-        if waits_for_secrets {
-            secrets::wait(&relay, &references, &secrets, &startup).await;
-        }
-        let (database, schema) = database::open(&relay, &secrets, &startup).await?;
-        let store = database.store.clone();
+    /// Fails only for two sources with one path, which the check of the manifests refuses.
+    fn launch(Prepared { loaded, parts, database, schema }: Prepared, ports: &Ports) -> anyhow::Result<Self> {
+        let Loaded { relay, secrets, references, version, .. } = loaded;
+        let Parts { worker, mut sources, listener, admin_auth, metrics, traces } = parts;
+        let (store, drain_timeout) = (database.store.clone(), relay.drain_timeout);
 
-        let worker = Worker::start(worker_config, store.clone(), metrics.clone(), fresh_seed());
-        let stop_receiving = CancellationToken::new();
-        let mut tasks = Vec::new();
-        let pollers = start_pollers(sources.brokers, &worker, &stop_receiving, &mut tasks);
+        let worker = Worker::start(worker, store.clone(), metrics.clone(), fresh_seed());
+        let (stop_polling, mut tasks) = (CancellationToken::new(), Vec::new());
+        let pollers = start_pollers(sources.brokers, &worker, &stop_polling, &mut tasks);
 
         let rejected = worker.rejected_webhooks();
         sources.http.iter().for_each(|source| rejected.add_source(&source.route.name));
@@ -144,15 +208,14 @@ impl Server {
             sources.http.into_iter().map(|HttpSourceParts { route, intake }| (route, worker.intake(intake))).collect();
         let view = worker.watch();
         sources.port.workers = Arc::new(move || view.workers());
-        let port = Arc::new(DataPort::new(sources.port, routes)?);
-        let shutdown_delay = relay.http.shutdown_delay;
-        let stop = stop_receiving.clone();
-        tasks.push(tokio::spawn(port.serve(data, async move { stop.cancelled().await }, shutdown_delay)));
+        let (port, stop) = (Arc::new(DataPort::new(sources.port, routes)?), CancellationToken::new());
+        let task =
+            tokio::spawn(port.clone().serve(listener, stop.clone().cancelled_owned(), relay.http.shutdown_delay));
 
-        let console = management::console_access(&relay, &secrets, management_port.ip().is_loopback());
+        let console = management::console_access(&relay, &secrets, ports.management.ip().is_loopback());
         let has_console = !matches!(console, ConsoleAccess::Off);
         let (router, ready) = management::router(management::Parts {
-            relay: relay.clone(),
+            relay,
             database,
             schema,
             metrics,
@@ -162,58 +225,51 @@ impl Server {
             secrets,
             references,
             config: version,
+            admin_auth,
             console,
-        })?;
-        startup.open(router);
+        });
         ready.send_replace(Readiness::Ready);
+        ports.startup.open(router);
         Ok(Self {
-            worker,
-            store,
-            drain: Drain { shutdown_delay, timeout: relay.drain_timeout },
-            data_port,
-            management_port,
-            has_console,
-            stop_receiving,
-            ready,
-            traces,
-            tasks,
-            management,
+            working: Working { worker, pollers: tasks, stop_polling, drain_timeout },
+            serving: Serving { port, task, stop, ready, has_console, store, traces, drain_timeout },
         })
     }
 
     /// Stops everything within the drain time-out, in the order of contract 12.4.
-    pub async fn stop(self) {
-        let deadline = Instant::now() + self.drain.timeout;
-        self.ready.send_replace(Readiness::Stopping);
-        self.stop_receiving.cancel();
+    async fn stop(self) {
+        self.serving.ready.send_replace(Readiness::Stopping);
         // Claims end at once. Requests are still accepted for a while, since routers need time to notice.
-        let left = self.drain.timeout.saturating_sub(Duration::from_millis(500));
-        let receiving = async {
-            for mut task in self.tasks {
-                if tokio::time::timeout_at(deadline, &mut task).await.is_err() {
-                    task.abort();
-                }
-            }
-        };
-        tokio::join!(self.worker.stop(left), receiving);
-        tracing::debug!(delay = ?self.drain.shutdown_delay, "stopped receiving");
+        self.serving.stop(self.working.stop()).await;
+    }
+}
+
+impl Working {
+    async fn stop(self) {
+        let deadline = Instant::now() + self.drain_timeout;
+        self.stop_polling.cancel();
+        let left = self.drain_timeout.saturating_sub(Duration::from_millis(500));
+        tokio::join!(self.worker.stop(left), end_by(deadline, self.pollers));
+    }
+}
+
+impl Serving {
+    /// Closes the database when the requests and `others` have ended.
+    async fn stop(self, others: impl Future<Output = ()>) {
+        self.stop.cancel();
+        tokio::join!(others, end_by(Instant::now() + self.drain_timeout, vec![self.task]));
         if let Some(traces) = self.traces {
             traces.end().await;
         }
         self.store.close().await;
-        drop(self.management);
     }
 }
 
-/// A single-file configuration without `server.managementPort` has everything on the data port (contract 12.1).
-fn one_port(relay: &queuebox_api::checked::Relay) -> bool {
-    relay.http.port == relay.http.management_port
-}
-
-async fn serve_management(listener: TcpListener, router: axum::Router) {
-    let service = router.into_make_service_with_connect_info::<SocketAddr>();
-    if let Err(error) = axum::serve(listener, service).await {
-        tracing::error!(%error, "management port failed");
+async fn end_by(deadline: Instant, tasks: Vec<JoinHandle<()>>) {
+    for mut task in tasks {
+        if tokio::time::timeout_at(deadline, &mut task).await.is_err() {
+            task.abort();
+        }
     }
 }
 
@@ -234,13 +290,6 @@ fn start_pollers(
         tasks.push(tokio::spawn(worker.receive(source, intake, Box::pin(stop.clone().cancelled_owned()))));
     }
     pollers
-}
-
-async fn listen(address: IpAddr, port: u16, field: &str) -> anyhow::Result<TcpListener> {
-    crate::listen::bind((address, port).into()).await.with_context(|| {
-        let other = field.replace("Port", "Address").replace("port", "address");
-        format!("cannot listen on {address}, port {port}; if the port is in use, choose another with Relay.spec.{field} or Relay.spec.{other}")
-    })
 }
 
 /// The name of this host. In a cluster this is the name of the pod.

@@ -43,8 +43,8 @@ pub struct Options {
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
 
-    /// Only these outcomes: sent, failed (QueueBox retries), dead, expanded. Can be repeated.
-    #[arg(long = "status", value_name = "STATUS", value_parser = ["sent", "failed", "dead", "expanded"])]
+    /// Only these outcomes: sent, failed (QueueBox retries), dead, expanded, dropped. Can be repeated.
+    #[arg(long = "status", value_name = "STATUS", value_parser = ["sent", "failed", "dead", "expanded", "dropped"])]
     statuses: Vec<String>,
 
     /// Stop after this number of outcomes.

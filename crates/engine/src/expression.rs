@@ -8,8 +8,10 @@
 //! - Its input, its [`strings`] and its [`memory`] are bounded by the memory limit of the process.
 //! - Each expression has its own few slots, so that one that never ends keeps only its own messages waiting.
 //! - A panic inside the library is an error of that one evaluation.
-//! - Numbers of JSONata are doubles. An input with a number that a double would change is refused, never rounded.
+//! - Numbers of JSONata are doubles. An input with a number that a double would change is never rounded: a transform refuses
+//!   it, and a condition sees a string.
 
+mod input;
 mod memory;
 mod strings;
 
@@ -151,6 +153,11 @@ impl Expression {
         &self.source
     }
 
+    /// False if the result certainly depends on variables only.
+    pub fn may_read_input(&self) -> bool {
+        !input::is_independent(&self.program.ast)
+    }
+
     /// The result as JSON text; an undefined one is `null`.
     ///
     /// # Errors
@@ -178,6 +185,23 @@ impl Expression {
                 JValue::Number(number) => Some(number_text(number)?),
                 _ => None,
             })
+        })
+        .await
+    }
+
+    /// The result as a condition: null and no result are false. A number of the input that a double would change is a
+    /// string here, since most conditions never look at it.
+    ///
+    /// # Errors
+    /// As [`Expression::json`], or the result is not a boolean.
+    pub async fn holds(&self, input: Bytes, variables: Variables, bounds: Bounds) -> Result<bool, EvaluationError> {
+        self.run(input.len(), bounds, move |program, cancel| {
+            let (data, _) = read_any(&input, bounds.memory.input_max())?;
+            match evaluate_on(program, &data, &variables, bounds, cancel)? {
+                JValue::Bool(bool) => Ok(bool),
+                JValue::Null | JValue::Undefined => Ok(false),
+                _ => Err(EvaluationError::new("the result must be true or false: compare the value, or use $exists")),
+            }
         })
         .await
     }
@@ -256,12 +280,21 @@ fn evaluate(
     bounds: Bounds,
     cancel: CancelToken,
 ) -> Result<JValue, EvaluationError> {
-    let data = read(input, bounds.memory.input_max())?;
+    evaluate_on(program, &read(input, bounds.memory.input_max())?, variables, bounds, cancel)
+}
+
+fn evaluate_on(
+    program: &Program,
+    data: &JValue,
+    variables: &Variables,
+    bounds: Bounds,
+    cancel: CancelToken,
+) -> Result<JValue, EvaluationError> {
     let exceeded = Rc::new(Cell::new(false));
-    let mut result = try_once(program, &data, variables, bounds, cancel.clone(), &exceeded);
+    let mut result = try_once(program, data, variables, bounds, cancel.clone(), &exceeded);
     for _ in 1..TRIES {
         if result.as_ref().is_err_and(|error| error.code() == Some("D1012")) {
-            result = try_once(program, &data, variables, bounds, cancel.clone(), &exceeded);
+            result = try_once(program, data, variables, bounds, cancel.clone(), &exceeded);
         }
     }
     result.map_err(|error| match error.code() {
@@ -324,21 +357,26 @@ fn random(_: &[JValue]) -> Result<JValue, EvaluatorError> {
     Ok(JValue::Number(rand::random()))
 }
 
-/// The input as the library's value. Not by way of serde: with numbers of any length switched on, it hands every number to
-/// foreign visitors as an object.
+/// The input, unless it has a number that a double would change.
 fn read(input: &[u8], bytes_max: u64) -> Result<JValue, EvaluationError> {
+    match read_any(input, bytes_max)? {
+        (_, Some(digits)) => Err(EvaluationError::new(format!(
+            "JSONata would change the number {digits}: send it as a string, or remove the transform"
+        ))),
+        (data, None) => Ok(data),
+    }
+}
+
+/// The input as the library's value, and the first number that has become a string. Not by way of serde: with numbers of
+/// any length switched on, it hands every number to foreign visitors as an object.
+fn read_any(input: &[u8], bytes_max: u64) -> Result<(JValue, Option<String>), EvaluationError> {
     let mut builder = Builder { root: JValue::Null, open: Vec::new(), changed: None, bytes_left: Some(bytes_max) };
     json::scan(input, json::Limits::default(), &mut builder)
         .map_err(|problem| EvaluationError::new(format!("input: {problem}")))?;
     if builder.bytes_left.is_none() {
         return Err(EvaluationError::too_large("the parsed input would take", bytes_max));
     }
-    match builder.changed {
-        Some(digits) => Err(EvaluationError::new(format!(
-            "JSONata would change the number {digits}: send it as a string, or remove the transform"
-        ))),
-        None => Ok(builder.root),
-    }
+    Ok((builder.root, builder.changed))
 }
 
 /// A container that is being read: the members of an object come with the name of the next one.
@@ -398,12 +436,14 @@ impl<'a> Sink<'a> for Builder {
                 text if self.take(memory::STRING + text.len() as u64) => JValue::string(&*text),
                 _ => return,
             },
-            Scalar::Number(digits) => {
-                if self.changed.is_none() && !json::survives_double(digits) {
-                    self.changed = Some(digits.chars().take(40).collect());
-                }
+            Scalar::Number(digits) if json::survives_double(digits) => {
                 JValue::Number(digits.parse().unwrap_or(f64::NAN))
             }
+            Scalar::Number(digits) if self.take(memory::STRING + digits.len() as u64) => {
+                self.changed.get_or_insert_with(|| digits.chars().take(40).collect());
+                JValue::string(digits)
+            }
+            Scalar::Number(_) => return,
         };
         self.add(value);
     }

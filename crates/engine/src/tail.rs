@@ -30,11 +30,13 @@ pub enum Status {
     Dead,
     /// Has one row for each destination now.
     Expanded,
+    /// Its route has `drop: true`.
+    Dropped,
 }
 
 impl Status {
     /// All of them.
-    pub const ALL: [Self; 4] = [Self::Sent, Self::Failed, Self::Dead, Self::Expanded];
+    pub const ALL: [Self; 5] = [Self::Sent, Self::Failed, Self::Dead, Self::Expanded, Self::Dropped];
 
     /// As in metrics.
     pub fn as_str(self) -> &'static str {
@@ -43,6 +45,7 @@ impl Status {
             Self::Failed => "failed",
             Self::Dead => "dead",
             Self::Expanded => "expanded",
+            Self::Dropped => "dropped",
         }
     }
 }

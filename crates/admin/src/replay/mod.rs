@@ -1,31 +1,41 @@
-//! Operations of users on finished rows: find, show, replay, discard (contract 11). The admin API and the command line
+//! Operations of users on finished rows: find, export, correct, replay, discard (contract 11). The admin API and the command line
 //! call the same functions, so that both accept the same fields, refuse the same mistakes and move the same rows.
 //!
 //! Invariants:
 //! - Nothing is moved or deleted without a filter. Unknown fields are refused, never ignored.
-//! - `pending` and `processing` rows and expanded parents are never touched. The database repeats that condition in
-//!   each statement, whatever was read before.
+//! - `pending` and `processing` rows and expanded parents are never touched, except to cancel a scheduled message.
+//!   The database repeats that condition in each statement, whatever was read before.
 //! - A dry run uses the same scan as a run that moves rows.
 
 mod cursor;
+mod edit;
 mod entry;
+mod export;
 mod groups;
 mod matching;
 mod reason;
 mod request;
 mod requeue;
+mod routing;
 mod walk;
 
-use queuebox_core::{Fault, redact::redact};
+use queuebox_core::{Fault, ports::Scope, redact::redact};
 
 pub use self::{
     cursor::Cursor,
+    edit::{Cancelled, Corrected, Correction, cancel, correct},
     entry::{Entry, Item, Page, list, show},
-    groups::{Group, Groups, groups},
+    export::Export,
+    groups::{GROUPS_MAX, Group, Groups, groups},
     request::{Filter, Request, Verb},
+    routing::candidates,
     walk::{Caller, DryRun, Outcome, Progress, discard, replay},
 };
-pub(crate) use self::{entry::shown_headers, matching::destinations, request::unknown_field};
+pub(crate) use self::{
+    entry::shown_headers,
+    request::unknown_field,
+    routing::{destinations, is_conditional},
+};
 
 /// Rows of a page of a scan, and ids of one statement (contract 11, rule 5).
 const BATCH: u32 = 1_000;
@@ -39,6 +49,12 @@ pub enum RequestError {
     /// A field is invalid. The message names it.
     #[error("Invalid request: {0}")]
     Invalid(String),
+    /// There is no message with this id.
+    #[error("{0}")]
+    NotFound(String),
+    /// The state of the message does not allow the change.
+    #[error("{0}")]
+    WrongState(String),
     /// The database failed. Earlier batches are committed.
     #[error("The database failed: {}{}", redact(&fault.detail), so_far(*.done))]
     Database {
@@ -47,6 +63,10 @@ pub enum RequestError {
         /// Why it failed.
         fault: Fault,
     },
+}
+
+fn table_name(table: Scope) -> &'static str {
+    if table == Scope::Outbox { "outbox" } else { "inbox" }
 }
 
 fn so_far(done: u64) -> String {

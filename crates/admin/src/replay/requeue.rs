@@ -7,7 +7,7 @@ use std::collections::HashSet;
 
 use queuebox_core::{
     Fault, Uuid,
-    message::{DeadCode, State},
+    message::{DROPPED, DeadCode, State},
     ports::{
         MessageHistory, Scope,
         history::{Expansion, HistoryRow},
@@ -17,7 +17,8 @@ use queuebox_engine::outbox::copies::{self, SentBefore};
 
 use super::{
     BATCH,
-    matching::{Matcher, code_of, routed_to},
+    matching::{Matcher, code_of},
+    routing::{Rerouting, is_conditional, without_evaluation},
 };
 
 /// The writes of one replay.
@@ -34,10 +35,16 @@ impl<'a> Requeue<'a> {
     }
 
     /// Moves those of `rows` that are still in one of `states`, and adds their number to `done`.
-    pub async fn run(&mut self, rows: &[HistoryRow], states: &[State], done: &mut u64) -> Result<(), Fault> {
+    pub async fn run(
+        &mut self,
+        rows: &[HistoryRow],
+        rerouting: &Rerouting<'_>,
+        states: &[State],
+        done: &mut u64,
+    ) -> Result<(), Fault> {
         let (mut whole, mut expansions) = (Vec::new(), Vec::new());
         for row in rows.iter().filter(|row| row.parent_id.is_none_or(|parent| !self.expanded.contains(&parent))) {
-            match self.expansion(row) {
+            match self.expansion(row, rerouting.routed_to(row)) {
                 Some(expansion) => expansions.push(expansion),
                 None => whole.push(row.id),
             }
@@ -68,12 +75,17 @@ impl<'a> Requeue<'a> {
     }
 
     /// `None`: the row can move as it is.
-    fn expansion(&self, row: &HistoryRow) -> Option<Expansion> {
-        let destinations = routed_to(row, self.matcher.routes);
-        let never_had_a_route =
-            code_of(row) == Some(DeadCode::NoRoute) && row.attempt == 0 && row.destination.is_none();
+    fn expansion(&self, row: &HistoryRow, destinations: &[String]) -> Option<Expansion> {
+        let is_unrouted = match row.destination.as_deref() {
+            None => matches!(code_of(row), Some(DeadCode::NoRoute | DeadCode::Condition)),
+            Some(to) => to == DROPPED,
+        };
+        let never_had_a_route = is_unrouted && row.attempt == 0;
+        // A worker would keep the destination that the row has, although the conditions now choose another.
+        let kept = without_evaluation(row, self.matcher.routes);
+        let is_redirected = is_conditional(row, self.matcher.routes) && !kept.is_empty() && kept != destinations;
         let is_for_all = self.matcher.filter.destination.is_none();
-        if row.parent_id.is_some() || destinations.len() < 2 || (never_had_a_route && is_for_all) {
+        if row.parent_id.is_some() || (destinations.len() < 2 && !is_redirected) || (never_had_a_route && is_for_all) {
             return None;
         }
         let sent = if never_had_a_route { SentBefore::Perhaps } else { SentBefore::Yes };

@@ -18,6 +18,7 @@ fn request(table: Scope, verb: Verb, fields: &Value) -> Result<Request, String> 
 fn routes(of: &[(&str, &[&str])]) -> Vec<Route> {
     let route = |(pattern, destinations): &(&str, &[&str])| Route {
         topics: vec![Pattern::parse(pattern).unwrap()],
+        when: None,
         destinations: destinations.iter().map(|name| (*name).to_owned()).collect(),
         transform: None,
         routing_key: None,
@@ -70,19 +71,19 @@ fn wrong_fields_are_refused_by_name() {
             Outbox,
             Verb::Replay,
             json!({"source": "a"}),
-            "unknown field \"source\": must be one of state, ids, topic, topics, destination, key, code, error, createdAfter, createdBefore, limit, dryRun",
+            "unknown field \"source\": must be one of state, ids, topic, topics, destination, key, code, error, reason, createdAfter, createdBefore, limit, dryRun",
         ),
         (
             Outbox,
             Verb::Replay,
             json!({"includeRejected": true}),
-            "unknown field \"includeRejected\": must be one of state, ids, topic, topics, destination, key, code, error, createdAfter, createdBefore, limit, dryRun",
+            "unknown field \"includeRejected\": must be one of state, ids, topic, topics, destination, key, code, error, reason, createdAfter, createdBefore, limit, dryRun",
         ),
         (
             Outbox,
             Verb::List,
             json!({"dryRun": true}),
-            "unknown field \"dryRun\": must be one of state, ids, topic, topics, destination, key, code, error, createdAfter, createdBefore, limit, cursor",
+            "unknown field \"dryRun\": must be one of state, ids, topic, topics, destination, key, code, error, reason, createdAfter, createdBefore, limit, cursor",
         ),
         (Outbox, Verb::Replay, json!({"ids": []}), "ids: must not be empty; remove it instead"),
         (Outbox, Verb::Replay, json!({"ids": "1"}), "ids: must be a list"),

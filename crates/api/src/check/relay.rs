@@ -90,7 +90,7 @@ impl Draft {
     pub fn targets(&self) -> impl Iterator<Item = (usize, usize, &str)> {
         let routes = self.spec.routes.iter().flatten().enumerate();
         routes.flat_map(|(route, it)| {
-            it.destinations.iter().enumerate().map(move |(index, name)| (route, index, name.as_str()))
+            it.destinations.iter().flatten().enumerate().map(move |(index, name)| (route, index, name.as_str()))
         })
     }
 

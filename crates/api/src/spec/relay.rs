@@ -141,13 +141,20 @@ pub struct NetworkPolicySpec {
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = rule(
+    "has(self.destinations) != (has(self.drop) && self.drop)", "set either destinations or drop: true")))]
 pub struct RouteSpec {
     /// Topic patterns. * stands for one segment without a dot, ** for any text.
     #[schemars(length(min = 1, max = 64), inner(length(min = 1, max = 255)))]
     pub topics: Vec<String>,
-    /// Names of Destinations. Each of them gets every message.
+    /// JSONata condition on the payload, $key and $headers. If it is false, the next route is tested.
+    #[schemars(length(min = 1, max = 16384))]
+    pub when: Option<String>,
+    /// Names of Destinations. Each of them gets every message. Required unless drop is true.
     #[schemars(length(min = 1, max = 16), inner(length(min = 1, max = 253)))]
-    pub destinations: Vec<String>,
+    pub destinations: Option<Vec<String>>,
+    /// Finishes the messages without delivering them. Default false.
+    pub drop: Option<bool>,
     /// Changes the payload before each attempt. The transform of the destination follows.
     pub transform: Option<TransformSpec>,
     /// Template for the routing key or record key. It replaces that of the destination.

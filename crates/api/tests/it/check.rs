@@ -233,6 +233,8 @@ fn relays_that_are_wrong() {
         "{database: {migrate: Manual, outboxTableName: inbox, columnMapping: {outbox: {key: topic}}}}".into(),
         "{routes: [{topics: [a, \"a.***\"], destinations: [out, out, uot]}, {}]}".into(),
         "{routes: [{topics: [], destinations: []}]}".into(),
+        "{routes: [{topics: [a], when: 'a >', destinations: [out], drop: true}, {topics: [a], drop: false}]}".into(),
+        "{routes: [{topics: [a], when: 'id = 1234567890123456789', destinations: [out]}]}".into(),
         "{routes: [{topics: [a], destinations: [out], routingKey: \"{{ a\"}]}".into(),
         "{outbox: {claimTimeout: 2s, backoff: {initial: 20m}, maxPayloadSize: 128MiB, pollInterval: 100, batchSize: many}}".into(),
         "{database: {postgres: {host: h, database: d, username: u, schema: my.schema}}}".into(),

@@ -19,8 +19,13 @@ pub(super) fn routes(case: &Case<'_>, specs: &[RouteSpec]) -> Vec<Route> {
                 Err(error) => case.error(&at, error.to_string()),
             }
         }
-        for (place, name) in spec.destinations.iter().enumerate() {
-            if !name.is_empty() && spec.destinations[..place].contains(name) {
+        check_drop(case, &at, spec);
+        if let Some(when) = &spec.when {
+            check_condition(case, &format!("{at}.when"), when);
+        }
+        let destinations = spec.destinations.clone().unwrap_or_default();
+        for (place, name) in destinations.iter().enumerate() {
+            if !name.is_empty() && destinations[..place].contains(name) {
                 case.error(&format!("{at}.destinations[{place}]"), format!("duplicate value {name:?}"));
             }
         }
@@ -32,17 +37,53 @@ pub(super) fn routes(case: &Case<'_>, specs: &[RouteSpec]) -> Vec<Route> {
             case.warning(&format!("{at}.routingKeyMissingFieldDefault"), "has no effect without routingKey");
         }
         let transform = case.transform(&format!("{at}.transform"), spec.transform.as_ref());
-        routes.push(Route { topics, destinations: spec.destinations.clone(), transform, routing_key });
+        routes.push(Route { topics, when: spec.when.clone(), destinations, transform, routing_key });
     }
     routes
 }
 
+fn check_drop(case: &Case<'_>, at: &str, spec: &RouteSpec) {
+    if spec.drop != Some(true) {
+        if spec.destinations.is_none() {
+            case.error(&format!("{at}.destinations"), "required (or set drop: true)".to_owned());
+        }
+        return;
+    }
+    if spec.destinations.is_some() {
+        case.error(&format!("{at}.drop"), "set either destinations or drop: true".to_owned());
+    }
+    for (field, is_set) in [("transform", spec.transform.is_some()), ("routingKey", spec.routing_key.is_some())] {
+        if is_set {
+            case.warning(&format!("{at}.{field}"), "has no effect with drop: true");
+        }
+    }
+}
+
+/// A condition sees long numbers of the payload as strings, so a comparison with a long number would never be true.
+fn check_condition(case: &Case<'_>, at: &str, when: &str) {
+    case.expression(at, when);
+    let (mut quote, mut is_escaped, mut digits) = (None, false, 0);
+    for character in when.chars() {
+        match quote {
+            Some(_) if is_escaped => is_escaped = false,
+            Some(_) if character == '\\' => is_escaped = true,
+            Some(open) => quote = Some(open).filter(|open| *open != character),
+            None => quote = Some(character).filter(|open| matches!(open, '"' | '\'' | '`')),
+        }
+        digits = if quote.is_none() && character.is_ascii_digit() { digits + 1 } else { 0 };
+        if digits > 15 {
+            let hint = "compare strings, as in $string(id) = \"1234567890123456789\"";
+            return case.error(at, format!("must not contain a number with more than 15 digits; {hint}"));
+        }
+    }
+}
+
 /// An earlier route takes all that this pattern would.
 fn warn_if_hidden(case: &Case<'_>, at: &str, pattern: &Pattern, earlier: &[Route]) {
-    let hiding = earlier
-        .iter()
-        .enumerate()
-        .find_map(|(index, route)| route.topics.iter().find(|other| other.hides(pattern)).map(|other| (index, other)));
+    let hiding =
+        earlier.iter().enumerate().filter(|(_, route)| route.when.is_none()).find_map(|(index, route)| {
+            route.topics.iter().find(|other| other.hides(pattern)).map(|other| (index, other))
+        });
     if let Some((index, other)) = hiding {
         case.warning(at, format!("never matches: spec.routes[{index}] matches {:?} first", other.as_str()));
     }

@@ -203,7 +203,11 @@ impl HttpDestination {
     ) -> Result<Request<Full<Bytes>>, Fault> {
         let target = endpoint.target(&delivery)?;
         let mut headers = endpoint.headers.of(&delivery, credential).map_err(|error| {
-            Fault::refused("header", format!("{error}; correct the header in the row, or remove it"))
+            let hint = match error {
+                HeaderError::Column(name) => format!("correct the column {name} of the row"),
+                _ => "correct the header in the row, or remove it".to_owned(),
+            };
+            Fault::refused("header", format!("{error}; {hint}"))
         })?;
         let mut body = delivery.payload;
         if self.method == Method::GET {

@@ -149,6 +149,8 @@ pub struct DataPort {
     routes: HashMap<String, Route>,
     refusing: AtomicBool,
     requests: TaskTracker,
+    /// Another data port has taken over the socket.
+    replaced: tokio_util::sync::CancellationToken,
 }
 
 struct Route {
@@ -174,7 +176,13 @@ impl DataPort {
             }
             routes.insert(path, Route::new(source, intake));
         }
-        Ok(Self { config, routes, refusing: AtomicBool::new(false), requests: TaskTracker::new() })
+        Ok(Self {
+            config,
+            routes,
+            refusing: AtomicBool::new(false),
+            requests: TaskTracker::new(),
+            replaced: Default::default(),
+        })
     }
 
     async fn handle(&self, request: Request<Incoming>, spelling: HeaderCase) -> Response<PortBody> {

@@ -50,7 +50,7 @@ impl DataPort {
             tokio::select! {
                 () = &mut drained => break,
                 Some(_) = connections.join_next() => {}
-                (stream, permit) = accept(&listener, &permits) => {
+                Some((stream, permit)) = self.replaced.run_until_cancelled(accept(&listener, &permits)) => {
                     connections.spawn(self.clone().connection(stream, closing.clone(), permit));
                 }
             }
@@ -58,6 +58,12 @@ impl DataPort {
         drop(listener);
         closing.cancel();
         while connections.join_next().await.is_some() {}
+    }
+
+    /// Leaves new connections to another data port on the same socket. Each open connection is closed after its next
+    /// response, so that few are left when this port stops.
+    pub fn hand_over(&self) {
+        self.replaced.cancel();
     }
 
     async fn drained(&self, stop: impl Future<Output = ()> + Send, shutdown_delay: Duration) {
@@ -82,7 +88,13 @@ impl DataPort {
             if let (Some(peer), true) = (peer, port.config.fallback.is_some()) {
                 request.extensions_mut().insert(ConnectInfo(peer));
             }
-            async move { Ok::<_, Infallible>(port.handle(request, log.take()).await) }
+            async move {
+                let mut response = port.handle(request, log.take()).await;
+                if port.replaced.is_cancelled() {
+                    response.headers_mut().insert(http::header::CONNECTION, http::HeaderValue::from_static("close"));
+                }
+                Ok::<_, Infallible>(response)
+            }
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())

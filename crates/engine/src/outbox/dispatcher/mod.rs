@@ -27,14 +27,17 @@ use tokio::{
     time::Instant,
 };
 
+pub(crate) use self::pace::{GATHER, REST};
 pub use self::report::DispatcherState;
 use self::{
     database::{Call, response},
     pace::Pace,
 };
 use super::{
+    condition,
     publish::Publisher,
-    scheduler::{DueRow, Failure, Loaded, Scheduler},
+    routing,
+    scheduler::{Decision, DueRow, Evaluation, Failure, Loaded, Scheduler},
     trail::Trail,
 };
 use crate::{config::RelayConfig, metrics::Metrics, spans::Tracer, tail::Tail, worker::LocalLease};
@@ -55,6 +58,8 @@ pub(crate) enum Command {
     DeadLetters(Vec<DeadLetter>),
     /// Whether no live worker has a newer configuration.
     NewestConfig(bool),
+    /// Whether no other worker is alive, of any Relay.
+    Alone(bool),
     /// What users paused. Comes before the first lanes, so that nothing of it is sent after a restart.
     Pauses(Vec<Pause>),
     /// Which of these pending rows could start. For the watchdog.
@@ -83,6 +88,8 @@ pub(crate) struct Parts {
     /// Notified when rows were put into the outbox.
     pub wake: Arc<Notify>,
     pub state: watch::Sender<DispatcherState>,
+    /// Whether the dispatcher rests, and this is the only worker.
+    pub rests_alone: watch::Sender<bool>,
     pub seed: u64,
 }
 
@@ -94,6 +101,7 @@ pub(crate) struct Dispatcher {
     scheduler: Scheduler,
     publishers: Vec<Arc<Publisher>>,
     publishes: JoinSet<Published>,
+    evaluations: JoinSet<(Evaluation, Decision)>,
     probes: JoinSet<(usize, Result<(), Fault>)>,
     fence: Option<Fence>,
     call: Option<Call>,
@@ -101,6 +109,9 @@ pub(crate) struct Dispatcher {
     called_at: Instant,
     parallel_call: Option<Call>,
     pace: Pace,
+    /// The next scan or write waits for more messages.
+    gathers_until: Option<Instant>,
+    is_alone: bool,
     processor: processor::Usage,
     stopping: Option<(Instant, oneshot::Sender<LaneSet>)>,
     /// Dead letters without a route: all so far, and their number a minute ago.
@@ -115,6 +126,7 @@ impl Dispatcher {
             name: name.clone(),
             destination: destination.clone(),
             relay: parts.config.clone(),
+            has_conditions: parts.config.routes.iter().any(|it| it.when.is_some() && it.destinations.contains(name)),
             metrics: parts.metrics.clone(),
             tracer: parts.tracer.clone(),
         });
@@ -122,12 +134,15 @@ impl Dispatcher {
             scheduler: Scheduler::new(parts.config.clone(), parts.store.lane_count(), parts.seed, now),
             publishers: publishers.map(Arc::new).collect(),
             publishes: JoinSet::new(),
+            evaluations: JoinSet::new(),
             probes: JoinSet::new(),
             fence: None,
             call: None,
             called_at: now,
             parallel_call: None,
             pace: Pace::new(parts.config.outbox.poll_interval, now),
+            gathers_until: None,
+            is_alone: false,
             processor: processor::Usage::new(now),
             stopping: None,
             no_route: (0, Trail::new(0, Duration::from_secs(60), now)),
@@ -171,10 +186,13 @@ impl Dispatcher {
                         self.on_published(published, now);
                     }
                 }
+                Some(Ok((evaluation, decision))) = self.evaluations.join_next() => {
+                    self.scheduler.evaluated(evaluation, decision, Instant::now());
+                }
                 () = self.parts.wake.notified() => self.pace.look_now(Instant::now()),
                 () = &mut woken => {
                     woken = store.woken();
-                    self.pace.look_now(Instant::now());
+                    self.pace.notified(Instant::now());
                 }
                 _ = self.parts.lease.changed() => {}
                 () = tokio::time::sleep_until(wake_at) => {}
@@ -197,6 +215,10 @@ impl Dispatcher {
             let publisher = self.publishers[destination].clone();
             self.publishes.spawn(async move { (row.id, row.max_attempts, publisher.publish(row, route).await) });
         }
+        for (evaluation, subject) in self.scheduler.conditions.to_evaluate.drain(..) {
+            let routes = routing::conditions(&self.parts.config.routes, &subject.topic, None);
+            self.evaluations.spawn(async move { (evaluation, condition::first_match(&routes, &subject).await) });
+        }
         for (index, destination) in self.scheduler.destinations.iter_mut().enumerate() {
             let Some(pause) = destination.availability.next_probe(&mut self.scheduler.rng) else { continue };
             let publisher = self.publishers[index].clone();
@@ -205,6 +227,8 @@ impl Dispatcher {
                 (index, publisher.probe().await)
             });
         }
+        let rests = self.pace.is_resting && self.is_alone;
+        self.parts.rests_alone.send_if_modified(|known| std::mem::replace(known, rests) != rests);
         self.report(now);
     }
 
@@ -213,7 +237,8 @@ impl Dispatcher {
     }
 
     fn wake_at(&self, now: Instant) -> Instant {
-        let look_at = (self.call.is_none() && self.fence.is_some()).then_some(self.pace.look_at);
+        let look_at = self.gathers_until.unwrap_or(self.pace.look_at);
+        let look_at = (self.call.is_none() && self.fence.is_some()).then_some(look_at);
         let deadline = self.stopping.as_ref().map(|(deadline, _)| *deadline);
         let timers = [look_at, deadline, self.scheduler.next_timer(now)].into_iter().flatten();
         timers.fold(now + Duration::from_secs(1), Instant::min)
@@ -237,6 +262,7 @@ impl Dispatcher {
             Command::Recovered => self.pace.look_now(now),
             Command::DeadLetters(rows) => self.report_dead_letters(rows),
             Command::NewestConfig(is_newest) => self.scheduler.set_newest_config(is_newest),
+            Command::Alone(is_alone) => self.is_alone = is_alone,
             Command::Pauses(pauses) => self.on_pauses(&pauses, now),
             Command::Inspect { rows, answer } => {
                 // A failing database and an ending lease have causes of their own.
@@ -279,6 +305,7 @@ impl Dispatcher {
     fn on_lease_lost(&mut self, now: Instant) {
         (self.fence, self.call, self.parallel_call, self.publishes) = (None, None, None, JoinSet::new());
         self.pace = Pace::new(self.parts.config.outbox.poll_interval, now);
+        self.evaluations = JoinSet::new();
         for message in self.scheduler.reset(now) {
             self.parts.metrics.claims_lost.with_label_values(&["outbox"]).inc();
             let (id, when) = (message.row.position.id, if message.may_have_arrived { "after" } else { "during" });

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use queuebox_core::ports::outbox::{DeadLetter, Destinations, Outcome};
+use queuebox_core::{
+    message::DeadCode,
+    ports::outbox::{DeadLetter, Destinations, Outcome},
+};
 use tokio::time::Instant;
 
 use super::Dispatcher;
@@ -120,7 +123,11 @@ impl Dispatcher {
             Stage::Settle(Outcome::Dead { error, .. }) => {
                 tracing::warn!(message_id = %id, destination, "message is a dead letter: {error}");
                 self.count(message, Status::Dead, Some(error));
-                self.no_route.0 += u64::from(message.destination == self.scheduler.router());
+                self.no_route.0 += u64::from(error.starts_with(DeadCode::NoRoute.as_str()));
+            }
+            Stage::Settle(Outcome::Sent) if message.destination == self.scheduler.router() => {
+                tracing::debug!(message_id = %id, "dropped by its route");
+                self.count(message, Status::Dropped, None);
             }
             Stage::Route(Destinations::Each(children)) => {
                 tracing::debug!(message_id = %id, children = children.len(), "created one message per destination");
@@ -150,7 +157,7 @@ impl Dispatcher {
     /// Messages that are dead because of crashes were never in memory here.
     pub(super) fn report_dead_letters(&mut self, rows: Vec<DeadLetter>) {
         for row in rows {
-            let destination = match self.scheduler.routes.way(&row.topic, row.destination.as_deref()) {
+            let destination = match self.scheduler.routes.way(&row.topic, row.destination.as_deref(), true) {
                 Way::One { destination, .. } => Some(self.name(destination).to_owned()),
                 _ => row.destination,
             };

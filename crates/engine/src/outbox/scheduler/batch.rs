@@ -23,6 +23,8 @@ pub enum QueueId {
 pub enum BatchStage {
     Wanted,
     Reading,
+    /// The conditions of routes are tested on its row.
+    Evaluating,
     Held,
 }
 
@@ -71,6 +73,8 @@ pub struct Message {
     pub created_at_us: Option<i64>,
     pub read_at: Instant,
     pub published_at: Option<Instant>,
+    /// The line for `failed_attempts`, once its attempt has failed.
+    pub failed_attempt: Option<String>,
     pub may_have_arrived: bool,
 }
 
@@ -120,7 +124,7 @@ impl Scheduler {
 
     fn end_if_done(&mut self, queue: &QueueId) {
         match self.batches.get_mut(queue) {
-            Some(batch) if batch.started > 0 || !batch.waiting.is_empty() => {}
+            Some(batch) if batch.started > 0 || !batch.waiting.is_empty() || batch.stage == BatchStage::Evaluating => {}
             Some(batch) if batch.read_again && self.lanes.active.contains(batch.lane) => {
                 batch.stage = BatchStage::Wanted;
                 self.wanted.push_back(queue.clone());
@@ -141,6 +145,7 @@ impl Scheduler {
             created_at_us: batch.waiting.front().map(|next| next.row.created_at_us),
             read_at: batch.read_at,
             published_at: None,
+            failed_attempt: None,
             may_have_arrived: false,
         };
         self.started.insert(message.row.position.id, message);

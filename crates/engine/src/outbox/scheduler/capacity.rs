@@ -78,9 +78,9 @@ impl Scheduler {
         (self.max_in_flight(destination) * 2).max(outbox.batch_size.min(512) as usize).min(outbox.bounds.batches)
     }
 
-    /// Each destination has an equal share of `maxInFlightBytes`.
+    /// Each destination has an equal share of `maxInFlightBytes`, and the router as much for conditions.
     pub(super) fn free_bytes(&self, destination: usize) -> u64 {
-        let share = self.config.outbox.max_in_flight_bytes / self.destinations.len() as u64;
+        let share = self.config.outbox.max_in_flight_bytes / self.destinations.len().max(1) as u64;
         share.max(1).saturating_sub(self.loads[destination].bytes)
     }
 

@@ -82,9 +82,9 @@ impl Scheduler {
     }
 
     fn could_route(&mut self, row: &FoundRow, refused: &HashSet<Uuid>, now: Instant) -> bool {
-        let way = self.routes.way(&row.topic, row.parent_id.and(row.destination.as_deref()));
+        let way = self.routes.way(&row.topic, row.destination.as_deref(), row.parent_id.is_some());
         let waits = refused.contains(&row.position.id)
-            || (way == Way::Nowhere && self.waits_for_newest_config())
+            || (matches!(way, Way::Nowhere | Way::Dropped | Way::Undecided) && self.waits_for_newest_config())
             || (!refused.is_empty() && !self.router_has_room());
         !waits && (0..self.destinations.len()).any(|to| self.would_take(to, refused, now))
     }

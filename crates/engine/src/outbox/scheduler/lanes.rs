@@ -65,6 +65,7 @@ impl Scheduler {
         self.lanes.draining = self.lanes.draining.union(lanes.intersect(self.lanes.active));
         self.set_active(self.lanes.active.minus(lanes), now);
         self.scans.lose(lanes);
+        self.abandon_undecided_of(lanes, now);
         self.read_again_where(|batch| lanes.contains(batch.lane));
     }
 

@@ -1,7 +1,10 @@
 //! Starts the messages of batches, and decides what the result of a publish means (contract 7.5).
 
+use std::time::Duration;
+
 use queuebox_core::{
     Class, Fault, Uuid,
+    attempts::FailedAttempt,
     message::DeadCode,
     ports::outbox::{FoundRow, Outcome},
     redact::redact,
@@ -99,6 +102,9 @@ impl Scheduler {
             Some(pause) => destination.availability.throttled(id, &fault, pause, now),
             None => destination.availability.failed(id, &fault, now),
         }
+        if fault.class != Class::NotConnected {
+            message.failed_attempt = Some(failed_attempt(&fault, now - message.published_at.unwrap_or(now)));
+        }
         let attempt = message.row.version.attempt;
         let is_last = attempt.saturating_add(1) >= max_attempts.unwrap_or(self.config.outbox.max_attempts);
         let outcome = match fault.class {
@@ -113,6 +119,7 @@ impl Scheduler {
             _ if is_last => Outcome::Dead { error: DeadCode::Attempts.because(&fault.detail), counted: true },
             _ => {
                 let delay = destination.config.schedule.delay(attempt, fault.retry_after, &mut self.rng);
+                destination.retries_until = destination.retries_until.max(now.checked_add(delay));
                 let delay_us = i64::try_from(delay.as_micros()).unwrap_or(i64::MAX);
                 Outcome::Retry { delay_us, error: redact(&fault.detail) }
             }
@@ -148,4 +155,10 @@ impl Scheduler {
         load.bytes -= if let Stage::Publish { bytes } = message.stage { bytes } else { 0 };
         self.destinations[message.destination].availability.trial.take_if(|trial| *trial == id);
     }
+}
+
+/// The line of an attempt that has just ended. Its time is only shown to users, so the worker's clock is good enough.
+fn failed_attempt(fault: &Fault, took: Duration) -> String {
+    let began_us = jiff::Timestamp::now().as_microsecond() - i64::try_from(took.as_micros()).unwrap_or_default();
+    FailedAttempt::new(began_us, u64::try_from(took.as_millis()).unwrap_or(u64::MAX), fault).line()
 }

@@ -3,9 +3,12 @@
 //! If some route has several destinations, each destination has its own order per key. So that the database
 //! knows the queue of a row, its destination is written into it; a row with several gets one child for each.
 //! Until then the row is in the queue of its key at every destination, and ends what can be taken from there.
+//!
+//! A row that is dropped gets the destination [`DROPPED`], so that the table tells it from a delivered one. Then it
+//! ends like one.
 
 use queuebox_core::{
-    message::{DeadCode, Position},
+    message::{DROPPED, DeadCode, Position},
     ports::outbox::{Destinations, FoundRow, Outcome},
 };
 use rand::RngExt;
@@ -17,7 +20,7 @@ use crate::outbox::{
     routing::Way,
 };
 
-/// Rows without a route wait while a newer configuration is alive, which may have one (contract 7.1).
+/// Rows without a destination wait while a newer configuration is alive, which may have one (contract 7.1).
 #[derive(Default)]
 pub struct NoRoute {
     must_wait: bool,
@@ -47,7 +50,7 @@ impl Scheduler {
 
     /// Only a route with one destination leaves an attempt, a crash or a destination in a row.
     fn sent_before(&self, row: &FoundRow) -> SentBefore {
-        if row.version.attempt > 0 || row.crashes > 0 || row.destination.is_some() {
+        if row.version.attempt > 0 || row.crashes > 0 || row.destination.as_deref().is_some_and(|to| to != DROPPED) {
             SentBefore::Yes
         } else if row.is_scheduled || self.lanes.in_recovery.union(self.lanes.inherited).contains(row.lane) {
             SentBefore::Perhaps
@@ -57,25 +60,43 @@ impl Scheduler {
     }
 
     pub(super) fn route(&mut self, row: FoundRow, now: Instant) {
-        let (id, queue) = (row.position.id, QueueId::Single(row.position.id));
-        if !self.router_has_room() || self.batches.contains_key(&queue) {
+        if self.conditions.has(row.position) {
+            return;
+        }
+        if !self.router_has_room() || self.batches.contains_key(&QueueId::Single(row.position.id)) {
             return self.scans.revisit(self.router(), row.position);
         }
-        let child_of = row.parent_id.and(row.destination.as_deref());
-        let stage = match self.routes.way(&row.topic, child_of) {
-            Way::One { destination, .. } => {
+        match self.routes.way(&row.topic, row.destination.as_deref(), row.parent_id.is_some()) {
+            Way::Undecided => self.load_undecided(row, now),
+            way => self.write_way(row, Ok(way), now),
+        }
+    }
+
+    /// `way`: [`Way::Undecided`] if no condition was true, or the error of a dead letter.
+    pub(super) fn write_way(&mut self, row: FoundRow, way: Result<Way, String>, now: Instant) {
+        let (id, queue) = (row.position.id, QueueId::Single(row.position.id));
+        let dead = |error| Stage::Settle(Outcome::Dead { error, counted: false });
+        let stage = match way {
+            Ok(Way::One { destination, .. }) => {
                 Stage::Route(Destinations::One(self.destinations[destination].name.to_string()))
             }
-            Way::Several { route } => {
+            Ok(Way::Several { route }) => {
                 let (destinations, sent) = (&self.config.routes[route].destinations, self.sent_before(&row));
                 Stage::Route(Destinations::Each(copies::children(destinations, sent, || self.rng.random())))
             }
-            Way::Nowhere if self.no_route.must_wait => {
+            _ if self.no_route.must_wait => {
                 let first = self.no_route.first_waiting.get_or_insert(row.position);
                 *first = row.position.min(*first);
                 return;
             }
-            Way::Nowhere => Stage::Settle(Outcome::Dead { error: no_route(&row.topic, child_of), counted: false }),
+            Ok(Way::Dropped) => Stage::Route(Destinations::One(DROPPED.to_owned())),
+            Ok(Way::Nowhere) => dead(no_route(&row.topic, row.parent_id.and(row.destination.as_deref()))),
+            Ok(Way::Undecided) => dead(DeadCode::NoRoute.because(&format!(
+                "no condition of the routes for topic {:?} is true: add a route without `when`, which may have \
+                 `drop: true`, and replay the message",
+                row.topic
+            ))),
+            Err(error) => dead(error),
         };
         match stage {
             Stage::Route(_) => self.unwritten.routings.push(id),

@@ -42,6 +42,8 @@ pub struct DestinationState {
     pub failing: Option<(u32, Instant)>,
     /// Why the last of them failed, and when.
     pub last_failure: Option<(String, Instant)>,
+    /// When the last of its messages that wait for a retry comes due.
+    pub retries_until: Option<Instant>,
     /// Publishes are under way, and none has ended since then.
     pub silent_since: Option<Instant>,
     /// The limit that its messages wait for. They are not [`Startable`] then.
@@ -67,6 +69,11 @@ impl Scheduler {
         self.scans.have_seen_all() && self.batches.is_empty()
     }
 
+    /// Rows wait for a destination that is closed or full, or for the router.
+    pub fn has_skipped_rows(&self) -> bool {
+        self.scans.has_skipped_rows(std::iter::repeat(true))
+    }
+
     pub fn sweep_began(&self) -> Instant {
         self.scans.sweep_began
     }
@@ -79,20 +86,22 @@ impl Scheduler {
     /// `is_busy`: the worker is short of processor time. It then fills `maxInFlight` with its own delays, and more
     /// workers do help.
     pub fn status(&self, is_busy: bool, now: Instant) -> (Vec<DestinationState>, Startable) {
-        let states = self.destinations.iter().map(|Destination { name, availability, .. }| DestinationState {
-            name: name.to_string(),
-            queued: 0,
-            in_flight: 0,
-            breaker: availability.breaker_gauge(now),
-            held_because: availability.held_because(now),
-            throttled_until: availability.throttled_until(now).filter(|_| availability.is_up()),
-            is_paused: availability.is_paused(),
-            pause: availability.pause.clone(),
-            failing: availability.failing,
-            last_failure: availability.last_failure.clone(),
-            silent_since: None,
-            limited_by: None,
-        });
+        let states =
+            self.destinations.iter().map(|Destination { name, availability, retries_until, .. }| DestinationState {
+                name: name.to_string(),
+                queued: 0,
+                in_flight: 0,
+                breaker: availability.breaker_gauge(now),
+                held_because: availability.held_because(now),
+                throttled_until: availability.throttled_until(now).filter(|_| availability.is_up()),
+                is_paused: availability.is_paused(),
+                pause: availability.pause.clone(),
+                failing: availability.failing,
+                last_failure: availability.last_failure.clone(),
+                retries_until: *retries_until,
+                silent_since: None,
+                limited_by: None,
+            });
         let mut states: Vec<_> = states.collect();
         for (state, load) in states.iter_mut().zip(&self.loads).filter(|(state, _)| state.held_because.is_none()) {
             let recent = load.limited.filter(|(_, at)| now < *at + LIMITED_FOR).map(|(limit, _)| limit);

@@ -1,0 +1,96 @@
+//! Where a row goes, by the rules of the workers. Only a replay evaluates conditions, since that needs each payload.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use queuebox_api::checked::Route;
+use queuebox_core::{
+    Fault, Uuid,
+    message::Format,
+    ports::{MessageHistory, Scope, history::HistoryRow},
+};
+use queuebox_engine::outbox::condition::{Condition, Subject, first_match};
+
+/// The routes that match a topic, with their indexes, up to the first without a condition.
+pub fn candidates<'a>(routes: &'a [Route], topic: Option<&str>) -> impl Iterator<Item = (usize, &'a Route)> {
+    let mut is_open = true;
+    let matches = move |route: &Route| topic.is_some_and(|topic| route.topics.iter().any(|it| it.matches(topic)));
+    let matching = routes.iter().enumerate().filter(move |(_, route)| matches(route));
+    matching.take_while(move |(_, route)| std::mem::replace(&mut is_open, route.when.is_some()))
+}
+
+/// Whether the route of a row depends on a condition.
+pub(crate) fn is_conditional(row: &HistoryRow, routes: &[Route]) -> bool {
+    candidates(routes, row.topic.as_deref()).any(|(_, route)| route.when.is_some())
+}
+
+/// The destination of a row: its column, or for a row without one the first matching route (contract 11, rule 3).
+/// None while a condition has not been evaluated.
+pub(crate) fn destinations<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> Vec<&'a str> {
+    match &row.destination {
+        Some(column) => vec![column],
+        None => without_evaluation(row, routes).iter().map(String::as_str).collect(),
+    }
+}
+
+/// Where a worker sends a row that is not a child, if it need not evaluate a condition for that.
+pub(super) fn without_evaluation<'a>(row: &HistoryRow, routes: &'a [Route]) -> &'a [String] {
+    let mut routes = candidates(routes, row.topic.as_deref()).enumerate();
+    let found = routes.find(|(place, (_, route))| {
+        (*place == 0 && route.when.is_none())
+            || (row.destination.is_some() && route.destinations == row.destination.as_slice())
+    });
+    found.map_or(&[], |(_, (_, route))| &route.destinations)
+}
+
+/// The routes of the rows of one page of a replay.
+pub(super) struct Rerouting<'a> {
+    routes: &'a [Route],
+    /// By the index of their route. Compiled when they are first needed.
+    conditions: HashMap<usize, Option<Condition>>,
+    decided: HashMap<Uuid, &'a [String]>,
+}
+
+impl<'a> Rerouting<'a> {
+    pub fn new(routes: &'a [Route]) -> Self {
+        Self { routes, conditions: HashMap::new(), decided: HashMap::new() }
+    }
+
+    /// Evaluates the conditions for the next page of the outbox. A row for which they fail or find no destination is left
+    /// to the worker.
+    pub async fn evaluate(&mut self, history: &dyn MessageHistory, rows: &[HistoryRow]) -> Result<(), Fault> {
+        self.decided.clear();
+        let routes = self.routes;
+        for row in rows {
+            if row.parent_id.is_some() || !is_conditional(row, routes) {
+                continue;
+            }
+            let Some(entry) = history.entry(Scope::Outbox, row.id).await? else { continue };
+            let subject = Subject {
+                id: row.id,
+                topic: row.topic.clone().unwrap_or_default(),
+                key: row.key.clone(),
+                headers: entry.headers,
+                payload: (entry.format.demand_json("the condition"))
+                    .map(|()| if entry.format == Format::Json { Bytes::from(entry.payload) } else { entry.bytes }),
+                created_at_us: row.created_at_us,
+            };
+            let compiled = |(index, route): (usize, &Route)| {
+                let compile = || Condition::compile(route.when.as_deref()?).ok();
+                (index, self.conditions.entry(index).or_insert_with(compile).clone())
+            };
+            let conditions: Vec<_> = candidates(routes, row.topic.as_deref()).map(compiled).collect();
+            if let Ok(Some(route)) = first_match(&conditions, &subject).await
+                && !routes[route].destinations.is_empty()
+            {
+                self.decided.insert(row.id, &routes[route].destinations);
+            }
+        }
+        Ok(())
+    }
+
+    /// Where a row of the page goes if it is replayed.
+    pub fn routed_to(&self, row: &HistoryRow) -> &'a [String] {
+        self.decided.get(&row.id).copied().unwrap_or_else(|| without_evaluation(row, self.routes))
+    }
+}
