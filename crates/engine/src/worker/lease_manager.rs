@@ -43,6 +43,10 @@ use crate::{
 
 /// Longest pause between two looks at who is there.
 const SURVEY_MAX: Duration = Duration::from_millis(500);
+/// The same while the only worker rests. One that registers notifies it, and so does a pause.
+pub const SURVEY_AT_REST: Duration = Duration::from_secs(5);
+/// From the end of a rest to the next look. The message that ended it has the connection first.
+const SURVEY_AFTER_REST: Duration = Duration::from_millis(50);
 /// After the database failed.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
@@ -60,6 +64,8 @@ pub(super) struct Parts {
     pub reports: mpsc::UnboundedReceiver<Report>,
     /// To the dispatcher.
     pub lease: watch::Sender<Option<LocalLease>>,
+    /// From the dispatcher.
+    pub rests_alone: watch::Receiver<bool>,
     /// To the forward.
     pub holding: watch::Sender<Option<InboxAssignment>>,
     /// From the forward: lanes of the batch under way. Lanes of the inbox move only when they are not among them.
@@ -186,6 +192,11 @@ impl LeaseManager {
         tokio::select! {
             () = tokio::time::sleep_until(survey_at) => {}
             _ = self.parts.stop.changed() => {}
+            Ok(()) = self.parts.rests_alone.changed() => {
+                if let Some(live) = &mut self.live {
+                    live.survey_at = survey_at.min(Instant::now() + SURVEY_AFTER_REST);
+                }
+            }
             Some(report) = self.parts.reports.recv() => match report {
                 Report::Drained(lanes) => return self.hand_over(lanes).await,
                 Report::InRecovery(lanes) => {
@@ -246,6 +257,9 @@ impl LeaseManager {
 
     async fn refresh_ownership(&mut self) -> Result<(), Fault> {
         let pause = SURVEY_MAX.min(self.parts.config.outbox.lease / 6).mul_f64(self.rng.random_range(0.75..1.0));
+        let is_resting = *self.parts.rests_alone.borrow_and_update();
+        let pause = if is_resting { SURVEY_AT_REST } else { pause };
+        self.parts.state.send_if_modified(|state| std::mem::replace(&mut state.is_resting, is_resting) != is_resting);
         let Some(live) = &mut self.live else { return Ok(()) };
         live.survey_at = Instant::now() + pause;
         let fence = live.fence.clone();
@@ -255,6 +269,7 @@ impl LeaseManager {
             return Err(Fault::fenced("the worker's row was deleted or its lease has expired"));
         }
         self.compare_configs(&outbox);
+        let _ = self.parts.commands.send(Command::Alone(outbox.workers.iter().filter(|it| it.live).count() == 1));
         self.read_pauses().await?;
         self.outbox_lanes(&outbox).await?;
         self.inbox_lanes(&inbox).await?;

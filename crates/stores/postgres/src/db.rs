@@ -201,6 +201,13 @@ impl Db {
         Ok(conn)
     }
 
+    /// Keeps a connection at hand. One that is dropped takes a moment to return, and the next statement would open another.
+    pub fn keep_warm(&self, conn: Conn) {
+        if conn.mode == Mode::Direct {
+            self.pool.keep_warm(conn.link);
+        }
+    }
+
     /// The server behind the pool is not what it was: idle connections are looked at before they are used again.
     pub fn revalidate_idle(&self) {
         self.pool.revalidate_idle();

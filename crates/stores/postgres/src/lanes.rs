@@ -310,7 +310,9 @@ impl Lanes for PostgresStore {
     }
 
     async fn register(&self, new: &Registration) -> Result<(), Fault> {
-        Ok(self.register_worker(new).await?)
+        self.register_worker(new).await?;
+        self.wake_workers().await;
+        Ok(())
     }
 
     async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {

@@ -54,6 +54,8 @@ impl Pauses for PostgresStore {
             return if is_paused { Err(queuebox_sql::errors::no_pause_table()) } else { Ok(false) };
         }
         let args = Args::new().bind(self.names.outbox()).bind(destination).bind(is_paused).bind(shortened(changed_by));
-        Ok(!self.db.rows(&self.sql(SET), args).await?.is_empty())
+        let has_changed = !self.db.rows(&self.sql(SET), args).await?.is_empty();
+        self.wake_workers().await;
+        Ok(has_changed)
     }
 }

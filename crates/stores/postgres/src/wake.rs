@@ -14,7 +14,9 @@ use sqlx::{
 use tokio::sync::{Notify, watch};
 
 use crate::{
+    PostgresStore,
     applications::{POLL_INSTEAD, PREPARE_FAILS},
+    db::Args,
     error::Error,
 };
 
@@ -27,6 +29,27 @@ const BACKOFF_MAX: Duration = Duration::from_secs(30);
 const QUIET: Duration = Duration::from_secs(30);
 /// It has so long to answer.
 const ANSWER: Duration = Duration::from_secs(10);
+
+/// What the trigger does for an insert.
+const WAKE_WORKERS: &str =
+    "SELECT pg_notify($1, '') FROM {worker} w WHERE w.idle AND w.lease_expires_at > clock_timestamp() LIMIT 1";
+
+impl PostgresStore {
+    /// Tells idle workers of a change that is no insert. If that fails, their next poll finds it.
+    pub(crate) async fn wake_workers(&self) {
+        if let Err(error) = Box::pin(self.db.rows(&self.sql(WAKE_WORKERS), Args::new().bind(CHANNEL))).await {
+            tracing::debug!("cannot notify workers: {error}");
+        }
+    }
+
+    /// Passes on the ids of rows that were changed, and tells idle workers if there are any.
+    pub(crate) async fn wake_for(&self, changed: Vec<queuebox_core::Uuid>) -> Vec<queuebox_core::Uuid> {
+        if !changed.is_empty() {
+            self.wake_workers().await;
+        }
+        changed
+    }
+}
 
 /// Whether this worker is woken.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -141,7 +164,10 @@ async fn listen(options: MakeOptions, notify: Arc<Notify>, state: watch::Sender<
         };
         let reason = queuebox_core::redact::redact(&error.to_string());
         tracing::warn!(reason, retry_s = pause.as_secs(), "LISTEN failed, polling until it works");
-        state.send_replace(WakeState::Down(reason));
+        if state.send_replace(WakeState::Down(reason)) == WakeState::Listening {
+            // A resting worker must poll again.
+            notify.notify_one();
+        }
         let share = rand::rng().random_range(0.75..1.0);
         tokio::time::sleep(pause.mul_f64(share)).await;
         pause = (pause * 2).min(BACKOFF_MAX);

@@ -28,6 +28,7 @@ pub(super) fn outbox(case: &Case<'_>, spec: Option<&OutboxSpec>) -> Outbox {
     let outbox = Outbox {
         on_sent: spec.on_sent.unwrap_or_default(),
         poll_interval: duration(spec.poll_interval, Duration::from_millis(100)),
+        has_poll_interval: spec.poll_interval.is_some(),
         batch_size: spec.batch_size.unwrap_or(1_000),
         max_in_flight: spec.max_in_flight.unwrap_or(512),
         max_in_flight_bytes: spec.max_in_flight_bytes.map_or(64 << 20, |size| size.0),
@@ -70,6 +71,7 @@ pub(super) fn inbox(case: &Case<'_>, spec: Option<&InboxSpec>) -> Inbox {
         max_crashes: spec.max_crashes.unwrap_or(5),
         forwarding: forwarding.enabled.unwrap_or(true).then(|| Forwarding {
             poll_interval: duration(forwarding.poll_interval, Duration::from_millis(100)),
+            has_poll_interval: forwarding.poll_interval.is_some(),
             batch_size: forwarding.batch_size.unwrap_or(500),
             max_attempts: forwarding.max_attempts,
         }),

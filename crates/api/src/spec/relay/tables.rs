@@ -18,7 +18,8 @@ use crate::{
 pub struct OutboxSpec {
     /// What happens to a delivered message: Keep or Delete. Default Keep.
     pub on_sent: Option<OnSent>,
-    /// Longest pause between two reads of an idle worker. Default 100ms.
+    /// Longest pause between two reads of an idle worker. Default 100ms, and 2s after ten seconds without messages
+    /// where PostgreSQL notifies the worker.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub poll_interval: Option<DurationText>,
     /// Messages per read. Default 1000.
@@ -87,7 +88,8 @@ pub struct InboxSpec {
 pub struct ForwardingSpec {
     /// Whether messages are forwarded. Default true.
     pub enabled: Option<bool>,
-    /// Longest pause between two reads of an idle worker. Default 100ms.
+    /// Longest pause between two reads of an idle worker. Default 100ms, and 2s where the outbox is read that rarely,
+    /// if the Relay has one worker and no Source has an initialDelay.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub poll_interval: Option<DurationText>,
     /// Messages per read. Default 500.

@@ -1,5 +1,8 @@
 //! When to look for rows: at once while there are more, soon after the last one, at the poll interval when
 //! idle, and with back-off while the database fails.
+//!
+//! Under a steady stream, scans are [`GATHER`] apart. A worker that has been quiet for long and that the database
+//! notifies *rests*: its polls are [`REST`] apart, and only find what no notification announces.
 
 use std::time::Duration;
 
@@ -14,6 +17,12 @@ const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// Polls with rows after which the database need not wake the worker any more.
 const BUSY_POLLS: u32 = 16;
+/// How long messages gather to share a statement, which costs the database as much as twenty rows.
+pub const GATHER: Duration = Duration::from_millis(8);
+/// The pause of a resting worker.
+pub const REST: Duration = Duration::from_secs(2);
+/// The quiet before it rests. A transaction that inserted while the worker was busy sends no notification.
+const QUIET: Duration = Duration::from_secs(10);
 
 pub struct Pace {
     interval: Duration,
@@ -26,13 +35,30 @@ pub struct Pace {
     pub idle_wanted: Option<bool>,
     /// What it was told; `None` = unknown.
     pub idle_written: Option<bool>,
+    scanned_at: Instant,
+    quiet_since: Instant,
+    pub is_resting: bool,
+    /// Rows came without a notification while the worker rested. It does not rest again before it gets one.
+    misses_notifications: bool,
 }
 
 impl Pace {
     pub fn new(interval: Duration, now: Instant) -> Self {
         let interval = interval.max(Duration::from_millis(1));
         let pauses = Backoff::new(PAUSE_FIRST, interval.max(PAUSE_FIRST));
-        Self { interval, look_at: now, pauses, failing: None, busy_polls: 0, idle_wanted: None, idle_written: None }
+        Self {
+            interval,
+            look_at: now,
+            pauses,
+            failing: None,
+            busy_polls: 0,
+            idle_wanted: None,
+            idle_written: None,
+            scanned_at: now,
+            quiet_since: now,
+            is_resting: false,
+            misses_notifications: false,
+        }
     }
 
     pub fn look(&self, now: Instant) -> Look {
@@ -43,7 +69,28 @@ impl Pace {
         }
     }
 
+    /// Until when messages gather after a statement that began `at`.
+    pub fn gathered_at(&self, at: Instant) -> Instant {
+        at + GATHER.min(self.interval)
+    }
+
+    /// When the next scan is worth it, if messages keep coming.
+    pub fn stream_gathered_at(&self) -> Option<Instant> {
+        (self.busy_polls >= BUSY_POLLS).then(|| self.gathered_at(self.scanned_at))
+    }
+
+    pub fn notified(&mut self, now: Instant) {
+        self.misses_notifications = false;
+        self.look_now(now);
+    }
+
+    fn note_work(&mut self, now: Instant) {
+        self.misses_notifications |= self.is_resting;
+        (self.quiet_since, self.is_resting) = (now, false);
+    }
+
     pub fn look_now(&mut self, now: Instant) {
+        (self.quiet_since, self.is_resting) = (now, false);
         if self.failing.is_none() {
             self.pauses.reset();
             self.look_at = now;
@@ -64,19 +111,28 @@ impl Pace {
     /// A scan begins, whose result sets the next look. A wake-up meanwhile is kept: the scan may miss its row.
     pub fn scanning(&mut self, now: Instant) {
         self.look_at = now + self.interval + BACKOFF_MAX;
+        self.scanned_at = now;
     }
 
     pub fn found_rows(&mut self, now: Instant) {
+        self.note_work(now);
         self.look_now(now);
         self.busy_polls = self.busy_polls.saturating_add(1);
         self.idle_wanted = (self.busy_polls >= BUSY_POLLS).then_some(false);
     }
 
-    pub fn found_nothing(&mut self, is_idle: bool, scan_at: Option<Instant>, now: Instant) {
+    /// `may_rest`: the database notifies, and no row waits for a destination.
+    pub fn found_nothing(&mut self, is_idle: bool, may_rest: bool, scan_at: Option<Instant>, now: Instant) {
         let pause = self.pauses.pause_without_jitter();
         if is_idle && pause >= self.interval {
             (self.busy_polls, self.idle_wanted) = (0, Some(true));
         }
+        if !is_idle {
+            self.note_work(now);
+        }
+        let is_announced = may_rest && self.idle_written == Some(true) && !self.misses_notifications;
+        self.is_resting = is_announced && now >= self.quiet_since + QUIET && scan_at.is_none_or(|at| at > now + REST);
+        let pause = if self.is_resting { REST } else { pause };
         self.look_at = self.look_at.min(now + pause).min(scan_at.unwrap_or(self.look_at));
     }
 
@@ -84,5 +140,75 @@ impl Pace {
         let mut backoff = self.failing.take().map_or(Backoff::new(BACKOFF_FIRST, BACKOFF_MAX), |(_, backoff)| backoff);
         self.look_at = now + backoff.pause_without_jitter();
         self.failing = Some((why, backoff));
+        self.is_resting = false;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INTERVAL: Duration = Duration::from_millis(100);
+
+    /// A scan at the time that the pace asks for. Returns the pause after it.
+    fn scan(pace: &mut Pace, is_idle: bool, may_rest: bool, scan_at: Option<Instant>) -> Duration {
+        let now = pace.look_at;
+        pace.scanning(now);
+        pace.found_nothing(is_idle, may_rest, scan_at, now);
+        pace.idle_written = pace.idle_wanted.take().or(pace.idle_written);
+        pace.look_at - now
+    }
+
+    /// The longest pause within twenty seconds without rows.
+    fn longest_pause(pace: &mut Pace, may_rest: bool) -> Duration {
+        let (end, mut longest) = (pace.look_at + 2 * QUIET, Duration::ZERO);
+        while pace.look_at < end {
+            longest = longest.max(scan(pace, true, may_rest, None));
+        }
+        longest
+    }
+
+    #[test]
+    fn only_a_notified_worker_rests() {
+        let mut pace = Pace::new(INTERVAL, Instant::now());
+        assert_eq!(longest_pause(&mut pace, false), INTERVAL);
+        assert_eq!(longest_pause(&mut pace, true), REST);
+        assert_eq!(scan(&mut pace, true, false, None), INTERVAL, "LISTEN has failed");
+    }
+
+    #[test]
+    fn a_row_without_a_notification_ends_resting_until_one_comes() {
+        let mut pace = Pace::new(INTERVAL, Instant::now());
+        assert_eq!(longest_pause(&mut pace, true), REST);
+        scan(&mut pace, false, true, None);
+        assert_eq!(longest_pause(&mut pace, true), INTERVAL);
+        pace.notified(pace.look_at);
+        assert_eq!(scan(&mut pace, false, true, None), PAUSE_FIRST);
+        assert_eq!(longest_pause(&mut pace, true), REST);
+    }
+
+    #[test]
+    fn a_resting_worker_is_on_time_for_a_scheduled_row() {
+        let mut pace = Pace::new(INTERVAL, Instant::now());
+        longest_pause(&mut pace, true);
+        let due = pace.look_at + Duration::from_millis(5_050);
+        while pace.look_at < due {
+            scan(&mut pace, true, true, Some(due));
+        }
+        assert_eq!(pace.look_at, due);
+        scan(&mut pace, false, true, None);
+        assert_eq!(longest_pause(&mut pace, true), REST);
+    }
+
+    #[test]
+    fn a_stream_gathers_and_a_lone_message_does_not() {
+        let mut pace = Pace::new(INTERVAL, Instant::now());
+        let now = pace.look_at;
+        pace.found_rows(now);
+        assert_eq!(pace.stream_gathered_at(), None);
+        (0..BUSY_POLLS).for_each(|_| pace.found_rows(now));
+        assert_eq!(pace.stream_gathered_at(), Some(now + GATHER));
+        longest_pause(&mut pace, false);
+        assert_eq!(pace.stream_gathered_at(), None);
     }
 }

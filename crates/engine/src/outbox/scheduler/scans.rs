@@ -35,6 +35,8 @@ const REST: u32 = 20;
 const REST_AFTER_RECHECKS: u32 = 5;
 const REST_MIN: Duration = Duration::from_millis(2);
 const REST_MAX: Duration = Duration::from_secs(2);
+/// Rows of a shortened scan, at least.
+const SHORT_SCAN: u32 = 256;
 
 /// A scan that comes again and again, step by step, and rests in between.
 struct Rescan {
@@ -82,6 +84,8 @@ pub struct Scans {
     pub blocked: BlockedKeys,
     running: Option<Running>,
     turn: usize,
+    /// Rows of the next ordinary scan, if its bound is not lower.
+    length: u32,
     /// A rescan took the turn of an ordinary scan without doing its work. That one is due at once.
     pub is_owed: bool,
 }
@@ -100,6 +104,7 @@ impl Scans {
             blocked: BlockedKeys::default(),
             running: None,
             turn: 0,
+            length: u32::MAX,
             is_owed: false,
         }
     }
@@ -118,6 +123,12 @@ impl Scans {
         let before = Position { sequence: row.sequence.saturating_sub(1), id: Uuid::max() };
         let at = &mut self.catch_up[destination];
         *at = Some(at.map_or(before, |at| at.min(before)));
+    }
+
+    /// A scan has filled a destination, and found its further rows in vain. The next one is only as long as the `room`
+    /// that there will be. Those after it grow until this happens again.
+    pub fn shorten(&mut self, room: usize) {
+        self.length = u32::try_from(room).unwrap_or(u32::MAX).max(SHORT_SCAN);
     }
 
     pub fn is_rescanning(&self) -> bool {
@@ -145,6 +156,8 @@ impl Scans {
         let rescan = if std::mem::take(&mut self.is_owed) || !may_rescan { None } else { self.next_rescan(now) };
         self.turn += usize::from(rescan.is_none());
         let (scan_lanes, after) = rescan.map_or(places[self.turn % places.len()], |at| (lanes, at));
+        let limit = if rescan.is_some() { limit } else { limit.min(self.length) };
+        self.length = self.length.saturating_add(self.length / 4);
         let scan = Scan { lanes: scan_lanes, after, limit };
         let (is_for_gained, is_rescan) = (scan_lanes != lanes, rescan.is_some());
         self.running = Some(Running { scan, began: now, is_for_gained, is_rescan, first_wanted: places[0].1 });

@@ -33,6 +33,8 @@ pub struct LeaseState {
     pub failing: Option<Fault>,
     /// When the database answered last.
     pub answered_at: Option<Instant>,
+    /// It is asked only every [`SURVEY_AT_REST`](super::SURVEY_AT_REST).
+    pub is_resting: bool,
 }
 
 /// Another worker whose lanes this one waits for.

@@ -24,7 +24,7 @@ const TYPES: &str = "text, uuid, bigint, uuid[], boolean[], integer[], timestamp
 pub fn whole() -> (Vec<Settle>, Read) {
     let position = Position { sequence: 1, id: Uuid::nil() };
     let version = RowVersion { attempt: 0, scheduled_at: 0, claimed: false };
-    let settle = |outcome| Settle { position, version, outcome };
+    let settle = |outcome| Settle { position, version, outcome, failed_attempt: None };
     let retry = Outcome::Retry { delay_us: 1, error: "e".into() };
     let read =
         Read { queues: vec![KeyQueue { key: "k".into(), destination: None }], rows: vec![Uuid::nil()], ..scan(500) };
@@ -72,6 +72,22 @@ async fn a_plan_made_for_an_empty_table_stays_good() {
     app.execute("SET enable_seqscan = on").await.unwrap();
     let unguarded = plan(&mut app, &store, &settles, &read).await;
     assert!(unguarded.contains("Seq Scan on outbox"), "{unguarded}");
+}
+
+/// The statistics of a table that a worker keeps empty. They must not make each read walk the backlog that comes next.
+#[tokio::test]
+async fn a_plan_made_without_pending_rows_stays_good() {
+    let h = PostgresHarness::start(Setup::default()).await;
+    let store = h.open();
+    store.check().await.unwrap();
+    let mut app = connect_as_worker(&h).await;
+    let sent =
+        "INSERT INTO outbox (topic, key, payload, state) SELECT 't', n, '1', 'sent' FROM generate_series(1, 5000) n";
+    app.execute(sent).await.unwrap();
+    app.execute("VACUUM ANALYZE outbox").await.unwrap();
+    let plan = plan(&mut app, &store, &[], &whole().1).await;
+    let searches = |what: &str| plan.lines().any(|line| line.contains("Index Cond") && line.contains(what));
+    assert!(searches("id = a.id") && searches("q.key"), "{plan}");
 }
 
 /// A paused destination may have millions of them in front of each message for the others.
