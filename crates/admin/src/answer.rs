@@ -48,6 +48,8 @@ impl From<RequestError> for Failure {
     fn from(error: RequestError) -> Self {
         let status = match error {
             RequestError::NoFilter(_) | RequestError::Invalid(_) => StatusCode::BAD_REQUEST,
+            RequestError::NotFound(_) => StatusCode::NOT_FOUND,
+            RequestError::WrongState(_) => StatusCode::CONFLICT,
             RequestError::Database { .. } => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(status, error.to_string())

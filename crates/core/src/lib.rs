@@ -10,6 +10,7 @@
 //!             (Intake)              (one transaction)         (lanes, settle)
 //! ```
 
+pub mod attempts;
 pub mod cloud_events;
 pub mod fault;
 pub mod headers;

@@ -181,6 +181,17 @@ impl Browser {
         self.command("Input.dispatchKeyEvent", key("keyUp")).await;
     }
 
+    /// Replaces the text of the text area with this label.
+    pub async fn write(&mut self, label: &str, text: &str) {
+        let find = format!(
+            "(() => {{ const found = [...document.querySelectorAll('textarea')].find(it => \
+             it.labels[0].innerText.trim().startsWith({})); found?.focus(); found?.select(); return !!found; }})()",
+            json!(label)
+        );
+        self.wait(&format!("a text area {label:?}"), &find).await;
+        self.command("Input.insertText", json!({ "text": text })).await;
+    }
+
     /// Writes what the page looks like as a PNG.
     pub async fn picture(&mut self, file: &Path) {
         let answer = self.command("Page.captureScreenshot", json!({ "format": "png" })).await;

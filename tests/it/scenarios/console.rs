@@ -1,7 +1,7 @@
 //! Section V: the console, in a browser.
 
 use queuebox_testkit::{Answer, Browser};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::support::{Kind, OutboxRow, PATIENCE, World, on_every_database, quoted};
 
@@ -90,5 +90,52 @@ async fn console_shows_what_happens_and_why_it_does_not() {
     browser.sees("Destination receiver unavailable").await;
     world.receiver.restart().await;
     browser.sees("Nothing is blocking messages").await;
+    world.finish().await;
+}
+
+/// Every response is kept through a replay. The message is exported, corrected and delivered, and another one is cancelled.
+#[tokio::test]
+async fn dead_letter_is_understood_and_corrected() {
+    let world = local(Kind::Postgres).await.destination("receiver", json!({ "http": { "permanentStatuses": [410] } }));
+    let world = world.relay(json!({ "outbox": { "maxAttempts": 2 } }));
+    world.receiver.answer_next([Answer::status(422).body("sku unknown"), Answer::status(409), Answer::status(410)]);
+    let worker = world.start().await;
+    let id = world.db.insert(OutboxRow::new("order.created", 1).key("customer-7")).await;
+    world.db.wait_outbox(&id, "dead").await;
+    let manifests = world.write_manifests(worker.http, worker.management).display().to_string();
+    let command = async |arguments: &[&str]| {
+        let program = world.program(&[&["dead-letters"], arguments, &["-f", &manifests]].concat());
+        let (status, out, log) = program.run(PATIENCE).await;
+        assert!(status.success(), "{arguments:?}: {log}");
+        out
+    };
+    command(&["correct", &id, "--payload", r#"{"sku":"b"}"#]).await;
+    world.db.wait_outbox(&id, "dead").await;
+    let exported: Value = serde_json::from_str(&command(&["export"]).await).unwrap();
+    let attempts = exported["failedAttempts"].as_array().unwrap();
+    assert_eq!(attempts.iter().map(|attempt| attempt["status"].clone()).collect::<Vec<_>>(), [422, 409, 410]);
+    assert_eq!(exported["payload"], json!({ "sku": "b" }));
+
+    let mut browser = Browser::start().await;
+    browser.open(&worker.management_url("/console/messages?q=customer-7")).await;
+    browser.press("order.created").await;
+    browser.sees("sku unknown").await;
+    browser.press("Correct…").await;
+    browser.write("Payload", "{\n  \"sku\": \"</textarea> é\"\n}").await;
+    browser.press("Save and send again").await;
+    browser.sees("Delivered").await;
+    let last = world.receiver.wait_for(4, PATIENCE).await.remove(3);
+    assert_eq!((last.json(), last.header("x-message-id")), (json!({ "sku": "</textarea> é" }), id.as_str()));
+
+    let later = OutboxRow::new("order.reminder", 2).set("scheduled_at", &world.db.in_seconds(86_400));
+    let later = world.db.insert(later).await;
+    browser.open(&worker.management_url(&format!("/console/messages?q={later}"))).await;
+    browser.press("Cancel…").await;
+    browser.press("Cancel the message").await;
+    browser.sees("1 message cancelled").await;
+    world.db.wait_states("outbox", &[("sent", 1)]).await;
+    for line in ["message of the outbox corrected", "scheduled message cancelled"] {
+        worker.process.wait_output(line, PATIENCE).await;
+    }
     world.finish().await;
 }

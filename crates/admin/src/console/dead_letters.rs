@@ -2,28 +2,52 @@
 
 use std::sync::Arc;
 
-use axum::{Extension, extract::State, response::Html};
+use axum::{
+    Extension,
+    extract::{Query, State},
+    response::Html,
+};
 use maud::{Markup, html};
 use queuebox_core::ports::Scope;
+use serde::Deserialize;
 
 use super::{
     Console,
     access::Visitor,
-    format::{count, number, when},
+    format::{count, number, short, when},
     page::{Page, Problem, Section, reason, table_name},
 };
-use crate::replay::{self, Group, Groups};
+use crate::replay::{self, GROUPS_MAX, Group, Groups, Request};
+
+/// Rows of each table that the page groups at first. It is shown again every few seconds.
+const GROUPED: u64 = 10_000;
+/// Rows that it groups on request, and that its buttons send again or discard.
+const ALL: u64 = 1_000_000;
+/// Characters of an error.
+const EXAMPLE_MAX: usize = 240;
+
+/// What is asked for.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Asked {
+    all: bool,
+}
 
 /// `GET /console/dead-letters`.
 pub(super) async fn show(
     State(console): State<Arc<Console>>,
     Extension(visitor): Extension<Visitor>,
+    Query(asked): Query<Asked>,
 ) -> Result<Html<String>, Problem> {
-    let (history, routes) = (console.parts.history.as_ref(), console.parts.relay.routes.as_slice());
-    let (outbox, inbox) = tokio::try_join!(
-        replay::groups(history, routes, Scope::Outbox),
-        replay::groups(history, routes, Scope::Inbox)
+    let (history, relay) = (console.parts.history.as_ref(), &console.parts.relay);
+    let mut request = Request::default();
+    request.limit = Some(if asked.all { ALL } else { GROUPED });
+    let (mut outbox, mut inbox) = tokio::try_join!(
+        replay::groups(history, &relay.routes, Scope::Outbox, &request),
+        replay::groups(history, &relay.routes, Scope::Inbox, &request)
     )?;
+    outbox.groups.truncate(GROUPS_MAX - inbox.groups.len().min(GROUPS_MAX / 2));
+    inbox.groups.truncate(GROUPS_MAX - outbox.groups.len());
     let content = html! {
         h1 { "Dead letters" }
         @if outbox.groups.is_empty() && inbox.groups.is_empty() {
@@ -33,40 +57,74 @@ pub(super) async fn show(
             }
         } @else {
             p.muted { "QueueBox has given up on these. Fix the cause, then send them again." }
-            (table(Scope::Outbox, &outbox))
-            (table(Scope::Inbox, &inbox))
+            (table(Scope::Outbox, &outbox, &asked))
+            (table(Scope::Inbox, &inbox, &asked))
         }
     };
-    Ok(Page::new("Dead letters", Section::DeadLetters, content).live().show(&console, &visitor))
+    let page = Page::new("Dead letters", Section::DeadLetters, content);
+    Ok(Page { is_live: !asked.all, ..page }.show(&console, &visitor))
 }
 
-fn table(table: Scope, found: &Groups) -> Markup {
+fn table(table: Scope, found: &Groups, asked: &Asked) -> Markup {
     html! {
         @if !found.groups.is_empty() {
-            section {
+            section.letters {
                 h2 { @if table == Scope::Outbox { "Not delivered" } @else { "Received, not usable" } }
+                @if found.has_more {
+                    p {
+                        "These are the newest " (number(found.rows)) ". Older ones may have other reasons and destinations. "
+                        @if !asked.all { a href="/console/dead-letters?all=true" { "Include the older ones" } }
+                    }
+                }
+                @if !found.totals.is_empty() { (totals(table, found)) }
                 @for group in &found.groups { (card(table, group)) }
-                @if found.has_more { p.muted.note { "Grouped are the newest " (number(found.rows)) ". There are older ones." } }
+                @if found.others() > 0 {
+                    p.muted.note { (count(found.others(), "message")) " more in smaller groups. They appear when these are gone." }
+                }
+            }
+        }
+    }
+}
+
+/// The address of a page for all dead letters of a destination or source, or for those of one group.
+fn link(verb: &str, table: Scope, to: Option<&str>, group: Option<&Group>) -> String {
+    let pairs = [
+        ("table", Some(table_name(table).to_owned())),
+        (if table == Scope::Outbox { "destination" } else { "source" }, to.map(str::to_owned)),
+        ("code", group.and_then(|group| group.code).map(|code| code.as_str().to_owned())),
+        ("reason", group.map(|group| group.reason.clone())),
+        ("limit", (verb != "export").then(|| ALL.to_string())),
+    ];
+    let pairs = pairs.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
+    format!("/console/dead-letters/{verb}?{}", super::query(&pairs))
+}
+
+fn totals(table: Scope, found: &Groups) -> Markup {
+    html! {
+        ul.totals {
+            @for (to, rows) in found.totals.iter().take(GROUPS_MAX) {
+                li {
+                    strong { (short(to, 80)) }
+                    span.count { (number(*rows)) @if found.has_more { "+" } }
+                    span.actions {
+                        a.button.small href=(link("replay", table, Some(to), None)) { "Send all again…" }
+                        a.button.small href=(link("export", table, Some(to), None)) { "Export all" }
+                    }
+                }
             }
         }
     }
 }
 
 fn card(table: Scope, group: &Group) -> Markup {
-    let name = if table == Scope::Outbox { "destination" } else { "source" };
-    let link = |verb: &str| {
-        let mut pairs = vec![("table".to_owned(), table_name(table).to_owned())];
-        pairs.extend(group.to.iter().map(|to| (name.to_owned(), to.clone())));
-        pairs.push(("error".to_owned(), group.example.clone()));
-        format!("/console/dead-letters/{verb}?{}", super::query(&pairs))
-    };
+    let link = |verb: &str| link(verb, table, group.to.as_deref(), Some(group));
     html! {
         article.group {
             header {
-                h3 { @match &group.to { Some(to) => (to), None => "No destination" } }
+                h3 { @match &group.to { Some(to) => (short(to, 80)), None => "No destination" } }
                 span.count { (number(group.rows)) }
             }
-            p.why { (reason(&group.example)) }
+            p.why { (reason(&short(&group.example, EXAMPLE_MAX))) }
             p.muted {
                 @if group.keys > 0 { (count(group.keys, "key")) ", " }
                 @if group.rows == 1 { "created " (when(group.newest_us)) } @else { "created " (when(group.oldest_us)) " to " (when(group.newest_us)) }
@@ -74,6 +132,7 @@ fn card(table: Scope, group: &Group) -> Markup {
             div.actions {
                 a.button href=(link("replay")) { "Send again…" }
                 a.button href=(link("discard")) { "Discard…" }
+                a.button href=(link("export")) { "Export" }
             }
         }
     }

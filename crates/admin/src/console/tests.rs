@@ -1,3 +1,5 @@
+mod dead_letters;
+
 use std::sync::{Arc, atomic::Ordering};
 
 use axum::{
@@ -5,7 +7,7 @@ use axum::{
     http::{HeaderMap, Request, StatusCode, header},
     response::Response,
 };
-use queuebox_core::{message::State, ports::Scope};
+use queuebox_core::{Fault, attempts::FailedAttempt, message::State, ports::Scope};
 use tower::ServiceExt as _;
 
 use super::ConsoleAccess;
@@ -103,6 +105,7 @@ async fn texts_of_messages_are_never_markup() {
     {
         let mut rows = world.memory.rows.lock().unwrap();
         rows[0].1.payload = serde_json::json!({ hostile: hostile }).to_string();
+        rows[0].1.failed_attempts = Some(FailedAttempt::new(0, 1, &Fault::transient("http_500", hostile)).line());
         rows[0].1.headers = serde_json::json!({ hostile: hostile }).to_string();
     }
     let search = "/console/messages?q=%3Cscript%3Ealert(1)%3C%2Fscript%3E";
@@ -113,6 +116,8 @@ async fn texts_of_messages_are_never_markup() {
         "/console/dead-letters/replay?createdBefore=2027-01-01T00:00",
         "/console/live?topic=%3Cscript%3E",
         &format!("/console/messages/outbox/{}", id(1)),
+        &format!("/console/messages/outbox/{}/correct", id(1)),
+        &format!("/console/messages/outbox/{}/cancel", id(1)),
         &format!("/console/messages/inbox/{}", id(2)),
     ] {
         let (_, _, body) = get(&world, path).await;
@@ -225,6 +230,10 @@ async fn payloads_can_be_hidden_everywhere() {
         !get(&world, "/console/messages?q=1.10").await.2.contains("/console/messages/outbox/"),
         "a search would tell it"
     );
+    for path in [&format!("{path}/correct"), "/console/dead-letters/export", "/admin/outbox/export"] {
+        let (status, _, body) = get(&world, path).await;
+        assert!(status == StatusCode::OK && !body.contains("1.10"), "{path}: {body}");
+    }
     let entry = world.get(&format!("/admin/outbox/{}", id(1))).await.1;
     assert!(entry["payload"].is_null() && entry["topic"] == "a", "{entry}");
 }

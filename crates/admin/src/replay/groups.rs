@@ -1,28 +1,47 @@
 //! Groups dead letters with the same reason.
 
-use std::collections::{HashMap, HashSet};
+use std::{
+    collections::{HashMap, HashSet},
+    hash::{BuildHasher, RandomState},
+};
 
 use queuebox_api::checked::Route;
 use queuebox_core::{
-    message::State,
-    ports::{MessageHistory, Scope, history::Search},
+    message::{DeadCode, State},
+    ports::{
+        MessageHistory, Scope,
+        history::{Direction, HistoryRow},
+    },
     redact::redact,
 };
+use queuebox_engine::transform::iso_8601;
+use serde_json::{Value, json};
 
-use super::{RequestError, matching::destinations, reason::reason};
+use super::{
+    Request, RequestError,
+    matching::{Matcher, code_of, destinations},
+    reason::{fingerprint, reason},
+};
 
-/// Maximum number of rows to group, the newest ones.
-const GROUPED_MAX: u32 = 10_000;
-
-/// What the rows of a group share: destination or source, and the reason.
-type Alike = (Option<String>, String);
+/// Maximum number of groups in a result.
+pub const GROUPS_MAX: usize = 50;
+/// Number of rows to group, the newest ones, unless the request has a limit.
+const GROUPED_DEFAULT: u64 = 100_000;
+/// Maximum number of groups that are counted. It bounds the memory where no two errors are alike.
+const COUNTED_MAX: usize = 10_000;
+/// Rows that one statement reads.
+const PAGE: u32 = 5_000;
 
 /// Dead letters of one destination or source with one reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
     /// Destination, or source for the inbox. `None`: no route matches.
     pub to: Option<String>,
-    /// `last_error` of the newest one. Used as the filter `error`, it selects the whole group.
+    /// The value of the filter `reason` that selects the group.
+    pub reason: String,
+    /// The code that their errors begin with.
+    pub code: Option<DeadCode>,
+    /// `last_error` of the newest one.
     pub example: String,
     /// Rows.
     pub rows: u64,
@@ -34,39 +53,110 @@ pub struct Group {
     pub newest_us: i64,
 }
 
-/// All groups, the largest first.
+/// The largest groups, the largest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Groups {
-    /// The groups.
+    /// At most [`GROUPS_MAX`].
     pub groups: Vec<Group>,
     /// Number of rows that were read.
     pub rows: u64,
-    /// Whether there are older rows, which are in no group.
+    /// Their number for each destination or source, the largest first.
+    pub totals: Vec<(String, u64)>,
+    /// Whether there are older rows, which were not read.
     pub has_more: bool,
 }
 
-/// The groups among the newest dead rows.
+impl Groups {
+    /// Number of rows that were read, but are in none of the groups.
+    pub fn others(&self) -> u64 {
+        self.rows - self.groups.iter().map(|group| group.rows).sum::<u64>()
+    }
+
+    /// The response of the admin API, with the names of the filters of `table`.
+    pub fn to_json(&self, table: Scope) -> Value {
+        let to = if table == Scope::Outbox { "destination" } else { "source" };
+        let group = |group: &Group| {
+            json!({
+                to: group.to, "reason": group.reason, "example": group.example, "messages": group.rows, "keys": group.keys,
+                "oldest": iso_8601(group.oldest_us), "newest": iso_8601(group.newest_us),
+            })
+        };
+        let groups: Vec<Value> = self.groups.iter().map(group).collect();
+        json!({ "groups": groups, "messages": self.rows, "others": self.others(), "hasMore": self.has_more })
+    }
+}
+
+/// The groups among the newest dead rows that match.
 ///
 /// # Errors
 /// The database failed.
-pub async fn groups(history: &dyn MessageHistory, routes: &[Route], table: Scope) -> Result<Groups, RequestError> {
-    let search = Search { states: vec![State::Dead], window: GROUPED_MAX, limit: GROUPED_MAX, ..Search::default() };
-    let found = history.search(table, &search).await?;
-    let (rows, has_more) = (found.rows, found.next.is_some());
-    let mut found: HashMap<Alike, (Group, HashSet<&str>)> = HashMap::new();
-    for row in &rows {
-        let to = row.source.clone().or_else(|| destinations(row, routes).first().map(|name| (*name).to_owned()));
-        let error = redact(row.last_error.as_deref().unwrap_or_default());
-        let (group, keys) = found.entry((to.clone(), reason(&error))).or_insert_with(|| {
-            let (oldest_us, newest_us) = (row.created_at_us, row.created_at_us);
-            (Group { to, example: error, rows: 0, keys: 0, oldest_us, newest_us }, HashSet::new())
+pub async fn groups(
+    history: &dyn MessageHistory,
+    routes: &[Route],
+    table: Scope,
+    request: &Request,
+) -> Result<Groups, RequestError> {
+    let matcher = Matcher { filter: &request.filter, routes };
+    let (filter, limit) = (matcher.in_database(vec![State::Dead]), request.limit.unwrap_or(GROUPED_DEFAULT));
+    let (mut counts, mut after) = (Counts::default(), None);
+    loop {
+        let rows = history.page(table, &filter, Direction::NewestFirst, after, PAGE).await?;
+        for row in rows.iter().filter(|row| matcher.matches(row)) {
+            if counts.rows >= limit {
+                return Ok(counts.largest(true));
+            }
+            let to = row.source.as_ref().or(request.filter.destination.as_ref()).cloned();
+            counts.add(to.or_else(|| destinations(row, routes).first().map(|name| (*name).to_owned())), row);
+        }
+        if rows.len() < PAGE as usize {
+            return Ok(counts.largest(false));
+        }
+        after = rows.last().map(|row| row.cursor);
+    }
+}
+
+/// What the rows of a group share: destination or source, and the reason.
+type Alike = (Option<String>, String);
+
+#[derive(Default)]
+struct Counts {
+    rows: u64,
+    /// Each with the hashes of its keys.
+    groups: HashMap<Alike, (Group, HashSet<u64>)>,
+    totals: HashMap<String, u64>,
+    hasher: RandomState,
+}
+
+impl Counts {
+    /// Rows come newest first.
+    fn add(&mut self, to: Option<String>, row: &HistoryRow) {
+        self.rows += 1;
+        if let Some(to) = &to {
+            *self.totals.entry(to.clone()).or_default() += 1;
+        }
+        let example = redact(row.last_error.as_deref().unwrap_or_default());
+        let alike = (to, reason(&example));
+        if self.groups.len() >= COUNTED_MAX && !self.groups.contains_key(&alike) {
+            return;
+        }
+        let (group, keys) = self.groups.entry(alike).or_insert_with_key(|(to, reason)| {
+            let (to, reason, at) = (to.clone(), fingerprint(reason), row.created_at_us);
+            let code = code_of(row);
+            (Group { to, reason, code, example, rows: 0, keys: 0, oldest_us: at, newest_us: at }, HashSet::new())
         });
         group.rows += 1;
         group.oldest_us = row.created_at_us;
-        keys.extend(row.key.as_deref().filter(|key| !key.is_empty()));
+        group.code = group.code.filter(|code| code_of(row) == Some(*code));
+        keys.extend(row.key.as_deref().filter(|key| !key.is_empty()).map(|key| self.hasher.hash_one(key)));
         group.keys = keys.len() as u64;
     }
-    let mut groups: Vec<Group> = found.into_values().map(|(group, _)| group).collect();
-    groups.sort_by(|a, b| (b.rows, b.newest_us, &a.to).cmp(&(a.rows, a.newest_us, &b.to)));
-    Ok(Groups { groups, rows: rows.len() as u64, has_more })
+
+    fn largest(self, has_more: bool) -> Groups {
+        let mut groups: Vec<Group> = self.groups.into_values().map(|(group, _)| group).collect();
+        groups.sort_by(|a, b| (b.rows, b.newest_us, &a.to, &a.reason).cmp(&(a.rows, a.newest_us, &b.to, &b.reason)));
+        groups.truncate(GROUPS_MAX);
+        let mut totals: Vec<(String, u64)> = self.totals.into_iter().collect();
+        totals.sort_by(|a, b| (b.1, &a.0).cmp(&(a.1, &b.0)));
+        Groups { groups, rows: self.rows, totals, has_more }
+    }
 }

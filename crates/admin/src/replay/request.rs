@@ -21,6 +21,10 @@ pub enum Verb {
     Discard,
     /// Rows of any state are shown.
     List,
+    /// Rows of any state are written with their payloads.
+    Export,
+    /// Dead rows are counted by their reason.
+    Group,
 }
 
 impl Verb {
@@ -29,6 +33,8 @@ impl Verb {
             Self::Replay => "replay",
             Self::Discard => "discard",
             Self::List => "list",
+            Self::Export => "export",
+            Self::Group => "grouping",
         }
     }
 }
@@ -60,6 +66,8 @@ pub struct Filter {
     pub code: Option<DeadCode>,
     /// Rows that failed like another one: what its `last_error` has in common with theirs.
     pub error: Option<String>,
+    /// Rows of a group: its `reason`.
+    pub reason: Option<String>,
     /// Later than this, in microseconds since 1970.
     pub created_after_us: Option<i64>,
     /// Earlier than this, in microseconds since 1970.
@@ -90,9 +98,20 @@ pub struct Request {
     pub(super) given: String,
 }
 
-const OUTBOX_FILTERS: [&str; 10] =
-    ["state", "ids", "topic", "topics", "destination", "key", "code", "error", "createdAfter", "createdBefore"];
-const INBOX_FILTERS: [&str; 11] = [
+const OUTBOX_FILTERS: [&str; 11] = [
+    "state",
+    "ids",
+    "topic",
+    "topics",
+    "destination",
+    "key",
+    "code",
+    "error",
+    "reason",
+    "createdAfter",
+    "createdBefore",
+];
+const INBOX_FILTERS: [&str; 12] = [
     "state",
     "ids",
     "source",
@@ -102,6 +121,7 @@ const INBOX_FILTERS: [&str; 11] = [
     "consumption",
     "code",
     "error",
+    "reason",
     "createdAfter",
     "createdBefore",
 ];
@@ -112,6 +132,7 @@ impl Request {
         let filters: &[&str] = if table == Scope::Outbox { &OUTBOX_FILTERS } else { &INBOX_FILTERS };
         let more: &[&str] = match (verb, table) {
             (Verb::List, _) => &["limit", "cursor"],
+            (Verb::Export | Verb::Group, _) => &["limit"],
             (Verb::Replay, Scope::Inbox) => &["limit", "dryRun", "includeRejected"],
             _ => &["limit", "dryRun"],
         };
@@ -159,6 +180,7 @@ impl Request {
                 filter.code = filter.code.or_else(|| code_in_front(error));
                 filter.error = Some(reason(&redact(error)));
             }
+            "reason" => filter.reason = Some(group_reason(text(value)?)?),
             "createdAfter" => filter.created_after_us = Some(time_us(text(value)?)?),
             "createdBefore" => filter.created_before_us = Some(time_us(text(value)?)?),
             "limit" => self.limit = Some(limit(verb, value)?),
@@ -217,7 +239,9 @@ fn states(table: Scope, verb: Verb, value: &Value) -> Result<Vec<State>, String>
         several => list(several, state)?,
     };
     let touched: &[State] = match verb {
-        Verb::List => return Ok(named),
+        Verb::List | Verb::Export => return Ok(named),
+        Verb::Group if named == [State::Dead] => return Ok(named),
+        Verb::Group => return Err("only dead rows are grouped".to_owned()),
         Verb::Replay => &[finished, State::Dead],
         Verb::Discard => &[State::Dead],
     };
@@ -253,6 +277,13 @@ fn code(word: &str) -> Result<DeadCode, String> {
         Some(near) => format!("unsupported value {word:?}; did you mean {near:?}?"),
         None => format!("unsupported value {word:?}: must be one of {}", known.join(", ")),
     })
+}
+
+fn group_reason(text: &str) -> Result<String, String> {
+    let is_valid = text.len() == 16 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
+    is_valid
+        .then(|| text.to_ascii_lowercase())
+        .ok_or_else(|| format!("invalid value {text:?}; use the reason of a group"))
 }
 
 fn time_us(text: &str) -> Result<i64, String> {

@@ -450,7 +450,16 @@ pub async fn search_finds_what_people_know<H: StoreHarness>() {
     assert_eq!(found(of("k3")).await, [ids[3]]);
     assert_eq!(found(of("lovelace")).await, [ids[1]]);
     assert_eq!(found(Search { in_payloads: false, ..of("lovelace") }).await, none);
-    assert_eq!(found(of("order")).await, none, "a topic counts as a whole");
+    assert_eq!(found(of("Order.c")).await.len(), 7, "a part of a topic");
+    assert_eq!(found(of("ord_r%")).await, none, "a text is no pattern");
+    for text in [r#""who":"ada"#, r#""who": "ada"#, &ids[1].to_string()[..35]] {
+        assert!(found(of(text)).await.contains(&ids[1]), "{text}");
+    }
+    let trace = "'00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'";
+    w.edit("outbox", ids[2], &[("last_error", "'HTTP 422: sku unknown'"), ("trace_parent", trace)]).await;
+    for text in ["SKU", "4bf92f3577b34da6a3ce929d0e0e4736"] {
+        assert_eq!(found(of(text)).await, [ids[2]], "{text}");
+    }
     assert_eq!(found(Search { states: vec![State::Dead], ..of("") }).await, none);
 
     let newest: Vec<Uuid> = ids.iter().rev().copied().collect();
@@ -482,6 +491,8 @@ pub async fn search_finds_what_people_know<H: StoreHarness>() {
 
     let received = admit_one(&w, message("github", "delivery-42")).await;
     admit_one(&w, message("github", "delivery-43")).await;
+    let by_key = HistoryFilter { idempotency_key: Some("delivery-42".to_owned()), ..HistoryFilter::default() };
+    assert_eq!(self::found(&w, Scope::Inbox, by_key).await, [received]);
     for text in ["delivery-42", "github"] {
         let result = w.store.search(Scope::Inbox, &of(text)).await.unwrap();
         assert!(result.rows.iter().any(|row| row.id == received), "{text}");

@@ -234,8 +234,12 @@ pub async fn nothing_is_skipped_under_load<H: StoreHarness>() {
             let polled = w.store.poll(&fence, &settles, Some(&read)).await.unwrap();
             assert!(polled.lost.is_empty());
             let rows: Vec<OutboxRow> = polled.queues.concat();
-            let sent =
-                |row: &OutboxRow| Settle { position: row.position(), version: row.version(), outcome: Outcome::Sent };
+            let sent = |row: &OutboxRow| Settle {
+                position: row.position(),
+                version: row.version(),
+                outcome: Outcome::Sent,
+                failed_attempt: None,
+            };
             settles = rows.iter().map(sent).collect();
             found.extend(ids(&rows));
             keys = polled.scanned.iter().filter_map(|row| row.key.clone()).collect();

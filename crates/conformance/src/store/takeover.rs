@@ -65,7 +65,12 @@ pub async fn is_taken_over<H: StoreHarness>(w: &World<H>, case: Case<'_>) {
     assert_eq!(super::ids(&w.store.poll(&fence, &[], Some(&short)).await.unwrap().queues[0]), super::ids(&queue[..2]));
 
     let retry = Outcome::Retry { delay_us: 0, error: "é".into() };
-    let settle = |row: &OutboxRow, outcome| Settle { position: row.position(), version: row.version(), outcome };
+    let settle = |row: &OutboxRow, outcome| Settle {
+        position: row.position(),
+        version: row.version(),
+        outcome,
+        failed_attempt: None,
+    };
     assert!(w.settle(&fence, &[settle(&queue[0], Outcome::Sent), settle(&queue[1], retry)]).await.is_empty());
     let claimed = w.claim(&fence, queue[1].id, Outcome::Dead { error: "refused: é".into(), counted: true }).await;
     assert!(w.settle(&fence, &[claimed]).await.is_empty());

@@ -22,6 +22,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("unchanged", settle::UNCHANGED),
     ("us", US),
     ("whole", read::WHOLE),
+    ("with_attempt", queuebox_sql::history::WITH_ATTEMPT),
     ("o.lane", OUTBOX_LANE),
     ("i.lane", INBOX_LANE),
     ("by_position", BY_POSITION),

@@ -17,6 +17,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("pending", read::PENDING),
     ("size", read::SIZE),
     ("whole", read::WHOLE),
+    ("with_attempt", queuebox_sql::history::WITH_ATTEMPT),
     ("o.lane", OUTBOX_LANE),
     ("i.lane", INBOX_LANE),
 ];

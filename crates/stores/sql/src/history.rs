@@ -9,6 +9,15 @@ use queuebox_core::{
     },
 };
 
+/// The fragment `{with_attempt LINE | LINE_BREAK}`: `failed_attempts` of the row `o` with one more line, which may be empty.
+///
+/// A column of more than 8,000 characters first loses more than a [line](queuebox_core::attempts::LINE_MAX) behind its first 2,000.
+/// So the first attempts stay, which often name the cause, and the last ones. It is one line, to be followed by `--if`.
+pub const WITH_ATTEMPT: &str = "CASE WHEN {1} = '' THEN o.{o.failed_attempts} \
+    WHEN SUBSTRING(o.{o.failed_attempts}, 8001, 1000) <> '' \
+    THEN CONCAT(SUBSTRING(o.{o.failed_attempts}, 1, 2000), {2}, '...', {2}, SUBSTRING(o.{o.failed_attempts}, 3006, 6000), {1}) \
+    ELSE CONCAT(COALESCE(o.{o.failed_attempts}, ''), {1}) END";
+
 /// What a column must hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Condition<'a> {
@@ -39,6 +48,7 @@ pub fn conditions(table: Scope, filter: &HistoryFilter) -> Vec<(&'static str, Co
         ],
         Scope::Inbox => vec![
             ("source", list(&filter.sources).map(Condition::Texts)),
+            ("idempotency_key", filter.idempotency_key.as_deref().map(Condition::Text)),
             ("event_type", filter.event_type.as_deref().map(Condition::Text)),
             ("consumption", filter.consumption.map(|consumption| Condition::Text(consumption.as_str()))),
         ],

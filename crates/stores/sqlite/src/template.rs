@@ -11,6 +11,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("found", read::FOUND),
     ("pending", read::PENDING),
     ("unclaimed", outbox::UNCLAIMED),
+    ("with_attempt", queuebox_sql::history::WITH_ATTEMPT),
 ];
 
 impl SqliteStore {

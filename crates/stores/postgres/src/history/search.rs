@@ -75,16 +75,19 @@ SELECT i.* FROM unnest($1::text[]) AS s(state) CROSS JOIN LATERAL (
 const OUTBOX_MATCH: &str = "
 SELECT {row} FROM ({window}) o
  WHERE (cardinality($1::text[]) = 0 OR o.{o.state} = ANY ($1::text[]))
-   AND ($5::text = '' OR $5 IN (o.{o.topic}::text, o.{o.key}::text, o.{o.destination})
-        OR strpos(lower(o.{o.headers}::text), lower($5)) > 0
-        OR ($6::boolean AND strpos(lower(o.{o.payload}::text), lower($5)) > 0))
+   AND ($5::text = '' OR starts_with(o.{o.id}::text, lower($5))
+        OR strpos(lower(concat_ws(chr(10), o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.last_error}, o.{o.trace_parent})), lower($5)) > 0
+        OR strpos(lower(replace(o.{o.headers}::text, '\": ', '\":')), lower($8::text)) > 0
+        OR ($6::boolean AND strpos(lower(replace(o.{o.payload}::text, '\": ', '\":')), lower($8)) > 0))
  ORDER BY {order} LIMIT $7";
 
 const INBOX_MATCH: &str = "
 SELECT {row} FROM ({window}) i
- WHERE $5::text = '' OR $5 IN (i.{i.topic}, i.{i.aggregate_id}, i.{i.source}, i.{i.event_type}, i.{i.idempotency_key})
-    OR strpos(lower(i.{i.headers}::text), lower($5)) > 0
-    OR ($6::boolean AND strpos(lower(i.{i.payload}::text), lower($5)) > 0)
+ WHERE $5::text = '' OR starts_with(i.{i.id}::text, lower($5))
+    OR strpos(lower(concat_ws(chr(10), i.{i.topic}, i.{i.aggregate_id}, i.{i.source}, i.{i.event_type}, i.{i.idempotency_key},
+                              i.{i.last_error}, i.{i.trace_parent})), lower($5)) > 0
+    OR strpos(lower(replace(i.{i.headers}::text, '\": ', '\":')), lower($8::text)) > 0
+    OR ($6::boolean AND strpos(lower(replace(i.{i.payload}::text, '\": ', '\":')), lower($8)) > 0)
  ORDER BY {order} LIMIT $7";
 
 /// The last row of a full window.
@@ -122,7 +125,7 @@ impl PostgresStore {
             args.bind(search.after.map(|place| place.id)).bind(i64::from(search.window.max(1)))
         };
         let args = window().bind(&search.text).bind(search.in_payloads).bind(i64::from(search.limit.max(1)) + 1);
-        let rows = self.db.rows_planned(&sql("search", found), args).await?;
+        let rows = self.db.rows_planned(&sql("search", found), args.bind(search.in_json())).await?;
         let place = |row: &HistoryRow| match (way, row.sequence) {
             (Order::Sequence, Some(sequence)) => HistoryCursor { created_at: sequence, id: row.id },
             _ => row.cursor,

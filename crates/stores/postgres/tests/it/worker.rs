@@ -52,7 +52,7 @@ pub fn scan(limit: u32) -> Read {
 }
 
 pub fn sent(row: &FoundRow) -> Settle {
-    Settle { position: row.position, version: row.version, outcome: Outcome::Sent }
+    Settle { position: row.position, version: row.version, outcome: Outcome::Sent, failed_attempt: None }
 }
 
 /// Sends everything that is pending, `batch` rows at a time; returns how many rows.

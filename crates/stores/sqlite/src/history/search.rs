@@ -17,12 +17,16 @@ use sqlx::sqlite::SqliteRow;
 use super::row_of;
 use crate::{SqliteStore, classify, row_reader::RowReader, ticks};
 
-/// `?4` text, `?5` whether payloads count.
-const OUTBOX_MATCH: &str = "(?4 = '' OR ?4 IN (t.{o.topic}, t.{o.key}, t.{o.destination})
-    OR instr(lower(t.{o.headers}), lower(?4)) OR (?5 AND instr(lower(t.{o.payload}), lower(?4))))";
-const INBOX_MATCH: &str =
-    "(?4 = '' OR ?4 IN (t.{i.topic}, t.{i.aggregate_id}, t.{i.source}, t.{i.event_type}, t.{i.idempotency_key})
-    OR instr(lower(t.{i.headers}), lower(?4)) OR (?5 AND instr(lower(t.{i.payload}), lower(?4))))";
+/// `?4` text, `?5` whether payloads count, `?7` the text for JSON.
+const OUTBOX_MATCH: &str = r#"(?4 = '' OR instr(t.{o.id}, lower(?4)) = 1
+    OR instr(lower(concat_ws(char(10), t.{o.topic}, t.{o.key}, t.{o.destination}, t.{o.last_error}, t.{o.trace_parent})), lower(?4))
+    OR instr(lower(replace(t.{o.headers}, '": ', '":')), lower(?7))
+    OR (?5 AND instr(lower(replace(t.{o.payload}, '": ', '":')), lower(?7))))"#;
+const INBOX_MATCH: &str = r#"(?4 = '' OR instr(t.{i.id}, lower(?4)) = 1
+    OR instr(lower(concat_ws(char(10), t.{i.topic}, t.{i.aggregate_id}, t.{i.source}, t.{i.event_type}, t.{i.idempotency_key},
+                             t.{i.last_error}, t.{i.trace_parent})), lower(?4))
+    OR instr(lower(replace(t.{i.headers}, '": ', '":')), lower(?7))
+    OR (?5 AND instr(lower(replace(t.{i.payload}, '": ', '":')), lower(?7))))"#;
 
 /// The way through a table. A place in it is a number and an id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,6 +116,7 @@ impl SqliteStore {
             .bind(search.text.clone())
             .bind(search.in_payloads)
             .bind(i64::from(search.limit.max(1)) + 1)
+            .bind(search.in_json())
             .fetch_all(session.connection())
             .await
             .map_err(|error| classify(&error))?;

@@ -1,0 +1,93 @@
+//! Writes messages as JSON Lines, oldest first. It holds one payload at a time, however many there are.
+
+use std::{sync::Arc, vec};
+
+use futures::{Stream, stream};
+use queuebox_api::checked::Relay;
+use queuebox_core::{
+    ports::{
+        MessageHistory, Scope,
+        history::{Direction, HistoryCursor, HistoryRow},
+    },
+    redact::redact,
+};
+
+use super::{BATCH, Caller, Entry, Request, RequestError, matching::Matcher};
+
+/// What to export.
+pub struct Export {
+    /// The database.
+    pub history: Arc<dyn MessageHistory>,
+    /// Its routes and limits.
+    pub relay: Arc<Relay>,
+    /// The table.
+    pub table: Scope,
+    /// Filter and limit.
+    pub request: Request,
+    /// False where `admin.showPayloads` hides them.
+    pub with_payloads: bool,
+}
+
+struct Scan {
+    export: Export,
+    page: vec::IntoIter<HistoryRow>,
+    after: Option<HistoryCursor>,
+    is_last_page: bool,
+    written: u64,
+}
+
+impl Export {
+    /// One line for each message that matches, with its line break. The stream ends after an error.
+    pub fn lines(self, caller: &Caller) -> impl Stream<Item = Result<String, RequestError>> + Send + use<> {
+        let table = super::table_name(self.table);
+        tracing::info!(caller = redact(&caller.0), filter = redact(&self.request.given), "export of the {table}");
+        let scan = Scan { export: self, page: Vec::new().into_iter(), after: None, is_last_page: false, written: 0 };
+        stream::try_unfold(scan, |mut scan| async move { Ok(scan.next().await?.map(|line| (line, scan))) })
+    }
+}
+
+impl Scan {
+    async fn next(&mut self) -> Result<Option<String>, RequestError> {
+        let Export { history, relay, table, request, with_payloads } = &self.export;
+        let (matcher, states) = (Matcher { filter: &request.filter, routes: &relay.routes }, request.states());
+        while self.written < request.limit.unwrap_or(u64::MAX) {
+            let Some(row) = self.page.find(|row| matcher.matches(row)) else {
+                if self.is_last_page {
+                    break;
+                }
+                let filter = matcher.in_database(states.clone());
+                let rows = history.page(*table, &filter, Direction::OldestFirst, self.after, BATCH).await?;
+                (self.after, self.is_last_page) = (rows.last().map(|row| row.cursor), rows.len() < BATCH as usize);
+                self.page = rows.into_iter();
+                continue;
+            };
+            // It may have been replayed or deleted since its page was read.
+            let entry = history.entry(*table, row.id).await?;
+            let Some(entry) = entry.filter(|entry| states.contains(&entry.row.state)) else { continue };
+            let mut entry = Entry::of(entry, Vec::new()).with_max_attempts(relay.outbox.max_attempts);
+            if !with_payloads {
+                entry.hide_payload();
+            }
+            self.written += 1;
+            let json = serde_json::to_string(&entry);
+            return Ok(Some(line(&json.map_err(|error| RequestError::Invalid(format!("{}: {error}", row.id)))?)));
+        }
+        Ok(None)
+    }
+}
+
+/// The same JSON in one line that a terminal can show. A stored payload may have line breaks between its values, and
+/// control characters in its strings.
+fn line(json: &str) -> String {
+    let mut line = String::with_capacity(json.len() + 1);
+    for character in json.chars() {
+        match character {
+            '\n' | '\r' | '\t' => line.push(' '),
+            _ if character.is_control() || matches!(character, '\u{200b}'..='\u{206f}' | '\u{feff}') => {
+                line.push_str(&format!("\\u{:04x}", u32::from(character)));
+            }
+            _ => line.push(character),
+        }
+    }
+    line + "\n"
+}

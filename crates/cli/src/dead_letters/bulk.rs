@@ -1,0 +1,78 @@
+//! `queuebox dead-letters groups` and `export`.
+
+use std::pin::pin;
+
+use clap::Args;
+use comfy_table::{Table, presets::ASCII_MARKDOWN};
+use futures::TryStreamExt as _;
+use queuebox_admin::replay::{self, Caller, Verb};
+use serde::Serialize;
+
+use super::{Filters, REASON_MAX, States, TableName, count, open, short};
+use crate::output::{Output, Progress, print_json};
+
+/// `queuebox dead-letters groups`.
+#[derive(Debug, Args)]
+pub struct Groups {
+    #[command(flatten)]
+    filters: Filters,
+
+    /// Output format.
+    #[arg(long, value_enum, default_value_t)]
+    output: Output,
+}
+
+/// `queuebox dead-letters export`.
+#[derive(Debug, Args, Serialize)]
+pub struct Export {
+    #[command(flatten)]
+    #[serde(flatten)]
+    filters: Filters,
+
+    #[command(flatten)]
+    #[serde(flatten)]
+    states: States,
+}
+
+pub(super) async fn groups(Groups { filters, output }: &Groups) -> anyhow::Result<()> {
+    let request = filters.request(Verb::Group, filters)?;
+    let (relay, store) = open(&filters.given).await?;
+    let progress = Progress::of_time("Grouping", *output);
+    let found = replay::groups(store.as_ref(), &relay.routes, filters.table.scope(), &request).await?;
+    drop(progress);
+    if *output == Output::Json {
+        return print_json(&found.to_json(filters.table.scope()));
+    }
+    if found.groups.is_empty() {
+        outln!("No messages found.");
+        return Ok(());
+    }
+    let to = if filters.table == TableName::Outbox { "destination" } else { "source" };
+    let mut table = Table::new();
+    table.load_style(ASCII_MARKDOWN).set_header(["messages", to, "reason", "example"]);
+    for group in &found.groups {
+        let to = group.to.clone().unwrap_or_default();
+        table.add_row([group.rows.to_string(), to, group.reason.clone(), short(&group.example, REASON_MAX)]);
+    }
+    outln!("{table}");
+    if found.others() > 0 {
+        outln!("{} more in smaller groups.", count(found.others(), "message"));
+    }
+    if found.has_more {
+        outln!("These are the newest {}. Raise --limit to include older ones.", found.rows);
+    }
+    Ok(())
+}
+
+pub(super) async fn export(options: &Export) -> anyhow::Result<()> {
+    let request = options.filters.request(Verb::Export, options)?;
+    let (relay, history) = open(&options.filters.given).await?;
+    let export = replay::Export { history, relay, table: options.filters.table.scope(), request, with_payloads: true };
+    let (mut lines, mut written) = (pin!(export.lines(&Caller("command line".to_owned()))), 0);
+    while let Some(line) = lines.try_next().await? {
+        out!("{line}");
+        written += 1;
+    }
+    eprintln!("{} exported.", count(written, "message"));
+    Ok(())
+}

@@ -1,0 +1,93 @@
+//! `queuebox dead-letters correct` and `cancel`.
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use clap::{ArgGroup, Args};
+use queuebox_admin::replay::{self, Caller, Correction, RequestError};
+use queuebox_core::Uuid;
+
+use super::{TableName, count, open};
+use crate::{
+    manifests::{Given, WrongUsage},
+    output::{Output, print_json},
+};
+
+/// `queuebox dead-letters correct`.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("correction").required(true).multiple(true)))]
+pub struct Correct {
+    #[command(flatten)]
+    given: Given,
+
+    /// The table.
+    #[arg(long, value_enum, default_value_t)]
+    table: TableName,
+
+    /// ID of the message.
+    id: Uuid,
+
+    /// The new payload.
+    #[arg(long, value_name = "JSON", group = "correction")]
+    payload: Option<String>,
+
+    /// A file with the new payload.
+    #[arg(long, value_name = "FILE", group = "correction", conflicts_with = "payload")]
+    payload_file: Option<PathBuf>,
+
+    /// An object that replaces all headers.
+    #[arg(long, value_name = "JSON", group = "correction")]
+    headers: Option<String>,
+
+    /// Output format.
+    #[arg(long, value_enum, default_value_t)]
+    output: Output,
+}
+
+/// `queuebox dead-letters cancel`.
+#[derive(Debug, Args)]
+pub struct Cancel {
+    #[command(flatten)]
+    given: Given,
+
+    /// ID of the message.
+    id: Uuid,
+
+    /// Output format.
+    #[arg(long, value_enum, default_value_t)]
+    output: Output,
+}
+
+pub(super) async fn correct(options: &Correct) -> anyhow::Result<()> {
+    let read =
+        |file: &PathBuf| std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()));
+    let payload = options.payload_file.as_ref().map(read).transpose()?.or_else(|| options.payload.clone());
+    let payload = payload.map(|text| text.trim_start_matches('\u{feff}').trim().to_owned());
+    let correction = Correction { payload, headers: options.headers.clone() };
+    let (relay, store) = open(&options.given).await?;
+    let caller = Caller("command line".to_owned());
+    let done =
+        match replay::correct(store.as_ref(), &relay, options.table.scope(), options.id, &correction, &caller).await {
+            Err(RequestError::Invalid(why)) => return Err(WrongUsage(why).into()),
+            done => done?,
+        };
+    if options.output == Output::Json {
+        return print_json(&done);
+    }
+    if done.moved == done.corrected {
+        outln!("{} corrected and moved to pending.", count(done.corrected, "message"));
+    } else {
+        outln!("{} corrected, {} moved to pending.", count(done.corrected, "message"), done.moved);
+    }
+    Ok(())
+}
+
+pub(super) async fn cancel(options: &Cancel) -> anyhow::Result<()> {
+    let (_, store) = open(&options.given).await?;
+    let done = replay::cancel(store.as_ref(), options.id, &Caller("command line".to_owned())).await?;
+    if options.output == Output::Json {
+        return print_json(&done);
+    }
+    outln!("{} cancelled.", count(done.cancelled, "message"));
+    Ok(())
+}
