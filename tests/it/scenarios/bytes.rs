@@ -74,6 +74,23 @@ impl Arrived {
 
 on_every_broker!(protobuf_travels_byte_for_byte);
 
+/// Only a table of an application allows NULL.
+#[tokio::test]
+async fn null_in_a_binary_column_is_a_tombstone_on_kafka() {
+    let line = Broker::shared(BrokerKind::Kafka).await.line().await;
+    let world =
+        World::on(Kind::Postgres).await.destination("broker", line.as_destination()).routes(&[("**", &["broker"])]);
+    world.migrate().await;
+    world.db.execute("ALTER TABLE outbox DROP payload, DROP payload_bytes, ADD payload bytea").await;
+    world.start().await;
+    let row = |payload: &str| OutboxRow::new("order", 0).key("k").set("payload", payload);
+    world.db.insert_all([row(&Kind::Postgres.dialect().bytes(ORDER)), row("NULL")]).await;
+    let arrived = line.wait_arrived("both records", |all| all.len() == 2).await;
+    let records: Vec<_> = arrived.iter().map(|it| (&it.body[..], it.is_tombstone)).collect();
+    assert_eq!(records, [(ORDER, false), (b"", true)]);
+    world.finish().await;
+}
+
 async fn the_command_line_sends_bytes_and_tombstones(kind: Kind) {
     let world = World::on(kind).await;
     world.start().await;

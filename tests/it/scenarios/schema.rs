@@ -56,7 +56,11 @@ async fn missing_outbox_sequence_column(kind: Kind) {
     let mut statements = vec!["ALTER TABLE outbox RENAME TO letters"];
     if kind == Kind::Sqlite {
         // A column with an index cannot be dropped there.
-        statements.extend(["DROP INDEX idx_outbox_pending", "DROP INDEX idx_outbox_key"]);
+        statements.extend([
+            "DROP INDEX idx_outbox_pending",
+            "DROP INDEX idx_outbox_key",
+            "DROP INDEX idx_outbox_dead_key",
+        ]);
     }
     statements.push("ALTER TABLE letters DROP COLUMN sequence");
     let world = custom(kind, database, &statements).await;
@@ -104,7 +108,7 @@ async fn columns(db: &Db, table: &str) -> Vec<String> {
             db.rows(&format!("SELECT name FROM pragma_table_xinfo('{table}') WHERE name NOT IN ({own})")).await
         }
     };
-    assert_eq!(rows.len(), 21);
+    assert_eq!(rows.len(), if table == "outbox" { 24 } else { 23 });
     rows.iter().map(|row| text(row, "name").to_owned()).collect()
 }
 

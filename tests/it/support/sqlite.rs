@@ -89,6 +89,7 @@ fn object(row: &sqlx::sqlite::SqliteRow) -> Value {
         match raw.type_info().name() {
             "INTEGER" => json!(row.get::<i64, _>(index)),
             "REAL" => json!(row.get::<f64, _>(index)),
+            "BLOB" => json!(row.get::<Vec<u8>, _>(index)),
             _ => {
                 let text: String = row.get(index);
                 let is_json = ["payload", "headers"].contains(&column.name());

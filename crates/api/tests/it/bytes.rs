@@ -14,7 +14,7 @@ fn report(fields: &str) -> Report {
 
 #[test]
 fn a_broker_source_has_no_default_path() {
-    let report = report("kafka: {bootstrapServers: 'kafka:9092', topics: [orders]}");
+    let report = report("kafka: {bootstrapServers: 'kafka:9092', topics: [orders], groupId: shop}");
     assert!(report.problems.is_empty(), "{report:?}");
     let source = &report.relays[0].sources[0];
     assert_eq!(source.body_mode, BodyMode::Bytes);
@@ -28,7 +28,7 @@ fn what_reads_the_body_is_an_error() {
         (format!("{http}, aggregateIdPath: $.id"), "spec.aggregateIdPath"),
         (format!("{http}, transform: {{expression: $}}"), "spec.transform"),
         ("http: {path: /a, cloudEvents: true}".to_owned(), "spec.http.cloudEvents"),
-        ("http: {path: /a, auth: {stripe: {secretFrom: {env: S}}}}".to_owned(), "spec.payloadFormat"),
+        ("http: {path: /a, auth: {paddle: {secretFrom: {env: S}}}}".to_owned(), "spec.payloadFormat"),
     ] {
         let problems = format!("{:?}", report(&fields).problems);
         assert!(problems.contains(problem) && problems.contains("Bytes"), "{fields}: {problems}");
