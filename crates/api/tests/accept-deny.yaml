@@ -115,7 +115,9 @@
 - {name: port beyond the protocol, kind: Relay, decides: schema, spec: {database: {postgres: {host: h, database: d, username: u, port: 70000}}}}
 - {name: pool too small, kind: Relay, decides: schema, spec: {database: {postgres: {host: h, database: d, username: u}, poolSize: 2}}}
 - {name: table name that needs quotes, kind: Relay, decides: schema, spec: {database: {postgres: {host: h, database: d, username: u}, outboxTableName: "a-b"}}}
-- {name: route without destinations, kind: Relay, decides: schema, spec: {database: {postgres: {host: h, database: d, username: u}}, routes: [{topics: [a]}]}}
+- {name: route without destinations, kind: Relay, decides: cel, spec: {database: {postgres: {host: h, database: d, username: u}}, routes: [{topics: [a]}]}}
+- {name: route that drops, kind: Relay, decides: accept, spec: {database: {postgres: {host: h, database: d, username: u}}, routes: [{topics: [a], when: "payload.test", drop: true}]}}
+- {name: route that drops and sends, kind: Relay, decides: cel, spec: {database: {postgres: {host: h, database: d, username: u}}, routes: [{topics: [a], drop: true, destinations: [out]}]}}
 - {name: size without a unit, kind: Relay, decides: schema, spec: {database: {postgres: {host: h, database: d, username: u}}, outbox: {maxPayloadSize: "16"}}}
 - {name: sizes as quantities, kind: Relay, decides: accept, spec: {database: {postgres: {host: h, database: d, username: u}}, outbox: {maxPayloadSize: 0.5Mi}, inbox: {maxBodySize: 500k}}}
 - {name: size with an ambiguous unit, kind: Relay, decides: schema, spec: {database: {postgres: {host: h, database: d, username: u}}, outbox: {maxPayloadSize: 1MB}}}

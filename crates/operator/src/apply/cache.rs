@@ -441,7 +441,7 @@ mod tests {
         }]}});
         let pod = Watched::Pod.kept(pod.into()).to_pod();
         let why = crate::plan::pods::Faults::of(&[&pod], None, jiff::Timestamp::UNIX_EPOCH).why();
-        assert_eq!(why.as_deref(), Some("CrashLoopBackOff: PostgreSQL at db:5432/shop: no such database"));
+        assert_eq!(why.as_deref(), Some("CrashLoopBackOff: PostgreSQL at db:5432/shop: no such database; create it"));
     }
 
     /// Lists that end at the same time on many threads: in the end the cache is complete, and stays so.

@@ -494,8 +494,8 @@ async fn a_header_that_cannot_travel_is_refused() {
     for (change, named) in [
         (Delivery { headers: vec![("X-A".to_owned(), "a\r\nX-B: c".to_owned())], ..delivery() }, "X-A"),
         (Delivery { headers: vec![("X A".to_owned(), "v".to_owned())], ..delivery() }, "X A"),
-        (Delivery { key: Some("a\nb".to_owned()), ..delivery() }, "X-Message-Key"),
-        (Delivery { topic: "a\u{7}".to_owned(), ..delivery() }, "X-Topic"),
+        (Delivery { key: Some("a\nb".to_owned()), ..delivery() }, "column key"),
+        (Delivery { topic: "a\u{7}".to_owned(), ..delivery() }, "column topic"),
     ] {
         let fault = destination.publish(change).await.unwrap_err();
         assert_eq!(fault.class, Class::Refused);
