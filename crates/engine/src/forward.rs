@@ -44,7 +44,7 @@ use crate::{
     attributes::Warnings,
     ids::Ids,
     inbox_observer::{InboxEvent, InboxObserver},
-    outbox::dispatcher::{GATHER, REST},
+    outbox::dispatcher::GATHER,
     spans::{self, Begin, Span, Step, Tracer},
 };
 
@@ -112,6 +112,9 @@ pub struct RelayHealth {
 
 /// First wait after activity; doubles up to the poll interval.
 const QUICK: Duration = Duration::from_millis(5);
+
+/// Longest wait while the only worker rests. Each renewal of its lease ends it too.
+const REST: Duration = Duration::from_secs(10);
 
 /// Longest wait while the database fails.
 const FAILING_WAIT_MAX: Duration = Duration::from_secs(30);

@@ -44,7 +44,7 @@ use crate::{
 /// Longest pause between two looks at who is there.
 const SURVEY_MAX: Duration = Duration::from_millis(500);
 /// The same while the only worker rests. One that registers notifies it, and so does a pause.
-pub const SURVEY_AT_REST: Duration = Duration::from_secs(5);
+pub const SURVEY_AT_REST: Duration = Duration::from_secs(10);
 /// From the end of a rest to the next look. The message that ended it has the connection first.
 const SURVEY_AFTER_REST: Duration = Duration::from_millis(50);
 /// After the database failed.

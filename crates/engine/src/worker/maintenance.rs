@@ -23,6 +23,9 @@ use crate::{config::RelayConfig, metrics::Metrics, outbox::dispatcher::Command};
 /// Rows of a gauge are counted up to this; beyond it "many" is enough.
 pub const COUNT_BOUND: u64 = 100_000;
 
+/// Shortest pause between two searches for rows to recover while the only worker rests.
+const RECOVER_AT_REST: Duration = Duration::from_secs(15);
+
 /// The backlog as last counted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Backlog {
@@ -66,12 +69,16 @@ impl Maintenance {
         let mut counted = (false, false);
         let mut held = HeldCounter::new(&self.relay, &self.store);
         let (mut recover_at, mut outbox_at, mut inbox_at) = (started, started, started);
+        let mut recovered_at = started;
         while !self.stop.is_cancelled() {
             let now = Instant::now();
             self.metrics.uptime.set(now.duration_since(started).as_secs_f64());
             if now >= recover_at {
                 recover_at = now + recover_every;
-                self.recover().await;
+                if !self.lease.borrow().is_resting || now >= recovered_at + RECOVER_AT_REST {
+                    recovered_at = now;
+                    self.recover().await;
+                }
             }
             let (outbox, inbox) = (now >= outbox_at, now >= inbox_at);
             if outbox {

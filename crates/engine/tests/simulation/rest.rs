@@ -7,7 +7,7 @@ use queuebox_core::{
     Fault, Uuid,
     ports::{Delivery, Destination, Fence, lanes::Registration},
 };
-use queuebox_engine::worker::Worker;
+use queuebox_engine::{config::OutboxConfig, worker::Worker};
 use tokio::{
     sync::Notify,
     time::{sleep, timeout},
@@ -88,6 +88,23 @@ async fn lost_notifications_delay_only_one_message() {
     assert!(idle.is_delivered_within(30, true).await);
     assert!(idle.rests());
     idle.worker.abort();
+}
+
+#[tokio::test(start_paused = true)]
+async fn resting_worker_asks_the_database_rarely() {
+    let mut line = line(&database(), Weather::CALM);
+    line.notifications = Some(Arc::default());
+    let calls = line.calls.clone();
+    let worker = start_with(line, Some(Arc::<Receiver>::default()), |relay| {
+        relay.outbox = OutboxConfig { may_rest: true, ..OutboxConfig::default() };
+    });
+    sleep(QUIET).await;
+    *calls.lock().unwrap() = 0;
+    sleep(Duration::from_secs(600)).await;
+    // Two per second leave room for the inbox and the check of the tables, which this store lacks.
+    let calls = *calls.lock().unwrap();
+    assert!((600..=900).contains(&calls), "{calls}");
+    worker.abort();
 }
 
 #[tokio::test(start_paused = true)]

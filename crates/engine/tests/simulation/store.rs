@@ -54,6 +54,8 @@ pub struct Line {
     pub stuck: Arc<Mutex<HashSet<&'static str>>>,
     /// What the worker listens to, if anything.
     pub notifications: Option<Arc<tokio::sync::Notify>>,
+    /// Calls so far.
+    pub calls: Arc<Mutex<u32>>,
 }
 
 impl Line {
@@ -76,6 +78,7 @@ impl Line {
             dead,
             stuck: Arc::default(),
             notifications: None,
+            calls: Arc::default(),
         }
     }
 
@@ -128,6 +131,7 @@ impl Line {
     }
 
     async fn call<T>(&self, work: impl Fn(&Database) -> Result<T, Fault>) -> Result<T, Fault> {
+        *self.calls.lock().unwrap() += 1;
         self.pause().await;
         if self.strikes(self.weather.lost_request) {
             return Err(Fault::transient("lost_request", "the connection was lost"));

@@ -124,13 +124,22 @@ struct Counter {
     highest: i64,
 }
 
+/// The answers to [`POLICIES`], [`OTHER_OUTBOXES`] and [`COUNTER`].
+struct Catalog {
+    policies: Vec<PgRow>,
+    other_outboxes: Vec<PgRow>,
+    /// It reads the outbox too, so it may run out of time.
+    counter: Result<Vec<PgRow>, Error>,
+}
+
 impl PostgresStore {
     /// The hazards for a worker. It raises a counter that is behind, if its role may.
     pub(crate) async fn current_hazards(&self) -> Result<Vec<Hazard>, Error> {
         self.look_for_inbox_triggers().await?;
-        let mut found = self.hidden_rows().await?;
-        found.extend(self.other_outboxes().await?.iter().filter_map(OtherOutbox::hazard));
-        let counter = match self.counter_behind().await {
+        let catalog = self.catalog().await?;
+        let mut found = Self::hidden_rows(&catalog.policies)?;
+        found.extend(self.other_outboxes(&catalog.other_outboxes).await?.iter().filter_map(OtherOutbox::hazard));
+        let counter = match self.counter_behind(catalog.counter).await {
             Err(error) if has_run_out_of_time(&error) => None,
             counter => counter?,
         };
@@ -152,8 +161,9 @@ impl PostgresStore {
 
     /// The same for `queuebox doctor`, which changes nothing. It also names other outboxes in which nothing waits.
     pub(crate) async fn examine_hazards(&self) -> Result<Vec<Finding>, Error> {
-        let mut findings: Vec<Finding> = self.hidden_rows().await?.iter().map(hazards::finding).collect();
-        for other in self.other_outboxes().await? {
+        let catalog = self.catalog().await?;
+        let mut findings: Vec<Finding> = Self::hidden_rows(&catalog.policies)?.iter().map(hazards::finding).collect();
+        for other in self.other_outboxes(&catalog.other_outboxes).await? {
             let OtherOutbox { name, own, .. } = &other;
             findings.push(match other.hazard() {
                 Some(hazard) => hazards::finding(&hazard),
@@ -165,7 +175,7 @@ impl PostgresStore {
                 None => ok("other tables", &format!("{name} exists too, and this Relay reads only {own}")),
             });
         }
-        match self.counter_behind().await {
+        match self.counter_behind(catalog.counter).await {
             Ok(counter) => findings.extend(counter.map(|counter| hazards::finding(&self.sequence_hazard(&counter)))),
             Err(error) if has_run_out_of_time(&error) => {
                 findings.push(ok("sequence", "not checked: the outbox is locked, or too large for its indexes"));
@@ -175,9 +185,27 @@ impl PostgresStore {
         Ok(findings)
     }
 
-    async fn hidden_rows(&self) -> Result<Vec<Hazard>, Error> {
+    /// One transaction within [`LIMITS`], since idle workers ask too.
+    async fn catalog(&self) -> Result<Catalog, Error> {
+        let columns = ["topic", "payload", "state", "sequence"].map(|column| self.names.outbox_column(column));
+        let outbox = Args::new().bind(self.names.outbox()).bind(columns.to_vec());
+        let mut tx = self.db.begin().await?;
+        let catalog = async {
+            tx.batch(LIMITS).await?;
+            let policies = tx.rows(&self.sql(POLICIES), Args::new()).await?;
+            let other_outboxes = tx.rows(&self.sql(OTHER_OUTBOXES), outbox).await?;
+            let counter = tx.rows(&self.sql(COUNTER), Args::new().bind(self.names.outbox_column("sequence"))).await;
+            Ok(Catalog { policies, other_outboxes, counter })
+        }
+        .await;
+        tx.rollback().await;
+        self.db.keep_warm(tx);
+        catalog
+    }
+
+    fn hidden_rows(policies: &[PgRow]) -> Result<Vec<Hazard>, Error> {
         let mut found = Vec::new();
-        for row in &self.glance(&self.sql(POLICIES), Args::new()).await? {
+        for row in policies {
             let mut cells = RowReader::of(row);
             let (table, role): (String, String) = (cells.next()?, cells.next()?);
             let (policies, is_restricted): (Vec<String>, bool) = (cells.next()?, cells.next()?);
@@ -198,11 +226,9 @@ impl PostgresStore {
         Ok(found)
     }
 
-    async fn other_outboxes(&self) -> Result<Vec<OtherOutbox>, Error> {
-        let columns = ["topic", "payload", "state", "sequence"].map(|column| self.names.outbox_column(column));
-        let args = Args::new().bind(self.names.outbox()).bind(columns.to_vec());
+    async fn other_outboxes(&self, rows: &[PgRow]) -> Result<Vec<OtherOutbox>, Error> {
         let mut others = Vec::new();
-        for row in &self.glance(&self.sql(OTHER_OUTBOXES), args).await? {
+        for row in rows {
             let mut cells = RowReader::of(row);
             let (schema, name, own): (String, String, String) = (cells.next()?, cells.next()?, cells.next()?);
             let (is_in_path, is_readable, has_workers): (bool, bool, bool) =
@@ -227,8 +253,8 @@ impl PostgresStore {
         }
     }
 
-    async fn counter_behind(&self) -> Result<Option<Counter>, Error> {
-        let rows = self.glance(&self.sql(COUNTER), Args::new().bind(self.names.outbox_column("sequence"))).await?;
+    async fn counter_behind(&self, answer: Result<Vec<PgRow>, Error>) -> Result<Option<Counter>, Error> {
+        let rows = answer?;
         let Some(row) = rows.first() else { return Ok(None) };
         let mut cells = RowReader::of(row);
         let (name, may_select, may_set): (String, bool, bool) = (cells.next()?, cells.next()?, cells.next()?);

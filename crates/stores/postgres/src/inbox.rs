@@ -149,6 +149,12 @@ SELECT clock_timestamp(), i.{i.scheduled_at}
  ORDER BY i.{i.scheduled_at}, i.{i.created_at}, i.{i.id} LIMIT 1";
 
 impl PostgresStore {
+    /// The statement that [`Inbox::forward`] runs, for tests of its plan.
+    #[doc(hidden)]
+    pub fn forward_statement(&self) -> std::sync::Arc<str> {
+        self.fenced(FORWARD)
+    }
+
     async fn admit_rows(&self, rows: &[NewInboxRow]) -> Result<Vec<Admitted>, Error> {
         if rows.is_empty() {
             return Ok(Vec::new());

@@ -44,6 +44,7 @@ pub mod server;
 pub mod sqlx_pool;
 pub mod takeover;
 pub mod template;
+mod turns;
 pub mod undelivered;
 pub mod unreadable;
 

@@ -23,7 +23,10 @@ use sqlx::{
 };
 use tokio::time::{Instant, error::Elapsed, timeout};
 
-use crate::errors::{Driver, Error};
+use crate::{
+    errors::{Driver, Error},
+    turns::{Turn, Turns},
+};
 
 /// As many as run statements all the time: the poll, the settles next to it, the inbox.
 const WARM_MAX: usize = 3;
@@ -59,6 +62,7 @@ pub struct SqlxPool<DB: Database> {
     /// Connections that ran a statement a moment ago, and when. They are used next: sqlx hands connections out in turn, so the poll
     /// would run in another process of the server each time, whose plans and data the processor has forgotten.
     warm: Mutex<Vec<(Link<DB>, Instant)>>,
+    turns: Turns,
 }
 
 impl<DB: Database> SqlxPool<DB> {
@@ -77,7 +81,8 @@ impl<DB: Database> SqlxPool<DB> {
         });
         let pool = options.idle_timeout(UNUSED_FOR).connect_lazy_with(connect);
         let refreshed = Mutex::new(Instant::now());
-        Self { pool, statement_timeout, last_failure, waiting: AtomicU32::new(0), refreshed, warm: Mutex::default() }
+        let (warm, turns) = (Mutex::default(), Turns::new());
+        Self { pool, statement_timeout, last_failure, waiting: AtomicU32::new(0), refreshed, warm, turns }
     }
 
     /// For the connections that are opened from now on.
@@ -115,10 +120,12 @@ impl<DB: Database> SqlxPool<DB> {
         reason: impl Fn() -> Reason,
         connect_error: impl FnOnce(sqlx::Error) -> Error<D>,
     ) -> Result<Link<DB>, Error<D>> {
+        let turn = self.turns.take().await;
         // Counted before the look at what is kept warm: a task that would keep one more sees that another one waits.
         self.waiting.fetch_add(1, Ordering::SeqCst);
         let _waiting = Waiting(&self.waiting);
-        if let Some(link) = self.take_warm() {
+        if let Some(mut link) = self.take_warm() {
+            link.turn = turn;
             return Ok(link);
         }
         if self.pool.num_idle() == 0 {
@@ -165,6 +172,7 @@ impl<DB: Database> SqlxPool<DB> {
             is_dirty: false,
             last_failure: self.last_failure.clone(),
             acquired: Instant::now(),
+            turn,
         })
     }
 
@@ -181,7 +189,9 @@ impl<DB: Database> SqlxPool<DB> {
     }
 
     /// Keeps a connection at hand that has responded well; it is used next.
-    pub fn keep_warm(&self, link: Link<DB>) {
+    pub fn keep_warm(&self, mut link: Link<DB>) {
+        // It ends when the next statement can find the connection.
+        let _turn = link.turn.take();
         let mut warm = self.warm.lock();
         warm.retain(|(_, used)| used.elapsed() < UNUSED_FOR);
         let is_wanted = self.waiting.load(Ordering::SeqCst) > 0;
@@ -226,6 +236,7 @@ pub struct Link<DB: Database> {
     is_dirty: bool,
     last_failure: LastFailure,
     acquired: Instant,
+    turn: Option<Turn>,
 }
 
 impl<DB: Database> Link<DB> {

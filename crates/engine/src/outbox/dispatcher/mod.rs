@@ -27,7 +27,7 @@ use tokio::{
     time::Instant,
 };
 
-pub(crate) use self::pace::{GATHER, REST};
+pub(crate) use self::pace::GATHER;
 pub use self::report::DispatcherState;
 use self::{
     database::{Call, response},

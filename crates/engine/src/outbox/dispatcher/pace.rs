@@ -20,7 +20,7 @@ const BUSY_POLLS: u32 = 16;
 /// How long messages gather to share a statement, which costs the database as much as twenty rows.
 pub const GATHER: Duration = Duration::from_millis(8);
 /// The pause of a resting worker.
-pub const REST: Duration = Duration::from_secs(2);
+const REST: Duration = Duration::from_secs(2);
 /// The quiet before it rests. A transaction that inserted while the worker was busy sends no notification.
 const QUIET: Duration = Duration::from_secs(10);
 

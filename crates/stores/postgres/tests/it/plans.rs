@@ -90,6 +90,25 @@ async fn a_plan_made_without_pending_rows_stays_good() {
     assert!(searches("id = a.id") && searches("q.key"), "{plan}");
 }
 
+/// The same for the inbox: each batch would walk all messages that wait.
+#[tokio::test]
+async fn forwarding_planned_without_pending_rows_uses_the_primary_key() {
+    let h = PostgresHarness::start(Setup::default()).await;
+    let store = h.open();
+    store.check().await.unwrap();
+    let mut app = connect_as_worker(&h).await;
+    let processed = "INSERT INTO inbox (source, idempotency_key, payload, state) \
+                     SELECT 's', n, '1', 'processed' FROM generate_series(1, 5000) n";
+    app.execute(processed).await.unwrap();
+    app.execute("VACUUM ANALYZE inbox").await.unwrap();
+    let sql = store.forward_statement();
+    let prepare = format!("PREPARE forward (text, uuid, uuid[], uuid[], text[], text[]) AS {sql}");
+    app.execute(AssertSqlSafe(prepare)).await.unwrap();
+    let rows = app.fetch_all("EXPLAIN (COSTS OFF) EXECUTE forward (NULL, NULL, NULL, NULL, NULL, NULL)").await.unwrap();
+    let plan = rows.iter().map(|row| row.get::<String, _>(0)).collect::<Vec<_>>().join("\n");
+    assert!(plan.contains("Index Cond: (id = f.inbox_id)"), "{plan}");
+}
+
 /// A paused destination may have millions of them in front of each message for the others.
 #[tokio::test]
 async fn rows_of_other_destinations_are_skipped_in_the_index() {
