@@ -40,7 +40,7 @@ mod ticks;
 mod wake;
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     io::ErrorKind,
     os::unix::fs::MetadataExt as _,
     path::PathBuf,
@@ -52,7 +52,7 @@ use std::{
 };
 
 pub use classify::classify;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use queuebox_core::Fault;
 pub use queuebox_core::settings::OnSent;
 use queuebox_sql::{ForwardedAttempts, Names};
@@ -172,8 +172,10 @@ pub async fn open(config: SqliteConfig) -> Result<SqliteStore, Fault> {
     let impatient = options.clone().busy_timeout(config.busy_timeout.min(TURN));
     let writer = first_connection(&pool(1), &impatient, &config).await?;
     let readers = pool(config.pool_size.max(3) - 1).connect_lazy_with(options);
+    let identity = identity(&config.path);
+    OPENED.lock().extend(identity);
     let inner = Inner {
-        identity: identity(&config.path),
+        identity,
         config,
         writer,
         readers,
@@ -188,8 +190,16 @@ pub async fn open(config: SqliteConfig) -> Result<SqliteStore, Fault> {
     Ok(SqliteStore { inner: Arc::new(inner) })
 }
 
+/// The files that this process has opened as a database.
+static OPENED: Mutex<BTreeSet<(u64, u64)>> = Mutex::new(BTreeSet::new());
+
 /// SQLite opens a file that may not be written all the same, and then refuses every write.
 fn is_writable(path: &std::path::Path) -> Result<(), Fault> {
+    // Closing any handle of a file ends all locks that the process has on it. Another process would then take itself for the
+    // last one and delete the log, while our connections go on writing to it.
+    if identity(path).is_some_and(|file| OPENED.lock().contains(&file)) {
+        return Ok(());
+    }
     match std::fs::OpenOptions::new().write(true).open(path) {
         Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) => {
             let detail = format!(

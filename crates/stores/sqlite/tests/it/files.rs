@@ -397,6 +397,27 @@ async fn a_file_that_may_not_be_written_is_refused() {
     assert!(fault.detail.contains("uevent_seqnum") && fault.detail.contains("must be able to write"), "{fault}");
 }
 
+/// As a reload does. Without the lock, the next application that closes the file deletes the log under the worker.
+#[tokio::test]
+async fn opening_a_file_again_keeps_its_lock() {
+    const PROBE: &str = "
+import fcntl, sys
+try:
+    fcntl.lockf(open(sys.argv[1], 'r+b'), fcntl.LOCK_EX | fcntl.LOCK_NB)
+except (BlockingIOError, PermissionError):
+    print('locked')";
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("shop.db");
+    let mut stores = Vec::new();
+    for _ in 0..2 {
+        let store = open(SqliteConfig::new(&path)).await.unwrap();
+        store.migrate(MigrateOptions::default()).await.unwrap();
+        stores.push(store);
+        let probed = std::process::Command::new("python3").args(["-c", PROBE]).arg(&path).output().unwrap();
+        assert_eq!(probed.stdout, b"locked\n", "{} stores: {probed:?}", stores.len());
+    }
+}
+
 /// A file that was removed or replaced takes nothing any more: what is written to it would be gone with the process.
 #[tokio::test]
 async fn a_file_that_is_gone_is_told() {
