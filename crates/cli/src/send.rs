@@ -65,7 +65,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     database.store.check().await.context("cannot use the database")?;
     let lack = ["payload_bytes", "content_type"].into_iter().find_map(|column| database.store.lack("outbox", column));
     if let Some(lack) = lack.filter(|_| bytes.is_some()) {
-        anyhow::bail!("cannot insert a message that is not JSON; {lack}");
+        anyhow::bail!("cannot insert a message that is not JSON; {lack}; then restart the workers");
     }
     let (id, binary) = (Uuid::new_v4(), bytes.as_deref().map(|bytes| (bytes, content_type.map(str::trim))));
     let inserted =

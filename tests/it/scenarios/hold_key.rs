@@ -51,7 +51,7 @@ async fn correct_an_order(kind: Kind, destinations: &[&str]) {
     let ids = world.db.insert_all((1..=4).map(|n| message("order", "order-7", n))).await;
     world.db.insert_all((2..=3).map(|n| message("order", "order-8", n))).await;
     let worker = world.start().await;
-    said(&world, &worker, "explain", &["Keys held by dead letters", "3 messages are held", "order-7", "order-8"]).await;
+    said(&world, &worker, "explain", &["Keys held by dead letters", "3 messages are held"]).await;
 
     // Another destination's dead letter releases its key. Retention deletes it, and spares the two older ones.
     world.db.insert_all((2..=3).map(|n| message("note", "note-1", n))).await;
@@ -82,8 +82,11 @@ async fn correct_an_order(kind: Kind, destinations: &[&str]) {
     .await;
     let cause = status["causes"].as_array().unwrap().iter().find(|cause| cause["kind"] == "KeysHeld").unwrap();
     let reason = cause["reason"].as_str().unwrap();
-    let dead_letter = &reason.split_once("waits for dead letter ").unwrap().1[..36];
+    let dead_letter = &reason.split_once("held by dead letter ").unwrap().1[..36];
+    // The status needs no login.
+    assert!(!status.to_string().contains("order-"), "{status}");
     let console = worker.get("/console").await.body;
+    assert!(console.contains("holds order-7") && console.contains("holds order-8"), "{console}");
     assert!(console.contains(&format!("/console/messages/outbox/{dead_letter}")), "{console}");
 
     let shown: Value = serde_json::from_str(&dead_letters(&world, &["show", dead_letter]).await).unwrap();
@@ -106,6 +109,29 @@ async fn a_corrected_message_arrives_before_the_rest_of_its_order(kind: Kind) {
 
 async fn a_key_is_held_at_one_of_two_destinations(kind: Kind) {
     Box::pin(correct_an_order(kind, &["receiver", "notes"])).await;
+}
+
+/// A dead letter has no destination if its condition failed, or if it is older than the conditions.
+#[tokio::test]
+async fn a_dead_letter_holds_its_key_wherever_conditions_could_send_it() {
+    let world = World::on(Kind::Sqlite).await;
+    let receiver = json!({ "onDeadLetter": "HoldKey", "http": { "url": world.receiver.url_for("/events") } });
+    let world = world.destination("receiver", receiver).relay(json!({ "routes": [
+        { "topics": ["order"], "when": "n < 0", "drop": true },
+        { "topics": ["order"], "destinations": ["receiver"] },
+    ] }));
+    world.migrate().await;
+    world.db.insert(message("order", "old", 2).set("state", "'dead'")).await;
+    let failing = world.db.insert(message("order", "new", 2).payload(r#"{"n": "two"}"#)).await;
+    world.db.insert_all(["old", "new"].map(|key| message("order", key, 3))).await;
+    let worker = world.start().await;
+    said(&world, &worker, "explain", &["2 messages are held"]).await;
+
+    dead_letters(&world, &["correct", &failing, "--payload", r#"{"n": 2}"#]).await;
+    wait_requests(&world, "/events", "new", &[2, 3]).await;
+    dead_letters(&world, &["replay", "--destination", "receiver"]).await;
+    wait_requests(&world, "/events", "old", &[2, 3]).await;
+    world.finish().await;
 }
 
 on_every_database!(a_corrected_message_arrives_before_the_rest_of_its_order);

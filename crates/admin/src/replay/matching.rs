@@ -72,7 +72,8 @@ impl Matcher<'_> {
         let Some(name) = self.filter.destination.as_ref().filter(|_| row.parent_id.is_none()) else {
             return self.matches(row);
         };
-        routed_to.contains(name) && if row.state == State::Sent { self.matches_columns(row) } else { self.matches(row) }
+        let is_bound = row.state != State::Sent && row.destination.is_some();
+        routed_to.contains(name) && if is_bound { self.matches(row) } else { self.matches_columns(row) }
     }
 
     /// All conditions except the destination.

@@ -7,22 +7,34 @@
 //!
 //! Dead letters are looked up *before* the queues are read. One that is replayed in between then holds its key for one read too
 //! long. In the other order neither statement would show it, and the next message would overtake it. A row cannot die in
-//! between: only the owner of its lane writes that, and it reads no queue while an outcome of it is unwritten.
+//! between: only the owner of its lane writes that, and [`poll`] writes it first.
 
 use foldhash::HashMap;
 use queuebox_core::{
     Fault,
     message::Position,
     ports::{
-        Store,
-        outbox::{DeadOfKey, FoundRow, KeyQueue},
+        Fence, Store,
+        outbox::{DeadOfKey, FoundRow, KeyQueue, Outcome, Polled, Read, Settle},
     },
 };
 
 use super::routing::Routes;
 
+/// A poll of the store, with the dead letters of its queues.
+pub async fn poll(store: &dyn Store, fence: &Fence, settles: &[Settle], read: &Read) -> Result<Polled, Fault> {
+    // The router may dead-letter a row of a queue that is being read. One statement would show it neither as pending nor as dead.
+    let writes_first = !read.queues.is_empty() && settles.iter().any(|it| matches!(it.outcome, Outcome::Dead { .. }));
+    let (mut lost, settles) =
+        if writes_first { (store.poll(fence, settles, None).await?.lost, &[][..]) } else { (Vec::new(), settles) };
+    let dead_letters = dead_letters(store, read.queues.iter().map(|queue| &*queue.key).collect()).await?;
+    let mut polled = store.poll(fence, settles, Some(read)).await?;
+    polled.lost.append(&mut lost);
+    Ok(Polled { dead_letters, ..polled })
+}
+
 /// Asks for each of `keys` once, and not at all if there is none.
-pub async fn dead_letters(store: &dyn Store, mut keys: Vec<&str>) -> Result<Vec<DeadOfKey>, Fault> {
+async fn dead_letters(store: &dyn Store, mut keys: Vec<&str>) -> Result<Vec<DeadOfKey>, Fault> {
     keys.sort_unstable();
     keys.dedup();
     if keys.is_empty() { Ok(Vec::new()) } else { store.first_dead_letters(&keys).await }

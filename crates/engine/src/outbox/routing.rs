@@ -66,15 +66,25 @@ impl Routes {
         }
     }
 
-    /// The destinations with `HoldKey` to which a replay would send a dead letter. None if a condition is still to decide that.
-    pub fn holding(&mut self, topic: &str, to: Option<&str>, is_child: bool) -> impl Iterator<Item = &str> + use<'_> {
+    /// The destinations with `HoldKey` to which a replay would send a dead letter. If a condition is still to decide that,
+    /// those to which it could.
+    pub fn holding<'a>(
+        &'a mut self,
+        topic: &'a str,
+        to: Option<&'a str>,
+        is_child: bool,
+    ) -> impl Iterator<Item = &'a str> {
         let way = self.way(topic, to, is_child);
         let RelayConfig { destinations, routes, .. } = &*self.config;
         destinations.iter().enumerate().filter_map(move |(index, (name, config))| {
             let goes_there = match way {
                 Way::One { destination, .. } => destination == index,
                 Way::Several { route } => names(&routes[route], name),
-                Way::Undecided | Way::Dropped | Way::Nowhere => false,
+                Way::Undecided => {
+                    to.is_none_or(|to| to == name)
+                        && candidates(routes, topic, None).any(|(_, route)| names(route, name))
+                }
+                Way::Dropped | Way::Nowhere => false,
             };
             (goes_there && config.on_dead_letter == OnDeadLetter::HoldKey).then_some(name.as_str())
         })

@@ -89,14 +89,7 @@ impl Dispatcher {
                 Request::Route(rows) => store.route(&fence, rows).await.map(lost),
                 Request::Poll(settles, Some(read)) if holds_keys => {
                     let _timer = poll_time.start_timer();
-                    let keys = read.queues.iter().map(|queue| &*queue.key).collect();
-                    match holds::dead_letters(&*store, keys).await {
-                        Ok(dead_letters) => {
-                            let polled = store.poll(&fence, settles, Some(read)).await;
-                            polled.map(|polled| Polled { dead_letters, ..polled })
-                        }
-                        Err(fault) => Err(fault),
-                    }
+                    holds::poll(&*store, &fence, settles, read).await
                 }
                 Request::Poll(settles, read) => {
                     let _timer = poll_time.start_timer();
