@@ -111,6 +111,22 @@ async fn the_command_line_sends_bytes_and_tombstones(kind: Kind) {
 on_every_database!(the_command_line_sends_bytes_and_tombstones);
 
 #[tokio::test]
+async fn a_column_that_is_added_under_a_running_worker_is_read() {
+    let world = World::on(Kind::Postgres).await;
+    world.migrate().await;
+    world.db.execute("ALTER TABLE outbox DROP COLUMN payload_bytes").await;
+    world.start().await;
+    world.db.insert(OutboxRow::new("order", 0).key("k").payload("null")).await;
+    world.db.wait_states("outbox", &[("sent", 1)]).await;
+
+    world.db.execute("ALTER TABLE outbox ADD payload_bytes bytea").await;
+    world.db.insert(row(&world, "order", ORDER, Some(PROTOBUF))).await;
+    let requests = world.receiver.wait_for(2, PATIENCE).await;
+    assert_eq!(requests.iter().map(|it| &it.body[..]).collect::<Vec<_>>(), [b"null", ORDER]);
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn what_needs_json_makes_a_dead_letter_that_can_be_shown_and_replayed() {
     let world = World::on(Kind::Sqlite).await;
     let url = world.receiver.url_for("/");

@@ -116,8 +116,7 @@ pub(super) async fn try_open(
 /// Pause between two looks whether pending migrations have run.
 const MIGRATION_PAUSE: Duration = Duration::from_secs(5);
 
-/// The owner of the tables may migrate them while workers run. These must then read the new columns, or they would send
-/// the `null` that stands beside a binary payload.
+/// The owner of the tables may migrate them while workers run. These then use the new columns without a restart.
 async fn notice_migration(store: Weak<dyn Store>) {
     let mut checks = 0;
     // Twice: a statement that was being rendered during the first check may have been kept.

@@ -9,6 +9,7 @@ pub mod condition;
 pub mod copies;
 pub mod dispatcher;
 pub(crate) mod holds;
+mod late_columns;
 mod publish;
 pub(crate) mod routing;
 mod scheduler;

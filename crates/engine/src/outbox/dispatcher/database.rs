@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{Dispatcher, Report};
 use crate::outbox::{
-    holds,
+    holds, late_columns,
     scheduler::{Look, Request, Statement},
 };
 
@@ -87,13 +87,13 @@ impl Dispatcher {
                     claimed.map(|claimed| lost(ids.filter(|id| !claimed.contains(id)).collect()))
                 }
                 Request::Route(rows) => store.route(&fence, rows).await.map(lost),
-                Request::Poll(settles, Some(read)) if holds_keys => {
-                    let _timer = poll_time.start_timer();
-                    holds::poll(&*store, &fence, settles, read).await
-                }
                 Request::Poll(settles, read) => {
                     let _timer = poll_time.start_timer();
-                    store.poll(&fence, settles, read.as_ref()).await
+                    match read {
+                        Some(read) if holds_keys => holds::poll(&*store, &fence, settles, read).await,
+                        Some(read) => late_columns::poll(&*store, &fence, settles, read).await,
+                        None => store.poll(&fence, settles, None).await,
+                    }
                 }
             };
             Response::Statement(Box::new(statement), result)
