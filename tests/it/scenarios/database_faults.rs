@@ -312,7 +312,8 @@ mod a_full_disk_is_survived {
         let disk = Disk::new();
         let server = testkit::private_postgres_on(&disk, "base").await;
         let mut scene = Scene::on(&server).await;
-        // More to settle than the server has set pages aside for.
+        // More to settle than the server has set pages aside for, however long it takes to fill the disk.
+        scene.world.receiver.answer_always(Answer::ok().after(Duration::from_secs(2)));
         scene.ids.extend(scene.world.db.insert_all((HALF..HALF * 5).map(row)).await);
         // A reader keeps an old snapshot open, so no settled row makes room for another one.
         let mut reader = scene.world.db.begin().await;
@@ -326,6 +327,7 @@ mod a_full_disk_is_survived {
             }
         };
         assert_eq!(refused.as_database_error().and_then(|error| error.code()).as_deref(), Some("53100"), "{refused}");
+        scene.world.receiver.answer_always(Answer::ok());
         scene.says(503, &["No space left on device"]).await;
         disk.make_room();
         reader.commit().await;
