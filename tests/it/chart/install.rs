@@ -87,7 +87,8 @@ async fn install_twice_uninstall_and_again() {
     let deployments = server.api("GET", "/apis/apps/v1/namespaces/queuebox/deployments", None).await;
     assert_eq!(deployments["items"], json!([]));
     server.api("GET", "/apis/queuebox.io/v1alpha1/namespaces/default/relays/shop", None).await;
-    server.api("GET", &format!("{CRDS}/relays.queuebox.io"), None).await;
+    let crd = server.api("GET", &format!("{CRDS}/relays.queuebox.io"), None).await;
+    assert_eq!(crd["metadata"]["annotations"]["argocd.argoproj.io/sync-options"], "Prune=false,Delete=false");
     // The same release takes up what stayed.
     install(&server, &chart(), "qb", "queuebox", &[]).unwrap();
     server.api("GET", "/apis/queuebox.io/v1alpha1/namespaces/default/relays/shop", None).await;

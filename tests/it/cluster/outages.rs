@@ -76,6 +76,23 @@ async fn a_password_that_changes_under_running_workers_is_named() {
     team.finish(prober, IN_FLIGHT_MAX).await;
 }
 
+#[tokio::test]
+async fn a_worker_behind_a_sidecar_reports_its_dead_letters() {
+    let team = Team::new("a sidecar in first place").await;
+    team.start(json!({"replicas": 1})).await;
+    // As the webhook of a service mesh does it.
+    let restricted = json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
+    let proxy = json!({"name": "proxy", "image": "local/pause:1", "securityContext": restricted});
+    let patch = json!([{"op": "add", "path": "/spec/template/spec/containers/0", "value": proxy}]).to_string();
+    team.node.kubectl(&["patch", "deployment/shop-relay", "-n", &team.namespace, "--type=json", "-p", &patch]).await;
+    team.workers(1).await;
+    assert_eq!(team.pods().await[0]["spec"]["containers"][0]["name"], "proxy");
+
+    team.db.execute("INSERT INTO outbox (topic, payload, headers) VALUES ('order', '{}', '7')").await;
+    team.node.wait_object(&team.namespace, "relay/shop", |relay| relay["status"]["dead"] == 1).await;
+    team.leave().await;
+}
+
 /// A worker as the operator of another cluster runs it, on the same manifests.
 struct OtherCluster {
     folder: tempfile::TempDir,

@@ -36,5 +36,9 @@ async fn a_worker_out_of_memory_is_in_the_status_and_in_an_event() {
         events.find(|it| it["regarding"]["name"] == name && it["type"] == "Warning" && it["note"] == status["summary"])
     })
     .await;
+    eventually("the operator's page counts it", PATIENCE, || async {
+        operator.page().await.contains("1 Relay with a problem").then_some(())
+    })
+    .await;
     operator.stop().await;
 }

@@ -220,6 +220,11 @@ impl Operator {
         (status, answer.json().await.unwrap_or(Value::Null))
     }
 
+    /// The page of all Relays.
+    pub async fn page(&self) -> String {
+        self.request("/").await.unwrap().text().await.unwrap()
+    }
+
     /// As on SIGTERM.
     pub async fn stop(self) {
         self.stop.cancel();
