@@ -110,7 +110,11 @@ impl Db {
                 let server = testkit::sqlserver().await;
                 let name = server.fresh_database_name().await;
                 // As the guide says.
-                server.sql("master", &format!("ALTER DATABASE {name} SET READ_COMMITTED_SNAPSHOT ON")).await;
+                let set = format!(
+                    "IF EXISTS (SELECT 1 FROM sys.databases WHERE name = N'{name}' AND is_read_committed_snapshot_on = 0)
+                     EXEC ('ALTER DATABASE {name} SET READ_COMMITTED_SNAPSHOT ON')"
+                );
+                server.sql("master", &set).await;
                 Db::sqlserver(server.url_of(&name)).await
             }
             Kind::Sqlite => Db::sqlite(&folder.join("queuebox.db")).await,
