@@ -50,6 +50,8 @@ jobs:
           version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$version" --profile minimal
           cargo "+$version" check --workspace --all-targets --locked
+          # The whole workspace turns on the feature aws.
+          cargo "+$version" check -p queuebox --locked
 
   rustdoc:
     runs-on: ubuntu-24.04
