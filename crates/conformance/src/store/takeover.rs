@@ -47,7 +47,7 @@ pub async fn is_taken_over<H: StoreHarness>(w: &World<H>, case: Case<'_>) {
     assert!(refusal.detail.contains("queuebox takeover"), "{refusal}");
     w.h.execute(&script(w, case.order_by).await.unwrap()).await;
     let notes = w.store.check().await.unwrap().notes;
-    assert!(notes.iter().all(|note| note.contains("collation") || note.contains("COLLATE NOCASE")), "{notes:?}");
+    assert!(notes.iter().all(|note| note.contains("collation") || note.contains("COLLATE ")), "{notes:?}");
     assert_eq!(script(w, case.order_by).await.unwrap(), "", "a second time there is nothing to do");
     let findings = w.store.examine().await.unwrap();
     assert!(

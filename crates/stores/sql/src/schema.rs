@@ -25,6 +25,9 @@ const UNIQUES: [(&str, &str, &[&str]); 3] = [
     ("inbox", "uq_inbox_source_idempotency", &["source", "idempotency_key"]),
 ];
 
+/// Behind the place of a table that was not found, where the server hides tables from a user without rights.
+pub const OR_HIDDEN: &str = " (or this user has no rights on it: see \"queuebox migrate --print-grants\")";
+
 /// What workers run with, but users should know of, and what fixes it.
 pub type Note = (String, Option<String>);
 

@@ -71,6 +71,7 @@ impl SqlServerStore {
             }
         };
         findings.extend(findings::tables(self.notes(&look, version, &server)));
+        findings.push(ok("plans", "not checked: on SQL Server, only the names of the indexes are compared"));
         let rights = self.examine_rights(&user).await?;
         if rights.level == "ok" {
             findings.push(self.examine_states().await?);

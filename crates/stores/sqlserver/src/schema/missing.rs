@@ -4,6 +4,7 @@ use queuebox_sql::{
     Migration,
     columns::ATTRIBUTES,
     definitions::{definition, one_line, with_placeholders},
+    schema::OR_HIDDEN,
 };
 
 use super::{CATALOG, look::Look};
@@ -13,13 +14,22 @@ use crate::{SqlServerStore, error::Error};
 const SEQUENCE: &str =
     "IF OBJECT_ID(N'{sequence}') IS NULL CREATE SEQUENCE {sequence} AS BIGINT START WITH 1 INCREMENT BY 1";
 
+/// Without the `IF` that lets a migration run twice: these statements are only for what is known to be missing.
+fn unconditional(sql: String) -> String {
+    let start = ["ALTER TABLE ", "CREATE INDEX "].into_iter().find_map(|words| sql.find(words));
+    match start {
+        Some(start) if sql.starts_with("IF ") => sql[start..].to_owned(),
+        _ => sql,
+    }
+}
+
 impl SqlServerStore {
     /// Version of the tables; an error where this release cannot work on them.
     pub(crate) async fn verify(&self, look: &Look) -> Result<u32, Error> {
         self.refuse_foreign(look)?;
         let version = look.version(&self.names, &CATALOG, self.read_history(look).await?.as_deref())?;
         look.demand_version(&self.names, version, CATALOG.base())?;
-        let place = format!("schema {:?}", self.names.schema().unwrap_or("dbo"));
+        let place = format!("schema {:?}{OR_HIDDEN}", self.names.schema().unwrap_or("dbo"));
         look.demand_tables(&self.names, &place)?;
         let statements: Vec<String> = self.missing(look)?.iter().map(|sql| self.templates.render(sql)).collect();
         look.demand_complete(&self.names, &place, &statements)?;
@@ -72,13 +82,22 @@ impl SqlServerStore {
         sequence.into_iter().chain(files.flat_map(|file| self.statements_of(file, table))).collect()
     }
 
-    /// The statements of a file that are about a table, without the lines that depend on the server.
-    pub(super) fn statements_of(&self, file: &Migration, table: &str) -> Vec<String> {
+    /// The indexes of the newest schema that a table (`{outbox}`, …) lacks, each with its name and statement.
+    pub(super) fn absent_indexes(&self, look: &Look, table: &str) -> Vec<(String, String)> {
+        let absent = |sql: String| {
+            let name = sql.strip_prefix("CREATE INDEX ")?.split(' ').next()?.to_owned();
+            (!look.has_index(&name)).then_some((name, sql))
+        };
+        self.creation(table).into_iter().filter_map(absent).collect()
+    }
+
+    /// The statements of a file that are about a table, without their conditions and the lines that depend on the server.
+    fn statements_of(&self, file: &Migration, table: &str) -> Vec<String> {
         let is_about = |sql: &String| {
             [format!("TABLE {table} "), format!(" ON {table} (")].iter().any(|text| sql.contains(text.as_str()))
         };
         let text = file.sql.lines().filter(|line| !line.contains("--if ")).collect::<Vec<_>>().join("\n");
-        let statements = Migration::statements(&text).into_iter().map(|(_, sql)| one_line(sql));
+        let statements = Migration::statements(&text).into_iter().map(|(_, sql)| unconditional(one_line(sql)));
         statements.filter(is_about).map(|sql| self.with_own_constraints(&with_placeholders(&sql, table))).collect()
     }
 

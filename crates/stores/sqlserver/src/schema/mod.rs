@@ -25,14 +25,6 @@ const fn step(version: u32, name: &'static str, sql: &'static str) -> Migration 
     Migration { version, name, sql, min_reader: 11 }
 }
 
-/// Makes [`DEAD_INDEX`].
-const DEAD_LETTERS: Migration = Migration {
-    version: 15,
-    name: "dead_letter_index",
-    sql: include_str!("../../migrations/0015_dead_letter_index.sql"),
-    min_reader: 14,
-};
-
 /// The migrations of SQL Server. Those up to version 11 belong to the original QueueBox.
 pub static CATALOG: Catalog = Catalog {
     fresh: step(14, "create", include_str!("../../migrations/0014_create.sql")),
@@ -40,7 +32,12 @@ pub static CATALOG: Catalog = Catalog {
         step(12, "fan_out_crashes_trace_topic", include_str!("../../migrations/0012_fan_out_crashes_trace_topic.sql")),
         step(13, "indexes", include_str!("../../migrations/0013_indexes.sql")),
         step(14, "workers_and_lanes", include_str!("../../migrations/0014_workers_and_lanes.sql")),
-        DEAD_LETTERS,
+        Migration {
+            version: 15,
+            name: "dead_letter_index",
+            sql: include_str!("../../migrations/0015_dead_letter_index.sql"),
+            min_reader: 14,
+        },
         Migration {
             version: 16,
             name: "bytes_and_attempts",
@@ -51,36 +48,28 @@ pub static CATALOG: Catalog = Catalog {
     earlier_checksums: &[],
 };
 
-/// Indexes that statements name, with their tables.
-const INDEXES: [(&str, &str); 7] = [
-    ("idx_outbox_pending", "outbox"),
-    ("idx_outbox_key", "outbox"),
-    ("idx_outbox_later", "outbox"),
-    ("idx_outbox_processing", "outbox"),
-    ("idx_outbox_state_updated", "outbox"),
-    ("idx_inbox_push_pending", "inbox"),
-    ("idx_inbox_state_created", "inbox"),
+/// Indexes that statements name.
+const HINTED_INDEXES: [&str; 7] = [
+    "idx_outbox_pending",
+    "idx_outbox_key",
+    "idx_outbox_later",
+    "idx_outbox_processing",
+    "idx_outbox_state_updated",
+    "idx_inbox_push_pending",
+    "idx_inbox_state_created",
 ];
 
-/// No statement names it, because workers also run on tables of version 14.
-const DEAD_INDEX: (&str, &str) = ("idx_outbox_dead_created", "outbox");
+/// Dead letters by age, since version 15.
+const DEAD_INDEX: &str = "idx_outbox_dead_created";
 
 /// Dead letters by key, since version 16.
-const DEAD_KEY_INDEX: (&str, &str) = ("idx_outbox_dead_key", "outbox");
+const DEAD_KEY_INDEX: &str = "idx_outbox_dead_key";
 
 impl Look {
-    /// Babelfish puts the name of the table and a hash behind that of an index.
+    /// Babelfish puts the name of the table and a hash of 32 digits behind that of an index.
     fn has_index(&self, name: &str) -> bool {
-        let other = INDEXES
-            .iter()
-            .chain([&DEAD_INDEX, &DEAD_KEY_INDEX])
-            .find(|(index, _)| *index == name)
-            .map(|(index, table)| format!("{index}{table}"));
-        self.indexes.iter().any(|found| found == name || other.as_ref().is_some_and(|other| found.starts_with(other)))
-    }
-
-    fn missing_indexes(&self) -> Vec<&'static str> {
-        INDEXES.into_iter().map(|(index, _)| index).filter(|index| !self.has_index(index)).collect()
+        let mut rests = self.indexes.iter().filter_map(|found| found.strip_prefix(name));
+        rests.any(|rest| rest.is_empty() || (rest.len() > 32 && !rest.starts_with('_')))
     }
 }
 
@@ -117,26 +106,21 @@ impl SqlServerStore {
                 Some("change these columns to COLLATE Latin1_General_100_BIN2; indexes and constraints on them are dropped before".to_owned()),
             ));
         }
-        let missing = look.missing_indexes();
+        let pending = CATALOG.pending_note(version, &self.names);
+        let mut absent = [self.absent_indexes(look, "{outbox}"), self.absent_indexes(look, "{inbox}")].concat();
+        // A pending migration builds these.
+        absent.retain(|(name, _)| pending.is_none() || ![DEAD_INDEX, DEAD_KEY_INDEX].contains(&name.as_str()));
+        let (missing, statements): (Vec<String>, Vec<String>) = absent.into_iter().unzip();
         if !missing.is_empty() {
-            let mut statements = [self.creation("{outbox}"), self.creation("{inbox}")].concat();
-            statements.retain(|sql| missing.iter().any(|index| sql.starts_with(&format!("CREATE INDEX {index} "))));
             notes.push((
                 format!("these indexes are missing, so a large table is slow: {}", missing.join(", ")),
                 Some(format!("create them with:\n{}", self.script(&statements))),
             ));
         }
-        let pending = CATALOG.pending_note(version, &self.names);
-        let create = |statements: Vec<String>| Some(format!("create it with:\n{}", self.script(&statements)));
-        if pending.is_none() && !look.has_index(DEAD_INDEX.0) {
-            let note =
-                format!("many dead letters are listed and replayed slowly: the index {} is missing", DEAD_INDEX.0);
-            notes.push((note, create(self.statements_of(&DEAD_LETTERS, "{outbox}"))));
-        }
         if !look.has("pause") {
             let note =
                 "destinations cannot be paused: the table queuebox_pause is missing, or this user has no rights on it";
-            notes.push((note.to_owned(), create(self.creation("{pause}"))));
+            notes.push((note.to_owned(), Some(format!("create it with:\n{}", self.script(&self.creation("{pause}"))))));
         }
         if self.has_identity(look) {
             notes.push((
@@ -167,8 +151,8 @@ impl SqlServerStore {
                 .into_iter()
                 .find(|name| key.is_some_and(|key| key.type_name.eq_ignore_ascii_case(name))),
             row_id_type: row_id.map(|(_, column)| column.type_name.to_ascii_lowercase()),
-            has_indexes: look.missing_indexes().is_empty(),
-            has_dead_key_index: look.has_index(DEAD_KEY_INDEX.0),
+            has_indexes: HINTED_INDEXES.into_iter().all(|index| look.has_index(index)),
+            has_dead_key_index: look.has_index(DEAD_KEY_INDEX),
             has_identity: self.has_identity(&look),
             has_inbox_updated_at: updated_at.is_some_and(|column| column.type_name.starts_with("datetime")),
             forwarded_attempts: self.config.forwarded_attempts.value(attempts.is_some_and(|column| column.has_default)),

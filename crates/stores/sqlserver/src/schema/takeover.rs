@@ -20,12 +20,7 @@ impl SqlServerStore {
         let refuse = |detail| Error::Misconfigured { code: "takeover", detail };
         takeover::demand_message(&self.names, look.has("outbox"), has).map_err(refuse)?;
         let missing = self.missing(&look)?;
-        let is_missing = |sql: &String| {
-            sql.strip_prefix("CREATE INDEX ")
-                .and_then(|rest| rest.split(' ').next())
-                .is_some_and(|name| !look.has_index(name))
-        };
-        let indexes: Vec<String> = self.creation("{outbox}").into_iter().filter(is_missing).collect();
+        let indexes: Vec<String> = self.absent_indexes(&look, "{outbox}").into_iter().map(|(_, sql)| sql).collect();
         let render = |templates: Vec<String>| templates.into_iter().map(|sql| deferred(self.templates.render(&sql)));
         let mut script = Script::default();
         if takeover::is_in_use(has) {
@@ -50,9 +45,11 @@ impl SqlServerStore {
         script.section("The columns that QueueBox needs, and its other tables.", render(missing));
         if !has("sequence") {
             let by: String = order.iter().map(|name| format!("[{name}], ")).collect();
+            // Each row got a number of its own with the column, so the join finds one place for it.
             let numbering = format!(
-                "WITH n AS (SELECT {{o.sequence}} AS stored, ROW_NUMBER() OVER (ORDER BY {by}{{o.sequence}}) AS place FROM {{outbox}}) \
-                 UPDATE n SET stored = place WHERE stored <> place"
+                "UPDATE o SET {{o.sequence}} = n.place FROM {{outbox}} o JOIN (SELECT {{o.sequence}} AS stored, \
+                 ROW_NUMBER() OVER (ORDER BY {by}{{o.sequence}}) AS place FROM {{outbox}}) n \
+                 ON n.stored = o.{{o.sequence}} WHERE n.stored <> n.place"
             );
             script.numbering(&order, render(vec![numbering]));
         }

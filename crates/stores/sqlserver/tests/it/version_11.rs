@@ -10,7 +10,7 @@ use queuebox_core::{
 use crate::harness::{SqlServerHarness, received};
 
 /// Types, defaults and indexes as the original program made them.
-const TABLES: [&str; 8] = [
+const TABLES: [&str; 10] = [
     "CREATE SEQUENCE outbox_sequence_seq AS BIGINT START WITH 1 INCREMENT BY 1",
     "CREATE TABLE outbox (
         id UNIQUEIDENTIFIER NOT NULL DEFAULT NEWID() PRIMARY KEY, topic NVARCHAR(255) NOT NULL, [key] NVARCHAR(255),
@@ -28,6 +28,8 @@ const TABLES: [&str; 8] = [
         headers NVARCHAR(MAX) NOT NULL DEFAULT '{}', CONSTRAINT uq_inbox_source_idempotency UNIQUE (source, idempotency_key))",
     "CREATE INDEX idx_outbox_state_updated ON outbox (state, updated_at)",
     "CREATE INDEX idx_inbox_state_created ON inbox (state, created_at)",
+    "CREATE INDEX idx_inbox_pull_pending ON inbox (source, scheduled_at, created_at, id) WHERE consumption = 'pull' AND state = 'pending'",
+    "CREATE INDEX idx_inbox_pull_busy ON inbox (source, aggregate_id, lease_expires_at) WHERE consumption = 'pull' AND state = 'processing'",
     "CREATE TABLE flyway_schema_history (installed_rank INT NOT NULL PRIMARY KEY, version NVARCHAR(50), success BIT NOT NULL)",
     "INSERT INTO flyway_schema_history (installed_rank, version, success) VALUES (1, '1', 1), (10, '10', 1), (11, '11', 1)",
     "INSERT INTO outbox (topic, [key], payload) VALUES ('t', 'Old', '1'), ('t', 'old', '2')",

@@ -129,6 +129,9 @@ async fn a_takeover_defers_what_names_new_columns() {
     let parts = ["BEGIN TRANSACTION", "ADD [sequence]", "ORDER BY [created_at], [sequence]", "done = ''y''", "COMMIT"];
     assert!(parts.map(|part| script.find(part).expect(part)).is_sorted(), "{script}");
     assert!(!script.lines().any(|line| line.starts_with("UPDATE") || line.starts_with("WITH")), "{script}");
+    for index in ["idx_outbox_dead_created", "idx_outbox_dead_key"] {
+        assert!(script.contains(&format!("CREATE INDEX {index} ON [dbo].[events]")), "{script}");
+    }
 
     let (_, store) = Database::version_14().with("outbox", "payload", "image").open(renamed);
     let fault = store.check().await.unwrap_err();
@@ -222,6 +225,13 @@ async fn a_missing_index_is_named() {
     let notes = store.check().await.unwrap().notes.join("\n");
     assert!(notes.contains("with:\nCREATE INDEX idx_outbox_key ON [dbo].[outbox] ([key], [sequence])"), "{notes}");
     assert!(!notes.contains("idx_outbox_pending"), "{notes}");
+
+    // Also those that no statement names.
+    for index in ["idx_outbox_parent", "idx_inbox_pull_busy", "idx_outbox_dead_key"] {
+        let (_, store) = Database { lacks_index: index, ..Database::version_14() }.open(renamed);
+        let notes = store.check().await.unwrap().notes.join("\n");
+        assert!(notes.contains(&format!("\nCREATE INDEX {index} ON ")), "{notes}");
+    }
 }
 
 #[tokio::test]
