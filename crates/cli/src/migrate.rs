@@ -3,7 +3,10 @@
 use anyhow::Context;
 use clap::{Args, ValueEnum};
 use queuebox_catalog::{creation_statements, open_store};
-use queuebox_core::ports::schema::{MigrateOptions, Migrated, Purpose};
+use queuebox_core::{
+    Fault,
+    ports::schema::{MigrateOptions, Migrated, Purpose},
+};
 use serde_json::json;
 
 use crate::{
@@ -85,7 +88,13 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     }
     let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
     if let Some(role) = &options.print_grants {
-        store.check().await?;
+        match store.check().await {
+            Err(fault) if may_lack_rights(&fault, store.kind()) => eprintln!(
+                "warning: the user in the manifest can't see QueueBox's tables, so these statements assume that the \
+                 tables exist. Run them, then \"queuebox doctor\"."
+            ),
+            checked => drop(checked?),
+        }
         let (name, purpose) = options.purpose.purpose();
         let role = role.as_deref().unwrap_or(name);
         let statements: Vec<String> = store
@@ -126,6 +135,11 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     }
     outln!("The tables have version {}.", done.to);
     Ok(())
+}
+
+/// The grants are for the user who asks, so it may not have them yet. MySQL and SQL Server then hide the tables.
+fn may_lack_rights(fault: &Fault, database: &str) -> bool {
+    fault.code == "permission" || (fault.code == "schema" && matches!(database, "mysql" | "sqlserver"))
 }
 
 fn print_statements(statements: &[String], output: Output) -> anyhow::Result<()> {

@@ -4,6 +4,7 @@ mod connection_strings;
 mod database_away;
 mod database_passwords;
 mod failover;
+mod grants;
 mod idle_in_transaction;
 mod lagging_replica;
 mod numbers;

@@ -82,6 +82,8 @@ impl MysqlStore {
     pub fn open(config: MysqlConfig) -> Result<Self, Fault> {
         let names = Names::check(&config.names, Quote::Backtick, None).map_err(Error::Names)?;
         let config = Arc::new(config);
+        // Until the check has looked: migrations don't make renamed tables.
+        let has_history = AtomicBool::new(names.renamed().is_empty());
         Ok(Self {
             names,
             db: Db::new(config.clone()),
@@ -89,7 +91,7 @@ impl MysqlStore {
             has_indexes: AtomicBool::new(true),
             has_dead_index: AtomicBool::new(false),
             has_attempts_default: AtomicBool::new(false),
-            has_history: AtomicBool::new(true),
+            has_history,
             is_mariadb: AtomicBool::new(true),
             layout: Mutex::default(),
             statements: Mutex::new(HashMap::new()),

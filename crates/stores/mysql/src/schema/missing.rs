@@ -4,6 +4,7 @@ use queuebox_sql::{
     Migration,
     columns::ATTRIBUTES,
     definitions::{definition, one_line, with_placeholders},
+    schema::OR_HIDDEN,
 };
 
 use super::{CATALOG, INDEXES_15, look::Look};
@@ -16,10 +17,11 @@ impl MysqlStore {
     /// Everything that is missing, in one error, with the statements that add it.
     pub(super) fn demand(&self, look: &Look) -> Result<(), Error> {
         look.demand_types(&self.names)?;
-        look.demand_tables(&self.names, "this database")?;
+        let place = format!("this database{OR_HIDDEN}");
+        look.demand_tables(&self.names, &place)?;
         let statements: Vec<String> =
             self.missing(look).iter().map(|line| self.names.render(line, &self.words()).trim().to_owned()).collect();
-        Ok(look.demand_complete(&self.names, "this database", &statements)?)
+        Ok(look.demand_complete(&self.names, &place, &statements)?)
     }
 
     /// The statements that add what workers cannot run without, as templates.
