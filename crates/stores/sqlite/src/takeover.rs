@@ -2,6 +2,8 @@
 //!
 //! SQLite adds only columns with a constant default, so a trigger gives each new row its id, number and times.
 
+use std::collections::BTreeMap;
+
 use queuebox_core::{
     Fault,
     ports::schema::{Finding, Takeover},
@@ -114,13 +116,17 @@ impl SqliteStore {
     }
 
     /// The indexes of the migrations as templates, by the ends of their names. A file has each name once, so they get that of the table.
-    fn outbox_indexes(&self) -> Vec<(String, String)> {
-        let statements = Migration::statements(CATALOG.fresh.sql).into_iter().map(|(_, sql)| one_line(sql));
+    fn outbox_indexes(&self) -> BTreeMap<String, String> {
+        let files = CATALOG.steps.iter().filter(|file| file.version > CATALOG.base());
+        let files = std::iter::once(&CATALOG.fresh).chain(files);
+        let statements = files.flat_map(|file| Migration::statements(file.sql)).map(|(_, sql)| one_line(sql));
         let index = |sql: String| {
+            let sql = sql.replace("IF NOT EXISTS ", "");
             let rest = sql.strip_prefix("CREATE INDEX idx_outbox_")?;
             let end = rest.split(' ').next()?.to_owned();
             Some((end, format!("CREATE INDEX IF NOT EXISTS idx_{}_{rest}", self.names().outbox())))
         };
+        // Of an index that a later migration builds again, the last form counts.
         statements.filter_map(index).collect()
     }
 
@@ -205,7 +211,7 @@ impl SqliteStore {
         script.numbering(&order, render(vec![numbering]));
         script.section("Ids and times, for old rows and for new ones.", render(vec![fill, trigger]));
         script.marking(self.names(), takeover, |sql| sql);
-        script.section("Indexes.", render(self.outbox_indexes().into_iter().map(|(_, sql)| sql).collect()));
+        script.section("Indexes.", render(self.outbox_indexes().into_values().collect()));
         script.section("The other tables of QueueBox.", missing);
         script.section("", ["COMMIT".to_owned()]);
         let required =

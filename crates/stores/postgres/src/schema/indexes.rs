@@ -43,13 +43,14 @@ pub(crate) const PUSH: Index = Index {
 };
 
 /// Those of the outbox, besides that of its id.
-pub(super) const OF_THE_OUTBOX: [Index; 7] = [
+pub(super) const OF_THE_OUTBOX: [Index; 8] = [
     PENDING,
     KEY,
     LATER,
     PROCESSING,
     outbox("updated_at", Some("dead"), "({o.updated_at}) WHERE {o.state} = 'dead'"),
     outbox("created_at", Some("dead"), "({o.created_at}, {o.id}) WHERE {o.state} = 'dead'"),
+    outbox("key", Some("dead"), "({key} COLLATE \"C\", {o.sequence}) WHERE {o.state} = 'dead'"),
     outbox("parent_id", None, "({o.parent_id}) WHERE {o.parent_id} IS NOT NULL"),
 ];
 

@@ -137,6 +137,10 @@ async fn doctor_names_the_index_that_a_statement_lacks() {
         w.h.execute(finding.fix.unwrap().split_once('\n').unwrap().1).await;
         assert_eq!(plans().await.level, "ok");
 
+        // Dead letters by key, for destinations that hold keys.
+        let rest = script(&w, None).await.unwrap();
+        assert!(rest.contains("COLLATE \"C\", \"sequence\") WHERE \"state\" = 'dead'"), "{rest}");
+
         let rows = "INSERT INTO events (kind, entity, payload) SELECT 't', gen_random_uuid(), '1' FROM generate_series(1, 2000); ANALYZE events";
         w.h.execute(rows).await;
         let store = open(&w.h, &[]);

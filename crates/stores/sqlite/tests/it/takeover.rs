@@ -32,6 +32,9 @@ async fn an_integer_id_and_key_and_a_time_of_another_form() {
     let insert = "INSERT INTO events (topic, entity, payload) VALUES ('t', 7, '3')";
     is_taken_over(&w, Case { key: "7", order_by: None, insert, row_id: Some("4"), fans_out: true }).await;
 
+    let later = "SELECT name FROM sqlite_schema WHERE name IN ('idx_events_dead_created', 'idx_events_dead_key')";
+    assert_eq!(w.h.query(later).await.len(), 2, "the indexes of later migrations");
+
     w.h.execute("DROP INDEX idx_events_key").await;
     let plans = async || w.store.examine().await.unwrap().into_iter().find(|it| it.check == "plans").unwrap();
     let finding = plans().await;
