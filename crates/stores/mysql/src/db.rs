@@ -223,6 +223,10 @@ fn advice(error: &sqlx::Error, target: &Target) -> String {
         None if error.to_string().contains("mysql_cleartext_plugin") => {
             format!("; this login sends the password as it is: set {fields}.tls.mode to VerifyFull or Require")
         }
+        // The driver reports a failed handshake as an error of the connection.
+        None if error.to_string().contains("invalid peer certificate") => {
+            format!("; set {fields}.tls.caFrom to the authority of the server's certificate, which must name this host")
+        }
         None if matches!(error, sqlx::Error::Tls(_)) => format!("; look at {fields}.tls"),
         None => format!("; is it running, and are {fields}.host and port (or urlFrom) right?"),
     }

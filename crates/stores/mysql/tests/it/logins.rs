@@ -63,7 +63,7 @@ async fn ask_for_the_password(listener: &TcpListener) -> Option<Vec<u8>> {
     receive(&mut client).await?;
     let authority = Authority::new();
     let tls = tokio_rustls::TlsAcceptor::from(Arc::new(authority.server_config(&authority.server())));
-    let mut client = tls.accept(client).await.unwrap();
+    let mut client = tls.accept(client).await.ok()?;
     receive(&mut client).await?;
     send(&mut client, 3, b"\xfemysql_clear_password\0").await;
     let password = receive(&mut client).await?;
@@ -82,4 +82,14 @@ async fn a_token_is_sent_only_where_tls_is_required() {
         let fault = checked.unwrap_err();
         assert_eq!(fault.detail.contains("tls.mode"), expected.is_none(), "{fault}");
     }
+}
+
+#[tokio::test]
+async fn a_certificate_of_an_unknown_authority_is_refused_with_its_field() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("mysql://relay:token@{}/shop?sslaccept=strict", listener.local_addr().unwrap());
+    let store = MysqlStore::open(MysqlConfig::from_url(&url).unwrap()).unwrap();
+    let (password, checked) = tokio::join!(ask_for_the_password(&listener), store.check());
+    let fault = checked.unwrap_err();
+    assert!(password.is_none() && fault.detail.contains("mysql.tls.caFrom"), "{fault}");
 }
