@@ -180,7 +180,8 @@ impl Eraser<'_> {
             tried += 1;
         }
         if let Some(id) = kept {
-            let detail = format!("message {id} is still there; look for a trigger or policy, or an id that is no UUID");
+            let detail =
+                format!("message {id} is still there; look for a trigger or policy, or an id that is not a UUID");
             return Err(Fault::misconfigured("not_erased", detail));
         }
         self.written.extend(ids.into_iter().map(|id| (table, id)));

@@ -75,7 +75,7 @@ impl Correction {
         if text.len() > headers::BYTES_MAX {
             return Err("headers: must have at most 1 MiB".to_owned());
         }
-        // Whoever copies the headers that QueueBox shows would send this word instead of a credential.
+        // A user who copies the headers that QueueBox shows would send this word instead of a credential.
         match all.iter().find(|(_, value)| value.as_str().is_some_and(|value| value.contains("[REDACTED]"))) {
             Some((name, _)) => Err(format!("headers: {name:?} contains [REDACTED]; set its real value, or remove it")),
             None => Ok(()),
