@@ -21,7 +21,8 @@ pub fn has_own_id(names: &Names) -> bool {
 
 /// The column of headers with `x-row-id`, whose value `row_id` is a JSON string. A header of that name in the column wins.
 pub fn with_row_id(column: String, row_id: Option<&[u8]>) -> String {
-    let (Some(Ok(row_id)), Ok(own)) = (row_id.map(std::str::from_utf8), headers::parse(&column)) else { return column };
+    let Some(Ok(row_id)) = row_id.map(std::str::from_utf8) else { return column };
+    let Ok(own) = headers::parse(&column) else { return column };
     match column.split_once('{') {
         Some((_, rest)) if !own.is_empty() => format!("{{\"x-row-id\":{row_id},{rest}"),
         _ => format!("{{\"x-row-id\":{row_id}}}"),
