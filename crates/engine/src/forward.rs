@@ -34,6 +34,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+pub use self::direct::DirectForward;
 use self::{
     outbox_row::{Topic, forwarded_headers, topic},
     parked::{PARKED_MAX, Parked},
@@ -48,6 +49,7 @@ use crate::{
     spans::{self, Begin, Span, Step, Tracer},
 };
 
+mod direct;
 mod outbox_row;
 mod parked;
 mod refused;
@@ -80,6 +82,7 @@ pub struct RelayConfig {
 }
 
 /// What the relay works with.
+#[derive(Clone)]
 pub struct RelayParts {
     /// The table.
     pub inbox: Arc<dyn Inbox>,
@@ -97,6 +100,21 @@ pub struct RelayParts {
     pub tracer: Tracer,
     /// Ends the relay behind the batch under way.
     pub stop: CancellationToken,
+}
+
+impl RelayParts {
+    fn span(&self, row: &PushRow, forward: &Forward, began_at_us: Option<i64>) -> Option<Box<dyn Span>> {
+        Some(self.tracer.as_ref()?.begin(Begin {
+            step: Step::Forward,
+            peer: &row.source,
+            kind: "",
+            parent: row.trace_parent.as_deref(),
+            message_id: row.id,
+            topic: Some(&forward.topic),
+            attempt: 0,
+            began_at_us,
+        }))
+    }
 }
 
 /// How the relay is, for health and status.
@@ -411,21 +429,7 @@ impl Relay {
 
     /// Begins the spans of a batch; those of one that fails as a whole end with it.
     fn spans(&self, batch: &[(&PushRow, Forward)]) -> HashMap<Uuid, Box<dyn Span>> {
-        let Some(tracer) = &self.parts.tracer else { return HashMap::new() };
-        let begin = |(row, forward): &(&PushRow, Forward)| {
-            let span = tracer.begin(Begin {
-                step: Step::Forward,
-                peer: &row.source,
-                kind: "",
-                parent: row.trace_parent.as_deref(),
-                message_id: row.id,
-                topic: Some(&forward.topic),
-                attempt: 0,
-                began_at_us: None,
-            });
-            (row.id, span)
-        };
-        batch.iter().map(begin).collect()
+        batch.iter().filter_map(|(row, forward)| Some((row.id, self.parts.span(row, forward, None)?))).collect()
     }
 
     /// A row that the database refuses, alone: later again, and dead in the end. Until then it keeps its place in its aggregate.

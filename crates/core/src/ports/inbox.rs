@@ -41,6 +41,15 @@ pub struct Forwarded {
     pub lost: Vec<Uuid>,
 }
 
+/// What became of a batch that was forwarded while it was stored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AdmittedAndForwarded {
+    /// One for each message, in order.
+    pub answers: Vec<Admitted>,
+    /// The new rows that are `processed` and have their outbox row. Other new push rows are pending.
+    pub forwarded: Vec<Uuid>,
+}
+
 /// Pending rows of one source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourceBacklog {
@@ -78,6 +87,23 @@ pub trait Inbox: Send + Sync + 'static {
     /// Like [`Inbox::admit`], but in one transaction: if the database refuses one message, the fault says so and none is
     /// stored. Duplicates don't keep the others out.
     async fn admit_together(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault>;
+
+    /// Whether [`Inbox::admit_and_forward`] is worth a try.
+    fn forwards_directly(&self) -> bool {
+        false
+    }
+
+    /// Like [`Inbox::admit`], and in the same transaction forwards the new messages whose aggregate has no due pending push row.
+    /// `forwards` names every push message of the batch that is not dead, in order. Each is due at once.
+    ///
+    /// `None`: nothing was written, because the database refused something or would have taken long.
+    async fn admit_and_forward(
+        &self,
+        _batch: &[NewInboxRow],
+        _forwards: &[Forward],
+    ) -> Result<Option<AdmittedAndForwarded>, Fault> {
+        Ok(None)
+    }
 
     /// Runs an insert of no rows. It fails or waits where [`Inbox::admit`] would for any row: without the table or the
     /// right to insert, on a read-only server, behind a lock on the table.

@@ -30,6 +30,7 @@ use tokio::{
 };
 
 use super::storing::Storing;
+use crate::forward::DirectForward;
 
 /// Bounds of the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,11 +114,21 @@ impl Admissions {
     /// Starts the queue in front of `inbox`, on the current runtime. `stored` is notified when push rows were stored that are
     /// due at once.
     pub fn start(inbox: Arc<dyn Inbox>, limits: AdmissionLimits, stored: Arc<Notify>) -> Self {
+        Self::start_with(inbox, limits, stored, None)
+    }
+
+    /// The same, and tries `direct` first for each flush.
+    pub fn start_with(
+        inbox: Arc<dyn Inbox>,
+        limits: AdmissionLimits,
+        stored: Arc<Notify>,
+        direct: Option<Arc<DirectForward>>,
+    ) -> Self {
         // Not bounded by count: the budget of bytes bounds it, and each row has a weight of its own.
         let (queue, requests) = mpsc::unbounded_channel();
         let budget = Arc::new(Semaphore::new(limits.queued_bytes_max.min(Semaphore::MAX_PERMITS)));
         let storing = Storing::default();
-        tokio::spawn(Flusher { inbox: inbox.clone(), limits, stored, storing: storing.clone() }.run(requests));
+        tokio::spawn(Flusher { inbox: inbox.clone(), limits, stored, direct, storing: storing.clone() }.run(requests));
         Self { inbox, queue, budget, limits, storing }
     }
 
@@ -176,6 +187,7 @@ struct Flusher {
     inbox: Arc<dyn Inbox>,
     limits: AdmissionLimits,
     stored: Arc<Notify>,
+    direct: Option<Arc<DirectForward>>,
     storing: Storing,
 }
 
@@ -270,7 +282,16 @@ impl Flusher {
             return self.answered(rows, answers);
         }
         let began = Instant::now();
-        match self.inbox.admit(&rows).await {
+        let direct = match &self.direct {
+            Some(direct) => direct.admit(&rows).await,
+            None => Ok(None),
+        };
+        let admitted = match direct {
+            Ok(Some(answers)) => return with_answers(rows, answers),
+            Ok(None) => self.inbox.admit(&rows).await,
+            Err(fault) => Err(fault),
+        };
+        match admitted {
             Ok(answers) => self.answered(rows, answers),
             // Refused as a whole, and there is no whole: it is this row.
             Err(fault) if rows.len() == 1 && fault.class == Class::Refused => {
@@ -292,7 +313,7 @@ impl Flusher {
         if rows.iter().zip(&answers).any(|(row, answer)| matches!(answer, Admitted::New(_)) && is_due(row)) {
             self.stored.notify_one();
         }
-        rows.into_iter().zip(answers).map(|(row, answer)| Answered { row, answer: for_good(answer) }).collect()
+        with_answers(rows, answers)
     }
 
     /// Finds the rows that the database does not take and stores the others.
@@ -322,6 +343,10 @@ impl Flusher {
         }
         answers
     }
+}
+
+fn with_answers(rows: Vec<NewInboxRow>, answers: Vec<Admitted>) -> Vec<Answered> {
+    rows.into_iter().zip(answers).map(|(row, answer)| Answered { row, answer: for_good(answer) }).collect()
 }
 
 /// A row is refused for good only by what can never change; a trigger, say, may be taken away again.

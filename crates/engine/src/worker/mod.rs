@@ -196,23 +196,23 @@ impl Worker {
         let stop_tasks = CancellationToken::new();
         let observer: Arc<dyn InboxObserver> = metrics.clone();
         let inbox: Arc<dyn queuebox_core::ports::Inbox> = store.clone();
-        let admissions = Admissions::start(inbox.clone(), config.admissions, stored.clone());
 
         let (holding, held) = watch::channel(None);
         let rests_alone = watch::Sender::new(false);
-        let relay = config.forward.map(|forward| {
-            let parts = forward::RelayParts {
-                inbox,
-                holding: held.clone(),
-                stored: stored.clone(),
-                forwarded: wake.clone(),
-                ids: ids.clone(),
-                observer: observer.clone(),
-                tracer: config.tracer.clone(),
-                stop: stop_tasks.clone(),
-            };
-            forward::Relay::new(forward, parts).rest_with(rests_alone.subscribe())
-        });
+        let parts = forward::RelayParts {
+            inbox: inbox.clone(),
+            holding: held.clone(),
+            stored: stored.clone(),
+            forwarded: wake.clone(),
+            ids: ids.clone(),
+            observer: observer.clone(),
+            tracer: config.tracer.clone(),
+            stop: stop_tasks.clone(),
+        };
+        let direct = config.forward.is_some().then(|| forward::DirectForward::new(parts.clone()));
+        let admissions = Admissions::start_with(inbox, config.admissions, stored.clone(), direct);
+        let relay =
+            config.forward.map(|forward| forward::Relay::new(forward, parts).rest_with(rests_alone.subscribe()));
         let in_use = relay.as_ref().map_or_else(|| watch::channel(Default::default()).1, forward::Relay::lanes_in_use);
         let forward = relay.as_ref().map(forward::Relay::health);
 

@@ -16,7 +16,7 @@ use queuebox_core::{
     ports::{
         Admitted, Fence, Inbox, MessageHistory, Scope,
         history::{Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned},
-        inbox::{Forwarded, SourceBacklog, StoredMessage},
+        inbox::{AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
         outbox::PruneRule,
         undelivered::{Undelivered, UndeliveredFilter},
     },
@@ -66,6 +66,8 @@ pub struct FakeInbox {
     /// Held by every forward.
     pub forward_gate: Mutex<Option<Arc<Notify>>>,
     pub waiting_calls: AtomicUsize,
+    /// Calls of `admit_and_forward`.
+    pub direct_calls: AtomicUsize,
     /// A trigger refuses to change inbox rows by themselves.
     pub refuses_updates: AtomicBool,
     /// A trigger sets the rows of this topic back to pending after they were forwarded.
@@ -217,6 +219,32 @@ impl Inbox for FakeInbox {
             });
         }
         Ok(answers)
+    }
+
+    fn forwards_directly(&self) -> bool {
+        true
+    }
+
+    /// Leaves every message with an aggregate pending.
+    async fn admit_and_forward(
+        &self,
+        batch: &[NewInboxRow],
+        forwards: &[Forward],
+    ) -> Result<Option<AdmittedAndForwarded>, Fault> {
+        self.direct_calls.fetch_add(1, Ordering::SeqCst);
+        if forwards.iter().any(|forward| Some(&forward.topic) == lock(&self.refused_topic).as_ref()) {
+            return Ok(None);
+        }
+        let answers = self.admit(batch).await?;
+        let mut forwarded = Vec::new();
+        for stored in lock(&self.rows).iter_mut().filter(|stored| stored.row.aggregate_id.is_none()) {
+            if let Some(forward) = forwards.iter().find(|forward| forward.inbox_id == stored.row.id) {
+                stored.state = State::Processed;
+                lock(&self.outbox).push(forward.clone());
+                forwarded.push(stored.row.id);
+            }
+        }
+        Ok(Some(AdmittedAndForwarded { answers, forwarded }))
     }
 
     async fn stored_message(&self, source: &str, key: &str) -> Result<Option<StoredMessage>, Fault> {

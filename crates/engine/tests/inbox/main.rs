@@ -4,6 +4,7 @@
 mod admissions;
 mod attributes;
 mod bodies;
+mod direct_forward;
 mod fake;
 mod intake;
 mod jsonata_suite;

@@ -169,13 +169,17 @@ impl Db {
             return Ok(rows);
         }
         conn.begin().await?;
-        match conn.rows(sql, args).await {
-            Ok(rows) => conn.commit().await.map(|()| rows),
-            Err(error) => {
-                conn.rollback().await;
-                Err(error)
-            }
-        }
+        conn.last_rows(sql, args).await
+    }
+
+    /// The same, but it fails instead of waiting for a lock or running for long.
+    pub async fn rows_at_once(&self, sql: &Arc<str>, args: Args) -> Result<Vec<PgRow>, Error> {
+        let mut conn = self.conn().await?;
+        conn.link.in_transaction = true;
+        conn.batch(&format!("{BEGIN}; SET LOCAL lock_timeout = '50ms'; SET LOCAL statement_timeout = '1s'")).await?;
+        let rows = conn.last_rows(sql, args).await?;
+        self.keep_warm(conn);
+        Ok(rows)
     }
 
     /// Runs one statement that is planned for its very values, with every kind of scan allowed: lists and other work off the hot
@@ -185,13 +189,7 @@ impl Db {
         if conn.mode == Mode::Direct {
             conn.batch(PLANNED).await?;
         }
-        match conn.rows(sql, args).await {
-            Ok(rows) => conn.commit().await.map(|()| rows),
-            Err(error) => {
-                conn.rollback().await;
-                Err(error)
-            }
-        }
+        conn.last_rows(sql, args).await
     }
 
     /// A transaction, READ COMMITTED.
@@ -265,6 +263,17 @@ impl Conn {
         let query = sqlx::query_with(statement(sql.clone()), args).persistent(persistent);
         let answer = tokio::time::timeout(self.link.timeout, query.fetch_all(self.link.start())).await;
         self.link.record(answer)
+    }
+
+    /// Runs the last statement of a transaction, and ends it.
+    async fn last_rows(&mut self, sql: &Arc<str>, args: Args) -> Result<Vec<PgRow>, Error> {
+        match self.rows(sql, args).await {
+            Ok(rows) => self.commit().await.map(|()| rows),
+            Err(error) => {
+                self.rollback().await;
+                Err(error)
+            }
+        }
     }
 
     /// Runs statements without parameters, as they stand.

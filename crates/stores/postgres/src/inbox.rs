@@ -12,7 +12,7 @@ use queuebox_core::{
     message::{Forward, NewInboxRow, PushRow},
     ports::{
         Admitted, Fence, Inbox,
-        inbox::{Forwarded, SourceBacklog, StoredMessage},
+        inbox::{AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
     },
 };
 use queuebox_sql::{
@@ -23,32 +23,44 @@ use queuebox_sql::{
 /// Rows that the backlog looks at for each row that it may count per source.
 const BACKLOG_FACTOR: i64 = 16;
 
-/// Sorted by the bytes of the key, so that two flushes meet in the same order and cannot deadlock. The receipt is read once; row i
-/// gets i microseconds more, so that rows of one statement keep their order (contract 2.3).
-const ADMIT: &str = r#"
-WITH clock AS MATERIALIZED (SELECT clock_timestamp() AS now), input AS MATERIALIZED (
+const ADMIT: &str = "
+WITH {received}, {store input}
+SELECT id FROM stored";
+
+/// The receipt is read once; row i gets i microseconds more, so that rows of one statement keep their order (contract 2.3).
+pub(crate) const RECEIVED: &str = "clock AS MATERIALIZED (SELECT clock_timestamp() AS now), input AS MATERIALIZED (
     SELECT r.*, clock.now + (r.ord - 1) * interval '1 microsecond' AS receipt
       FROM clock, unnest($1::uuid[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[], $7::text[], $8::text[],
                          $9::text[], $10::text[], $11::text[], $12::bigint[], $13::timestamptz[], $14::text[], $15::bytea[], $16::text[])
            WITH ORDINALITY AS r(id, source, idempotency_key, aggregate_id, event_type, payload, headers, correlation_id,
                                 consumption, topic, trace_parent, delay_us, published_at, error, payload_bytes, content_type, ord)
-), stored AS (
-    INSERT INTO {inbox} ({i.id}, {i.source}, {i.idempotency_key}, {i.aggregate_id}, {i.event_type}, {i.payload}, {i.headers},
+)";
+
+/// Inserts the rows of the argument. Sorted by the bytes of the key, so that two flushes meet in the same order and cannot deadlock.
+pub(crate) const STORE: &str = r#"stored AS (
+    INSERT INTO {inbox} AS i ({i.id}, {i.source}, {i.idempotency_key}, {i.aggregate_id}, {i.event_type}, {i.payload}, {i.headers},
                          {i.correlation_id}, {i.consumption}, {i.state}, {i.last_error}, {i.created_at}, {i.topic},
+                         {i.processed_at}, --if direct
                          {i.payload_bytes}, {i.content_type}, --if i.payload_bytes
                          {i.trace_parent}, {i.scheduled_at})
     SELECT r.id, r.source, r.idempotency_key, r.aggregate_id, r.event_type, r.payload::jsonb, r.headers::jsonb,
-           r.correlation_id, r.consumption, CASE WHEN r.error IS NULL THEN 'pending' ELSE 'dead' END, r.error, r.receipt,
-           r.topic,
+           r.correlation_id, r.consumption,
+           CASE WHEN r.error IS NOT NULL THEN 'dead'
+                WHEN r.is_direct THEN 'processed' --if direct
+                ELSE 'pending' END,
+           r.error, r.receipt, r.topic,
+           CASE WHEN r.is_direct THEN r.receipt END, --if direct
            r.payload_bytes, r.content_type, --if i.payload_bytes
            r.trace_parent,
            least(r.published_at, r.receipt) + r.delay_us * interval '1 microsecond'
-      FROM input r
+      FROM {1} r
      ORDER BY r.source COLLATE "C", r.idempotency_key COLLATE "C", r.ord
         ON CONFLICT ({i.source}, {i.idempotency_key}) DO NOTHING
-    RETURNING {i.id} AS id
-)
-SELECT id FROM stored"#;
+    RETURNING i.{i.id} AS id
+              , i.{i.topic} AS topic, i.{i.payload} AS payload, i.{i.aggregate_id} AS aggregate_id, --if direct
+              i.{i.payload_bytes} AS payload_bytes, i.{i.content_type} AS content_type, --if direct --if i.payload_bytes
+              i.{i.trace_parent} AS trace_parent, i.{i.state} = 'processed' AS is_marked, i.{i.scheduled_at} AS scheduled_at --if direct
+)"#;
 
 const NO_ROWS: &str = "INSERT INTO {inbox} ({i.source}) SELECT NULL WHERE false";
 
@@ -100,7 +112,11 @@ const FORWARD: &str = "
     RETURNING i.{i.id} AS id, f.ord, f.outbox_id, f.topic, f.headers, i.{i.payload} AS payload, i.{i.aggregate_id} AS aggregate_id,
               i.{i.payload_bytes} AS payload_bytes, i.{i.content_type} AS content_type, --if i.payload_bytes
               i.{i.trace_parent} AS trace_parent, i.{i.state} <> 'pending' AS is_marked
-), inserted AS (
+), {outbox_rows $7 | m.ord}
+SELECT NULL::uuid FROM fence UNION ALL SELECT id FROM marked WHERE is_marked";
+
+/// An outbox row for each row of `marked`. Arguments: the parameter with `max_attempts`, and the order of the rows.
+pub(crate) const OUTBOX_ROWS: &str = "inserted AS (
     INSERT INTO {outbox} ({o.id}, {o.topic}, {o.key}, {o.payload}, {o.headers},
                           {o.payload_bytes}, {o.content_type}, --if i.payload_bytes
                       {o.max_attempts}, --if attempts
@@ -110,11 +126,10 @@ const FORWARD: &str = "
            convert_to(m.payload::text, 'UTF8'), --if binary_payload
            m.headers::jsonb,
            m.payload_bytes, m.content_type, --if i.payload_bytes
-           $7::integer, --if attempts
+           {1}::integer, --if attempts
            m.trace_parent
-      FROM marked m WHERE m.is_marked ORDER BY m.ord
-)
-SELECT NULL::uuid FROM fence UNION ALL SELECT id FROM marked WHERE is_marked";
+      FROM marked m WHERE m.is_marked ORDER BY {2}
+)";
 
 const SET_ASIDE: &str = "
 {fence}, moved AS (
@@ -148,6 +163,32 @@ SELECT clock_timestamp(), i.{i.scheduled_at}
  WHERE i.{i.consumption} = 'push' AND i.{i.state} = 'pending' AND ($1::bigint = -1 OR ($1::bigint >> {i.lane}) & 1 = 1)
  ORDER BY i.{i.scheduled_at}, i.{i.created_at}, i.{i.id} LIMIT 1";
 
+/// `$1` to `$16` of [`RECEIVED`]. `None` if a payload is not UTF-8.
+pub(crate) fn received(rows: &[NewInboxRow]) -> Option<Args> {
+    let payloads = rows.iter().map(|row| std::str::from_utf8(payload::json(row)).ok()).collect::<Option<Vec<_>>>()?;
+    let texts = |of: fn(&NewInboxRow) -> &str| rows.iter().map(of).collect::<Vec<_>>();
+    let nullable = |of: fn(&NewInboxRow) -> Option<&str>| rows.iter().map(of).collect::<Vec<_>>();
+    let published = rows.iter().map(|row| row.published_at_us.map(Ticks::from_unix_us)).collect::<Vec<_>>();
+    let args = Args::new()
+        .bind(rows.iter().map(|row| row.id).collect::<Vec<_>>())
+        .bind(texts(|row| &row.source))
+        .bind(texts(|row| &row.idempotency_key))
+        .bind(nullable(|row| row.aggregate_id.as_deref()))
+        .bind(nullable(|row| row.event_type.as_deref()))
+        .bind(payloads)
+        .bind(texts(|row| &row.headers))
+        .bind(nullable(|row| row.correlation_id.as_deref()))
+        .bind(texts(|row| row.consumption.as_str()))
+        .bind(nullable(|row| row.topic.as_deref()))
+        .bind(nullable(|row| row.trace_parent.as_deref()))
+        .bind(rows.iter().map(|row| row.delay_us).collect::<Vec<_>>())
+        .bind(published)
+        .bind(nullable(|row| row.dead.as_deref()))
+        .bind(rows.iter().map(payload::bytes).collect::<Vec<_>>())
+        .bind(nullable(payload::content_type));
+    Some(args)
+}
+
 impl PostgresStore {
     /// The statement that [`Inbox::forward`] runs, for tests of its plan.
     #[doc(hidden)]
@@ -159,35 +200,16 @@ impl PostgresStore {
         if rows.is_empty() {
             return Ok(Vec::new());
         }
-        let Some(payloads) =
-            rows.iter().map(|row| std::str::from_utf8(payload::json(row)).ok()).collect::<Option<Vec<_>>>()
-        else {
-            return self.admit_around_bad_utf8(rows).await;
-        };
-        let texts = |of: fn(&NewInboxRow) -> &str| rows.iter().map(of).collect::<Vec<_>>();
-        let nullable = |of: fn(&NewInboxRow) -> Option<&str>| rows.iter().map(of).collect::<Vec<_>>();
-        let published = rows.iter().map(|row| row.published_at_us.map(Ticks::from_unix_us)).collect::<Vec<_>>();
-        let args = Args::new()
-            .bind(rows.iter().map(|row| row.id).collect::<Vec<_>>())
-            .bind(texts(|row| &row.source))
-            .bind(texts(|row| &row.idempotency_key))
-            .bind(nullable(|row| row.aggregate_id.as_deref()))
-            .bind(nullable(|row| row.event_type.as_deref()))
-            .bind(payloads)
-            .bind(texts(|row| &row.headers))
-            .bind(nullable(|row| row.correlation_id.as_deref()))
-            .bind(texts(|row| row.consumption.as_str()))
-            .bind(nullable(|row| row.topic.as_deref()))
-            .bind(nullable(|row| row.trace_parent.as_deref()))
-            .bind(rows.iter().map(|row| row.delay_us).collect::<Vec<_>>())
-            .bind(published)
-            .bind(nullable(|row| row.dead.as_deref()))
-            .bind(rows.iter().map(payload::bytes).collect::<Vec<_>>())
-            .bind(nullable(payload::content_type));
+        let Some(args) = received(rows) else { return self.admit_around_bad_utf8(rows).await };
         let mut stored = HashSet::with_capacity(rows.len());
         for row in &self.insert_surviving(&self.sql(ADMIT), args).await? {
             stored.insert(RowReader::of(row).next::<Uuid>()?);
         }
+        self.answers(rows, &stored).await
+    }
+
+    /// `stored`: the rows that an insert has returned.
+    pub(crate) async fn answers(&self, rows: &[NewInboxRow], stored: &HashSet<Uuid>) -> Result<Vec<Admitted>, Error> {
         let mut answers: Vec<Admitted> = rows
             .iter()
             .map(|row| if stored.contains(&row.id) { Admitted::New(row.id) } else { Admitted::Duplicate })
@@ -260,6 +282,11 @@ impl PostgresStore {
         Ok(waiting)
     }
 
+    /// `max_attempts` of forwarded rows. `None` = the column is left out.
+    pub(crate) fn forwarded_attempts(&self) -> Option<i32> {
+        self.config.forwarded_attempts.value(self.has_attempts_default.load(Ordering::Relaxed))
+    }
+
     /// Lost rows of a batch that the database took.
     async fn forward_rows(&self, fence: &Fence, batch: &[Forward]) -> Result<Vec<Uuid>, Error> {
         let args = Args::new()
@@ -269,8 +296,7 @@ impl PostgresStore {
             .bind(batch.iter().map(|row| row.outbox_id).collect::<Vec<_>>())
             .bind(batch.iter().map(|row| row.topic.as_str()).collect::<Vec<_>>())
             .bind(batch.iter().map(|row| row.headers.as_str()).collect::<Vec<_>>());
-        let (sql, args) = match self.config.forwarded_attempts.value(self.has_attempts_default.load(Ordering::Relaxed))
-        {
+        let (sql, args) = match self.forwarded_attempts() {
             None => (self.fenced(FORWARD), args),
             Some(attempts) => {
                 let make = || (FORWARD.to_owned(), vec!["locks", "attempts"]);
@@ -317,6 +343,19 @@ impl Inbox for PostgresStore {
     async fn admit_together(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
         self.names.demand_place(batch)?;
         Ok(self.admit_rows(batch).await?)
+    }
+
+    fn forwards_directly(&self) -> bool {
+        true
+    }
+
+    async fn admit_and_forward(
+        &self,
+        batch: &[NewInboxRow],
+        forwards: &[Forward],
+    ) -> Result<Option<AdmittedAndForwarded>, Fault> {
+        self.names.demand_place(batch)?;
+        Ok(self.forward_directly(batch, forwards).await?)
     }
 
     async fn prove_writable(&self) -> Result<(), Fault> {

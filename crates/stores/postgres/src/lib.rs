@@ -10,6 +10,7 @@
 mod applications;
 mod config;
 mod db;
+mod direct_forward;
 mod doctor;
 mod error;
 mod hazards;

@@ -3,6 +3,7 @@
 use queuebox_sql::template::fragment;
 
 use crate::{
+    inbox,
     layout::Layout,
     outbox::{poll, read, settle},
     retention,
@@ -14,8 +15,11 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("condition", settle::CONDITION),
     ("fence", poll::FENCE),
     ("found", read::FOUND),
+    ("outbox_rows", inbox::OUTBOX_ROWS),
     ("pending", read::PENDING),
+    ("received", inbox::RECEIVED),
     ("size", read::SIZE),
+    ("store", inbox::STORE),
     ("whole", read::WHOLE),
     ("with_attempt", queuebox_sql::history::WITH_ATTEMPT),
     ("o.lane", OUTBOX_LANE),

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod applications;
+mod direct_forward;
 mod earlier_14;
 mod harness;
 mod hazards;
