@@ -215,6 +215,7 @@ macro_rules! store_tests {
         $crate::store_tests!(@module queues, $harness;
             a_queue_is_in_order_and_whole
             each_queue_has_its_place_and_its_limit
+            a_queue_reaches_the_sequence_that_was_asked_for
             only_scheduled_rows_are_not_in_their_queue
             a_destination_has_a_queue_of_its_own
             a_queue_begins_at_its_front

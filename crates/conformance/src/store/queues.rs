@@ -67,6 +67,16 @@ pub async fn each_queue_has_its_place_and_its_limit<H: StoreHarness>() {
     assert!(!polled.is_cut && polled.rows.is_empty() && polled.scanned.is_empty() && polled.due.is_empty());
 }
 
+/// A store may end a queue behind [`Read::queues_until`], and never before it.
+pub async fn a_queue_reaches_the_sequence_that_was_asked_for<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let all = w.insert_all((0..4).map(|_| Insert::key("k"))).await;
+    let read = Read { queues_until: Some(w.queue(&fence, "k").await[1].sequence), ..queues(["k"]) };
+    let found = ids(&w.store.poll(&fence, &[], Some(&read)).await.unwrap().queues[0]);
+    assert!(found.len() >= 2 && all.starts_with(&found), "{found:?} of {all:?}");
+}
+
 /// A merely scheduled row joins its queue when it is due; one that waits for its retry, or was recovered, holds it.
 pub async fn only_scheduled_rows_are_not_in_their_queue<H: StoreHarness>() {
     let w = World::<H>::start().await;

@@ -105,6 +105,8 @@ pub struct Read {
     pub queues: Vec<KeyQueue>,
     /// At most this many rows of each.
     pub queue_limit: u32,
+    /// Rows of the queues with a higher `sequence` are of no use to the caller. A store may end each queue before them.
+    pub queues_until: Option<i64>,
     /// Single rows to load: those without a key, and those that the condition of a route needs.
     pub rows: Vec<Uuid>,
     /// Stop after the row that reaches this sum of bytes in payloads and headers; at least one row is returned if there is one.
@@ -313,6 +315,12 @@ pub trait Outbox: Send + Sync + 'static {
     /// `None`: never, since this database writes one statement after the other.
     fn parallel_settles(&self) -> Option<usize> {
         None
+    }
+
+    /// Whether [`route`](Self::route) may run during a [`poll`](Self::poll), as [parallel settles](Self::parallel_settles) do.
+    /// That needs reads that see one snapshot: a queue that is read in steps could show neither a parent nor its child.
+    fn routes_in_parallel(&self) -> bool {
+        false
     }
 
     /// Writes rows `processing` with our token, until the end of the worker's own lease, so that the worker that takes the lane over finds

@@ -4,6 +4,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
+#[derive(Clone)]
 pub struct Trail<T> {
     length: Duration,
     /// Never empty.

@@ -250,6 +250,7 @@ impl Database {
             let seen = tables.seen.get(&*queue.key).filter(|_| self.sabotage == Sabotage::QueueReadFromItsPlace);
             let rows = by_key[&*queue.key].iter().copied().filter(is_free).filter(|row| is_in_queue(row, queue, now));
             let rows = rows.filter(|row| seen.is_none_or(|seen| row.position() > *seen));
+            let rows = rows.filter(|row| read.queues_until.is_none_or(|until| row.sequence <= until));
             let rows: Vec<_> = rows.take(read.queue_limit as usize).map(|row| self.out(row, now)).collect();
             if let Some(last) = rows.last() {
                 tables.seen.insert(queue.key.to_string(), last.position());

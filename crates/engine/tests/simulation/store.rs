@@ -200,6 +200,10 @@ impl Outbox for Line {
     }
 
     /// Worlds with one lane are of a database that writes one statement after the other.
+    fn routes_in_parallel(&self) -> bool {
+        self.database.lane_count > 1
+    }
+
     fn parallel_settles(&self) -> Option<usize> {
         (self.database.lane_count > 1).then_some(2)
     }

@@ -52,6 +52,8 @@ impl Dispatcher {
 
     pub(super) fn call_database(&mut self, may_start: bool, now: Instant) {
         let works = self.pace.failing.is_none();
+        let store = &self.parts.store;
+        let routes_aside = works && store.routes_in_parallel() && store.parallel_settles().is_some();
         let (look, may_write) = self.pace_statement(now);
         let Some(fence) = &self.fence else { return };
         if self.call.is_none() && may_write && (works || look != Look::No) {
@@ -61,7 +63,7 @@ impl Dispatcher {
                 let call = async move { Response::Idle(store.set_idle(&fence, idle).await.map(|()| idle)) };
                 self.call = Some(Box::pin(call));
                 self.pace.idle_written = None;
-            } else if let Some(statement) = self.scheduler.next_statement(may_start, look, now) {
+            } else if let Some(statement) = self.scheduler.next_statement(may_start, look, routes_aside, now) {
                 if scans(&statement) {
                     self.pace.scanning(now);
                 }
@@ -71,7 +73,7 @@ impl Dispatcher {
             }
         }
         if let Some(least) = self.parts.store.parallel_settles().filter(|_| works && self.parallel_call.is_none()) {
-            let statement = self.scheduler.parallel_statement(least);
+            let statement = self.scheduler.parallel_statement(least, routes_aside);
             self.parallel_call = statement.map(|statement| self.execute(fence.clone(), statement));
         }
     }

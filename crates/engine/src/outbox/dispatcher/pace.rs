@@ -1,7 +1,7 @@
 //! When to look for rows: at once while there are more, soon after the last one, at the poll interval when
 //! idle, and with back-off while the database fails.
 //!
-//! Under a steady stream, scans are [`GATHER`] apart. A worker that has been quiet for long and that the database
+//! Under a steady stream, scans are [`STREAM_GATHER`] apart. A worker that has been quiet for long and that the database
 //! notifies *rests*: its polls are [`REST`] apart, and only find what no notification announces.
 
 use std::time::Duration;
@@ -19,6 +19,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(30);
 const BUSY_POLLS: u32 = 16;
 /// How long messages gather to share a statement, which costs the database as much as twenty rows.
 pub const GATHER: Duration = Duration::from_millis(8);
+/// The same for the two statements that find and read the messages of a stream.
+const STREAM_GATHER: Duration = Duration::from_millis(12);
 /// The pause of a resting worker.
 const REST: Duration = Duration::from_secs(2);
 /// The quiet before it rests. A transaction that inserted while the worker was busy sends no notification.
@@ -76,7 +78,7 @@ impl Pace {
 
     /// When the next scan is worth it, if messages keep coming.
     pub fn stream_gathered_at(&self) -> Option<Instant> {
-        (self.busy_polls >= BUSY_POLLS).then(|| self.gathered_at(self.scanned_at))
+        (self.busy_polls >= BUSY_POLLS).then(|| self.scanned_at + STREAM_GATHER.min(self.interval))
     }
 
     pub fn notified(&mut self, now: Instant) {
@@ -207,7 +209,7 @@ mod tests {
         pace.found_rows(now);
         assert_eq!(pace.stream_gathered_at(), None);
         (0..BUSY_POLLS).for_each(|_| pace.found_rows(now));
-        assert_eq!(pace.stream_gathered_at(), Some(now + GATHER));
+        assert_eq!(pace.stream_gathered_at(), Some(now + STREAM_GATHER));
         longest_pause(&mut pace, false);
         assert_eq!(pace.stream_gathered_at(), None);
     }

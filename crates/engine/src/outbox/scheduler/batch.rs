@@ -129,7 +129,11 @@ impl Scheduler {
                 batch.stage = BatchStage::Wanted;
                 self.wanted.push_back(queue.clone());
             }
-            _ => self.remove_batch(queue),
+            Some(batch) => {
+                self.loads[batch.destination].ended += 1;
+                self.remove_batch(queue);
+            }
+            None => {}
         }
     }
 

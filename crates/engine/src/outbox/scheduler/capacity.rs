@@ -1,10 +1,14 @@
 //! How much each destination may hold in memory and have in flight.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
 use super::{QueueId, Scheduler};
+use crate::outbox::trail::Trail;
+
+/// A fast destination holds as many batches as it ends in this time.
+const READ_AHEAD: Duration = Duration::from_millis(150);
 
 /// A limit of a destination that holds for all workers together, so that more workers send no more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +34,10 @@ impl SharedLimit {
 pub struct Load {
     /// Those that are still to be read included.
     pub batches: usize,
+    /// Batches that have ended so far.
+    pub ended: usize,
+    /// The same, [`READ_AHEAD`] ago.
+    ended_before: Option<Trail<usize>>,
     pub bytes: u64,
     pub in_flight: usize,
     /// Outcomes and routings that have changed their rows so far.
@@ -40,6 +48,16 @@ pub struct Load {
     pub ready_to_claim: VecDeque<QueueId>,
     /// The limit that last kept a ready message from starting, and when.
     pub limited: Option<(SharedLimit, Instant)>,
+}
+
+impl Load {
+    pub fn record_progress(&mut self, now: Instant) {
+        self.ended_before.get_or_insert_with(|| Trail::new(self.ended, READ_AHEAD, now)).record(self.ended, now);
+    }
+
+    fn recently_ended(&self) -> usize {
+        self.ended_before.as_ref().map_or(0, |before| self.ended - before.earlier())
+    }
 }
 
 impl Scheduler {
@@ -73,9 +91,11 @@ impl Scheduler {
     }
 
     /// Twice what may be in flight and at least one read, so that a destination never waits for the database.
+    /// Batches of a single message end quickly, so a fast destination needs more of them.
     fn max_batches(&self, destination: usize) -> usize {
         let outbox = &self.config.outbox;
-        (self.max_in_flight(destination) * 2).max(outbox.batch_size.min(512) as usize).min(outbox.bounds.batches)
+        let least = (self.max_in_flight(destination) * 2).max(outbox.batch_size.min(512) as usize);
+        least.max(self.loads[destination].recently_ended()).min(outbox.bounds.batches)
     }
 
     /// Each destination has an equal share of `maxInFlightBytes`, and the router as much for conditions.

@@ -55,6 +55,7 @@ impl Scheduler {
         }
         let per_key = (batch_size - read.rows.len()) / read.queues.len().max(1);
         read.queue_limit = u32::try_from(per_key).unwrap_or(u32::MAX);
+        read.queues_until = self.routes.fans_out.then_some(self.scans.routed_until);
         read.bytes_max = self.bytes_per_read();
         read.payload_max = self.config.outbox.max_payload_bytes;
         (!read.queues.is_empty() || !read.rows.is_empty() || read.scan.is_some()).then_some(read)
@@ -115,6 +116,8 @@ impl Scheduler {
             has_more |= self.fill_batch(QueueId::Single(id), row.into_iter().collect(), is_cut, now);
         }
         has_more |= read.due.is_some_and(|scan| self.due.scanned(scan, &polled.due, polled.next_due_in_us, now));
+        let routed = polled.scanned.iter().chain(&polled.due).filter(|row| row.destination.is_some());
+        self.scans.routed_until = routed.map(|row| row.position.sequence).fold(self.scans.routed_until, i64::max);
         let last = polled.scanned.last().map(|row| row.position);
         for rows in [&mut polled.scanned, &mut polled.due] {
             rows.retain(|row| self.lanes.active.contains(row.lane) && !self.just_ended.contains(&row.position.id));

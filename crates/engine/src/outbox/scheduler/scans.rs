@@ -5,7 +5,8 @@
 //!
 //! Ordinary scans run at full speed and take turns:
 //!
-//! - *Front*: new rows. This position only moves forward.
+//! - *Front*: new rows. This position only moves forward. A short step is repeated by the next one, which finds the
+//!   rows that were just being committed.
 //! - *Catch-up*: from the first row that a closed or full destination skipped, once it has room.
 //! - *Gained*: all rows of lanes that were taken over or given to this worker.
 //!
@@ -37,6 +38,8 @@ const REST_MIN: Duration = Duration::from_millis(2);
 const REST_MAX: Duration = Duration::from_secs(2);
 /// Rows of a shortened scan, at least.
 const SHORT_SCAN: u32 = 256;
+/// Numbers that the front may have passed, if the next scan is to pass them again.
+const OVERLAP_MAX: i64 = 64;
 
 /// A scan that comes again and again, step by step, and rests in between.
 struct Rescan {
@@ -68,10 +71,20 @@ struct Running {
     is_rescan: bool,
     /// The earliest position that a destination or a gained lane was waiting for.
     first_wanted: Position,
+    /// Asked for since it began. It may be too old to show their rows, so it does not pass them.
+    revisits: Vec<Option<Position>>,
+}
+
+fn earliest(one: Option<Position>, other: Option<Position>) -> Option<Position> {
+    one.into_iter().chain(other).min()
 }
 
 pub struct Scans {
     front: Position,
+    /// Where the front was before the last scan, if that found only a few new rows.
+    overlap: Option<Position>,
+    /// The highest `sequence` of a routed row that was found. Queues would only end at the rows behind it.
+    pub routed_until: i64,
     /// The last scan reached the end of the table.
     at_end: bool,
     trail: Trail<Position>,
@@ -94,6 +107,8 @@ impl Scans {
     pub fn new(destinations: usize, now: Instant) -> Self {
         Self {
             front: START,
+            overlap: None,
+            routed_until: i64::MIN,
             at_end: false,
             trail: Trail::new(START, LATE, now),
             catch_up: vec![None; destinations],
@@ -122,7 +137,10 @@ impl Scans {
         // The place just before all rows of this number.
         let before = Position { sequence: row.sequence.saturating_sub(1), id: Uuid::max() };
         let at = &mut self.catch_up[destination];
-        *at = Some(at.map_or(before, |at| at.min(before)));
+        *at = earliest(*at, Some(before));
+        if let Some(running) = &mut self.running {
+            running.revisits[destination] = earliest(running.revisits[destination], Some(before));
+        }
     }
 
     /// A scan has filled a destination, and found its further rows in vain. The next one is only as long as the `room`
@@ -149,7 +167,7 @@ impl Scans {
     /// `wants`: which destinations can take rows; at least one can.
     pub fn next(&mut self, lanes: LaneSet, wants: &[bool], may_rescan: bool, limit: u32, now: Instant) -> Scan {
         let wanted = self.catch_up.iter().zip(wants).filter(|(_, wants)| **wants);
-        let mut places: Vec<_> = wanted.map(|(at, _)| (lanes, at.unwrap_or(self.front))).collect();
+        let mut places: Vec<_> = wanted.map(|(at, _)| (lanes, at.or(self.overlap).unwrap_or(self.front))).collect();
         places.extend(self.gained.map(|(gained, at)| (gained.intersect(lanes), at)));
         places.sort_by_key(|(_, at)| *at);
         places.dedup();
@@ -160,7 +178,14 @@ impl Scans {
         self.length = self.length.saturating_add(self.length / 4);
         let scan = Scan { lanes: scan_lanes, after, limit };
         let (is_for_gained, is_rescan) = (scan_lanes != lanes, rescan.is_some());
-        self.running = Some(Running { scan, began: now, is_for_gained, is_rescan, first_wanted: places[0].1 });
+        self.running = Some(Running {
+            scan,
+            began: now,
+            is_for_gained,
+            is_rescan,
+            first_wanted: places[0].1,
+            revisits: vec![None; wants.len()],
+        });
         scan
     }
 
@@ -181,7 +206,8 @@ impl Scans {
 
     /// Returns whether there is more to find.
     pub fn scanned(&mut self, last: Option<Position>, is_end: bool, now: Instant) -> bool {
-        let Some(Running { scan, began, is_for_gained, is_rescan, first_wanted }) = self.running.take() else {
+        let Some(Running { scan, began, is_for_gained, is_rescan, first_wanted, revisits }) = self.running.take()
+        else {
             return false;
         };
         let last = last.unwrap_or(scan.after);
@@ -207,12 +233,14 @@ impl Scans {
         let rest = ((now - began) * REST).clamp(REST_MIN, REST_MAX);
         self.late.move_on(moved, now + rest, now + rest);
         self.sweep.move_on(moved, now + rest, now + rest.max(SWEEP_EVERY));
-        for at in &mut self.catch_up {
-            *at = at.and_then(moved);
+        for (at, revisit) in self.catch_up.iter_mut().zip(revisits) {
+            *at = earliest(at.and_then(moved), revisit);
         }
         if is_end || last >= self.front {
             self.at_end = is_end;
         }
+        let is_short = is_end && front.sequence.saturating_sub(self.front.sequence) < OVERLAP_MAX;
+        self.overlap = is_short.then_some(self.front);
         self.front = front;
         self.trail.record(front, now);
         self.is_owed = is_rescan && (!is_end || first_wanted < scan.after);
@@ -233,5 +261,43 @@ impl Scans {
     /// Rows were found that an open destination had no capacity for?
     pub fn has_skipped_rows(&self, open: impl Iterator<Item = bool>) -> bool {
         self.catch_up.iter().zip(open).any(|(at, is_open)| is_open && at.is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(sequence: i64) -> Position {
+        Position { sequence, id: Uuid::nil() }
+    }
+
+    /// Begins an ordinary scan. Returns the number behind which it looks.
+    fn begin(scans: &mut Scans) -> i64 {
+        scans.next(LaneSet::first(64), &[true], false, 1_000, Instant::now()).after.sequence
+    }
+
+    /// A whole scan that ends with the last row of the table.
+    fn scan_to(scans: &mut Scans, last: i64) -> i64 {
+        let after = begin(scans);
+        scans.scanned(Some(at(last)), true, Instant::now());
+        after
+    }
+
+    #[test]
+    fn only_a_short_step_of_the_front_is_repeated() {
+        let mut scans = Scans::new(1, Instant::now());
+        let began = [100, 110, 120, 500, 500].map(|last| scan_to(&mut scans, last));
+        assert_eq!(began, [i64::MIN, 100, 100, 110, 500]);
+    }
+
+    #[test]
+    fn a_scan_does_not_pass_a_row_that_was_routed_while_it_ran() {
+        let mut scans = Scans::new(1, Instant::now());
+        scans.revisit(0, at(10));
+        assert_eq!(begin(&mut scans), 9);
+        scans.revisit(0, at(50));
+        scans.scanned(Some(at(900)), true, Instant::now());
+        assert_eq!(begin(&mut scans), 49);
     }
 }

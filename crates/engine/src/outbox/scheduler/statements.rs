@@ -1,7 +1,7 @@
 //! The statements that the scheduler asks of the database, and what follows once their rows are written.
 //!
 //! One statement runs at a time while publishes go on. So outcomes batch by themselves under load, and a lone
-//! one is written at once. Only deliveries may be written by a second statement in parallel.
+//! one is written at once. Only routings and deliveries may be written by a second statement in parallel.
 
 use queuebox_core::{
     Uuid,
@@ -37,8 +37,15 @@ pub struct Statement {
 }
 
 impl Scheduler {
-    /// `may_claim`: the lease is long enough to start something.
-    pub fn next_statement(&mut self, may_claim: bool, look: Look, now: Instant) -> Option<Statement> {
+    /// `may_claim`: the lease is long enough to start something. `routes_aside`: routings are left to the
+    /// [parallel statement](Self::parallel_statement).
+    pub fn next_statement(
+        &mut self,
+        may_claim: bool,
+        look: Look,
+        routes_aside: bool,
+        now: Instant,
+    ) -> Option<Statement> {
         if let Some(ids) = self.next_retry(may_claim, now) {
             return Some(Statement { is_retry: true, ..self.statement(ids, None) });
         }
@@ -46,7 +53,7 @@ impl Scheduler {
         let batch_size = self.config.outbox.batch_size as usize;
         let (ids, read) = if may_claim && !self.unwritten.claims.is_empty() {
             (std::mem::take(&mut self.unwritten.claims), None)
-        } else if !self.unwritten.routings.is_empty() {
+        } else if !routes_aside && !self.unwritten.routings.is_empty() {
             (take(&mut self.unwritten.routings, batch_size), None)
         } else {
             (take(&mut self.unwritten.outcomes, batch_size * 2), self.next_read(look, now))
@@ -54,9 +61,15 @@ impl Scheduler {
         (!ids.is_empty() || read.is_some()).then(|| self.statement(ids, read))
     }
 
-    /// Deliveries to write next to a running statement, if there are at least `least`. Children are left out: with
-    /// `onSent: Delete` the last one deletes its parent, and two statements would each see a child of the other.
-    pub fn parallel_statement(&mut self, least: usize) -> Option<Statement> {
+    /// What to write next to a running statement: routings, or deliveries if there are at least `least`. Those of
+    /// children are left out: with `onSent: Delete` the last one deletes its parent, and two statements would each see
+    /// a child of the other.
+    pub fn parallel_statement(&mut self, least: usize, routes_aside: bool) -> Option<Statement> {
+        if routes_aside && !self.unwritten.routings.is_empty() {
+            let count = self.unwritten.routings.len().min(self.config.outbox.batch_size as usize);
+            let ids = self.unwritten.routings.drain(..count).collect();
+            return Some(self.statement(ids, None));
+        }
         let fits = |at: &Message| matches!(at.stage, Stage::Settle(Outcome::Sent)) && at.row.parent_id.is_none();
         let fits = |id: &Uuid| self.started.get(id).is_some_and(fits);
         let outcomes = &mut self.unwritten.outcomes;

@@ -168,11 +168,12 @@ impl MysqlStore {
         if read.queues.is_empty() || read.queue_limit == 0 {
             return Ok(Vec::new());
         }
-        let fronts = if read.queue_limit <= FRONT_MAX {
+        let mut fronts = if read.queue_limit <= FRONT_MAX {
             self.fronts(&read.queues, read.queue_limit, broken).await?
         } else {
             self.long_fronts(&read.queues, read.queue_limit, broken).await?
         };
+        fronts.retain(|(_, position)| read.queues_until.is_none_or(|until| position.sequence <= until));
         // Before the rows are loaded, or later ones of their keys would overtake them.
         self.add_hyphens(fence, broken).await?;
         let rows: Vec<Value> = fronts.iter().map(|(_, position)| json!([position.sequence, position.id])).collect();

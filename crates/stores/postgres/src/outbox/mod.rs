@@ -78,6 +78,10 @@ impl Outbox for PostgresStore {
         Some(PARALLEL_SETTLES)
     }
 
+    fn routes_in_parallel(&self) -> bool {
+        true
+    }
+
     async fn claim(&self, fence: &Fence, rows: &[(Position, RowVersion)]) -> Result<Vec<Uuid>, Fault> {
         Ok(self.claim_rows(fence, rows).await?)
     }

@@ -44,7 +44,7 @@ const QUEUES: &str = "
         SELECT {found}, {whole}
           FROM {outbox} o
          WHERE {pending $3}
-           AND o.{o.key}::text COLLATE \"C\" >= q.key AND o.{o.key}::text COLLATE \"C\" <= q.key
+           AND o.{o.key}::text COLLATE \"C\" >= q.key AND o.{o.key}::text COLLATE \"C\" <= q.key AND o.{o.sequence} <= $29
            AND (o.{o.attempt} > 0 OR o.{o.crashes} > 0 OR o.{o.scheduled_at} <= greatest(o.{o.created_at}, (SELECT now FROM clock)))
            AND coalesce(hashtext(o.{o.destination}), -2147483648) <= coalesce(hashtext(q.destination), 2147483647)
            AND coalesce(hashtext(o.{o.destination}), 2147483647) >= coalesce(hashtext(q.destination), -2147483648)
@@ -155,7 +155,7 @@ impl Parts {
     }
 }
 
-/// `$16` to `$28`.
+/// `$16` to `$29`.
 pub(super) fn bind(args: Args, read: &Read) -> Args {
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX / 16).min(i64::MAX / 16);
     let scan = read.scan.as_ref();
@@ -174,4 +174,5 @@ pub(super) fn bind(args: Args, read: &Read) -> Args {
         .bind(Ticks(due.scheduled_at))
         .bind(due.id)
         .bind(read.due.map_or(0, |due| i64::from(due.limit)))
+        .bind(read.queues_until.unwrap_or(i64::MAX))
 }
