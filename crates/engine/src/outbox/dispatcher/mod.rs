@@ -206,6 +206,10 @@ impl Dispatcher {
         if !drained.is_empty() {
             let _ = self.parts.reports.send(Report::Drained(drained));
         }
+        // Where a poll takes several statements, as on MySQL, larger reads are slower.
+        if self.parts.store.routes_in_parallel() {
+            self.scheduler.adapt_capacity(now);
+        }
         let may_start = self.may_start(now);
         if may_start {
             self.scheduler.start(now);

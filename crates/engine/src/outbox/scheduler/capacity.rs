@@ -51,7 +51,7 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn record_progress(&mut self, now: Instant) {
+    fn record_progress(&mut self, now: Instant) {
         self.ended_before.get_or_insert_with(|| Trail::new(self.ended, READ_AHEAD, now)).record(self.ended, now);
     }
 
@@ -61,6 +61,11 @@ impl Load {
 }
 
 impl Scheduler {
+    /// Lets the room of each destination follow its speed.
+    pub fn adapt_capacity(&mut self, now: Instant) {
+        self.loads.iter_mut().for_each(|load| load.record_progress(now));
+    }
+
     /// The destination's `maxInFlight` is for the whole Relay. A worker has the share of its lanes, at least 1.
     fn max_in_flight(&self, destination: usize) -> usize {
         let limit = self.destinations[destination].config.max_in_flight as usize;

@@ -25,7 +25,6 @@ impl Scheduler {
     /// Starts as many messages as the destinations take.
     pub fn start(&mut self, now: Instant) {
         for destination in 0..self.destinations.len() {
-            self.loads[destination].record_progress(now);
             if !self.destinations[destination].availability.is_open(now) && self.loads[destination].bytes > 0 {
                 self.read_again_where(|batch| batch.destination == destination && !batch.waiting.is_empty());
             }
