@@ -5,6 +5,7 @@ use std::{
     hash::{Hash, Hasher},
 };
 
+use serde::de::{self, Deserializer as _};
 use serde_json::Value;
 
 use crate::Fault;
@@ -121,6 +122,10 @@ pub fn parse(column: &str) -> Result<Vec<(String, String)>, Fault> {
     if column.is_empty() {
         return Ok(Vec::new());
     }
+    let mut json = serde_json::Deserializer::from_str(column);
+    if let (Ok(headers), Ok(())) = (json.deserialize_map(FewStrings), json.end()) {
+        return Ok(headers);
+    }
     let parsed =
         serde_json::from_str(column).map_err(|error| Fault::refused("headers", format!("{EXPECTED}: {error}")))?;
     let object = match parsed {
@@ -137,6 +142,29 @@ pub fn parse(column: &str) -> Result<Vec<(String, String)>, Fault> {
     Ok(pairs.collect())
 }
 
+/// Reads the usual column without a map in between: a few strings with different names. Fails for any other.
+struct FewStrings;
+
+impl<'de> de::Visitor<'de> for FewStrings {
+    type Value = Vec<(String, String)>;
+
+    fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("a few strings with different names")
+    }
+
+    fn visit_map<A: de::MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        const FEW: usize = 32;
+        let mut headers = Self::Value::new();
+        while let Some((name, value)) = map.next_entry()? {
+            if headers.len() == FEW || headers.iter().any(|(known, _)| *known == name) {
+                return Err(de::Error::invalid_value(de::Unexpected::Map, &self));
+            }
+            headers.push((name, value));
+        }
+        Ok(headers)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -147,6 +175,16 @@ mod tests {
         let expected = [("a", "x"), ("n", "12345678901234567890"), ("b", "true"), ("o", r#"{"k":[1]}"#)];
         assert_eq!(parsed, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
         assert!(parse("[1]").is_err() && parse("nonsense").is_err());
+    }
+
+    #[test]
+    fn a_repeated_name_has_its_last_value_and_nothing_may_follow_the_object() {
+        let expected = [("b", "3"), ("a", "2")].map(|(name, value)| (name.to_owned(), value.to_owned()));
+        assert_eq!(parse(r#"{"b":"1","a":"2","b":"3"}"#).unwrap(), expected);
+        assert_eq!(parse(r#"{"b":"3","a":"2"} "#).unwrap(), expected);
+        assert!(parse(r#"{"a":"1"} x"#).is_err());
+        let many: Vec<String> = (0..100).map(|n| format!(r#""x-{n}":"""#)).collect();
+        assert_eq!(parse(&format!("{{{}}}", many.join(","))).unwrap().len(), 100);
     }
 
     #[test]

@@ -39,7 +39,7 @@ impl Publisher {
         AssertUnwindSafe(self.destination.port.probe()).catch_unwind().await.unwrap_or_else(|_| Err(panicked()))
     }
 
-    pub async fn publish(&self, mut row: OutboxRow, route: usize) -> Result<(), Failure> {
+    pub async fn publish(&self, mut row: Box<OutboxRow>, route: usize) -> Result<(), Failure> {
         let span = self.span(&mut row);
         let attempt = AssertUnwindSafe(self.attempt(row, route)).catch_unwind().await;
         let result = attempt.unwrap_or_else(|_| Err(Failure::Attempt(panicked())));
@@ -63,7 +63,7 @@ impl Publisher {
         Ok(found.map_err(|why| Failure::Dead(DeadCode::Condition, why))?.unwrap_or(last))
     }
 
-    async fn attempt(&self, row: OutboxRow, mut route: usize) -> Result<(), Failure> {
+    async fn attempt(&self, row: Box<OutboxRow>, mut route: usize) -> Result<(), Failure> {
         if self.has_conditions {
             route = Box::pin(self.among_conditions(&row, route)).await?;
         }
@@ -95,10 +95,10 @@ impl Publisher {
         Some(span)
     }
 
-    async fn prepare(&self, row: OutboxRow, route: &Route) -> Result<Delivery, Failure> {
+    async fn prepare(&self, row: Box<OutboxRow>, route: &Route) -> Result<Delivery, Failure> {
         let (id, scheduled_at) = (copies::message_id(row.id, row.parent_id), copies::scheduled_at(&row));
-        let mut format = row.format;
-        let mut payload = match row.payload {
+        let (mut format, payload) = (row.format, row.payload);
+        let mut payload = match payload {
             Payload::Loaded(bytes) => bytes,
             // Only Kafka gives NULL a meaning. Elsewhere it is more likely a mistake than an empty message.
             Payload::Null if self.destination.port.kind() == "kafka" => {

@@ -99,34 +99,36 @@ impl Client {
     }
 
     /// Sends `request` and waits for status and headers of the response. If the receiver closes a kept connection
-    /// first, that is not its failure: the request is sent again once, on a new connection.
+    /// first, that is not its failure: the request is made `again` and sent once more, on a new connection.
     pub(crate) async fn send(
         &self,
         mut request: Request<Full<Bytes>>,
+        again: impl Fn() -> Option<Request<Full<Bytes>>>,
         progress: &Progress,
     ) -> Result<Answer, SendError> {
-        if let Some(proxy) = &self.forwarder {
-            self.address_to(proxy, &mut request)?;
-        }
+        self.address_to_proxy(&mut request)?;
         let mut lost = None;
         while let Some(mut connection) = self.shared.pool.take(self.shared.opener.generation()) {
             if connection.sender.ready().await.is_err() {
                 continue;
             }
-            let copy = request.clone();
-            match exchange(connection, request, progress).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) if progress.was_answered() => return Err(error),
-                Err(error) => lost = Some(error).filter(|_| progress.began()),
-            }
+            let error = match exchange(connection, request, progress).await {
+                Err(error) if !progress.was_answered() => error,
+                answered => return answered,
+            };
+            let Some(copy) = again() else { return Err(error) };
             request = copy;
-            if lost.is_some() {
+            if let Err(unaddressed) = self.address_to_proxy(&mut request) {
+                return Err(if progress.began() { error } else { unaddressed });
+            }
+            if progress.began() {
+                lost = Some(error);
                 break;
             }
         }
         // If no new connection can be opened, the first loss counts: this very message may have crashed the
         // receiver.
-        let opened = self.shared.open(progress).await;
+        let opened = Box::pin(self.shared.open(progress)).await;
         let mut connection = opened.map_err(|error| lost.unwrap_or(error))?;
         if let Err(error) = connection.sender.ready().await {
             return Err(SendError::Lost { reason: chain(&error), began: false });
@@ -134,7 +136,8 @@ impl Client {
         exchange(connection, request, progress).await
     }
 
-    fn address_to(&self, proxy: &proxy::Proxy, request: &mut Request<Full<Bytes>>) -> Result<(), SendError> {
+    fn address_to_proxy(&self, request: &mut Request<Full<Bytes>>) -> Result<(), SendError> {
+        let Some(proxy) = &self.forwarder else { return Ok(()) };
         let target = request.uri().path_and_query().map_or("/", |target| target.as_str());
         let url = Uri::builder().scheme("http").authority(self.host.as_bytes()).path_and_query(target).build();
         *request.uri_mut() = url.map_err(|error| SendError::Lost { reason: error.to_string(), began: false })?;

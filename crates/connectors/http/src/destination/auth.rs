@@ -300,16 +300,17 @@ impl Grant {
         if let Some(header) = self.slot.usable() {
             return Ok(header);
         }
-        self.fetch().await
+        Box::pin(self.fetch()).await
     }
 
     async fn fetch(&self) -> Result<HeaderValue, Fault> {
         // Has its own progress: the phase of the attempt stays "fetching the access token", and no byte of the
         // message was sent.
         let progress = Progress::new();
-        let mut answer = self.client.send(self.request()?, &progress).await.map_err(|error| {
-            Fault::not_connected("token", format!("OAuth2 sign-in failed, {}", classify(&error).detail))
-        })?;
+        let mut answer =
+            self.client.send(self.request()?, || self.request().ok(), &progress).await.map_err(|error| {
+                Fault::not_connected("token", format!("OAuth2 sign-in failed, {}", classify(&error).detail))
+            })?;
         let body = answer::read(&mut answer.body, TOKEN_BYTES_MAX).await;
         let status = answer.head.status;
         let (text, is_whole) = (body.text(), body.is_whole);

@@ -16,6 +16,9 @@ const USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("queuebox/", en
 /// 24,577.
 const HEADERS_MAX: usize = 1_000;
 
+/// The standard headers, the credential and `Content-Length`.
+const ADDED_HEADERS: usize = 6;
+
 /// A header that HTTP does not allow. Contains its name, never its value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
@@ -43,7 +46,7 @@ pub(super) struct Base {
 
 impl Base {
     pub(super) fn new(host: &HeaderValue, configured: &[(String, String)]) -> Result<Self, HeaderError> {
-        let mut headers = HeaderMap::with_capacity(configured.len() + 16);
+        let mut headers = HeaderMap::new();
         headers.insert(header::HOST, host.clone());
         headers.insert(header::USER_AGENT, USER_AGENT);
         headers.insert(header::CONTENT_TYPE, JSON);
@@ -65,7 +68,11 @@ impl Base {
         if delivery.headers.len() > HEADERS_MAX {
             return Err(HeaderError::TooMany(delivery.headers.len()));
         }
-        let mut headers = self.headers.clone();
+        // A clone would have no room, and grow twice.
+        let mut headers = HeaderMap::with_capacity(self.headers.len() + delivery.headers.len() + ADDED_HEADERS);
+        for (name, value) in &self.headers {
+            headers.insert(name, value.clone());
+        }
         if delivery.format != Format::Json {
             match delivery.format.sent_as(self.content_type.as_deref()) {
                 Some(content_type) => headers.insert(header::CONTENT_TYPE, value("Content-Type", content_type)?),

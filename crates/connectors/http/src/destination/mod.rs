@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, Version};
 use http_body_util::Full;
+use hyper::body::Body as _;
 pub use queuebox_core::settings::StatusRule;
 use queuebox_core::{
     Class, Fault,
@@ -166,7 +167,7 @@ impl HttpDestination {
         })
     }
 
-    async fn attempt(&self, endpoint: &Endpoint, delivery: Delivery) -> Result<(), Fault> {
+    async fn attempt(&self, endpoint: &Endpoint, delivery: &Delivery) -> Result<(), Fault> {
         let budget = self.timeout.min(delivery.time_left);
         let (deadline, progress) = (Instant::now() + budget, Progress::new());
         let exchanged = timeout_at(deadline, self.exchange(endpoint, delivery, &progress)).await;
@@ -178,7 +179,7 @@ impl HttpDestination {
         if answer.head.status.is_success() {
             finish(&endpoint.client, answer, deadline, budget).await
         } else {
-            Err(self.fault(endpoint, answer, deadline, budget).await)
+            Err(Box::pin(self.fault(endpoint, answer, deadline, budget)).await)
         }
     }
 
@@ -186,30 +187,30 @@ impl HttpDestination {
     async fn exchange(
         &self,
         endpoint: &Endpoint,
-        delivery: Delivery,
+        delivery: &Delivery,
         progress: &Progress,
     ) -> Result<(Answer, auth::Used), Fault> {
         let credential = self.auth.current(progress).await?;
-        let request = self.request(endpoint, delivery, credential.header())?;
-        let answer = endpoint.client.send(request, progress).await;
+        let request = || self.request(endpoint, delivery, credential.header());
+        let answer = endpoint.client.send(request()?, || request().ok(), progress).await;
         Ok((answer.map_err(|error| endpoint.redact(classify(&error)))?, credential))
     }
 
     fn request(
         &self,
         endpoint: &Endpoint,
-        delivery: Delivery,
+        delivery: &Delivery,
         credential: Option<&(http::HeaderName, http::HeaderValue)>,
     ) -> Result<Request<Full<Bytes>>, Fault> {
-        let target = endpoint.target(&delivery)?;
-        let mut headers = endpoint.headers.of(&delivery, credential).map_err(|error| {
+        let target = endpoint.target(delivery)?;
+        let mut headers = endpoint.headers.of(delivery, credential).map_err(|error| {
             let hint = match error {
                 HeaderError::Column(name) => format!("correct the column {name} of the row"),
                 _ => "correct the header in the row, or remove it".to_owned(),
             };
             Fault::refused("header", format!("{error}; {hint}"))
         })?;
-        let mut body = delivery.payload;
+        let mut body = delivery.payload.clone();
         if self.method == Method::GET {
             body.clear();
             headers.remove(http::header::CONTENT_TYPE);
@@ -261,7 +262,7 @@ impl Destination for HttpDestination {
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         let endpoint = self.endpoints.current()?;
-        self.attempt(&endpoint, delivery).await
+        self.attempt(&endpoint, &delivery).await
     }
 
     /// Connects, completes TLS, and checks credential and signature. Sends no request, since that would be a
@@ -287,7 +288,11 @@ impl Destination for HttpDestination {
 
 /// Reads a 2xx to its end.
 async fn finish(client: &Client, mut answer: Answer, deadline: Instant, budget: Duration) -> Result<(), Fault> {
-    match timeout_at(deadline, answer::read(&mut answer.body, 0)).await {
+    if answer.body.is_end_stream() {
+        client.keep(answer);
+        return Ok(());
+    }
+    match Box::pin(timeout_at(deadline, answer::read(&mut answer.body, 0))).await {
         Ok(body) => {
             if body.is_whole {
                 client.keep(answer);

@@ -50,7 +50,8 @@ pub struct Batch {
 
 /// A row with its payload, and where it goes.
 pub struct Loaded {
-    pub row: OutboxRow,
+    /// Boxed, because it is moved through several queues and futures.
+    pub row: Box<OutboxRow>,
     pub destination: usize,
     pub route: usize,
     pub bytes: u64,

@@ -68,7 +68,7 @@ impl Scheduler {
             self.read_again(queue);
             return None;
         }
-        Some(row.into())
+        Some(row.as_ref().into())
     }
 
     pub(super) fn publish(&mut self, id: Uuid, now: Instant) {

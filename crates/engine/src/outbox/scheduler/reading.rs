@@ -174,7 +174,7 @@ impl Scheduler {
                 break;
             };
             self.loads[destination].bytes += bytes;
-            taken.push(Loaded { row, destination, route, bytes });
+            taken.push(Loaded { row: Box::new(row), destination, route, bytes });
         }
         if let Some(batch) = self.batches.get_mut(&queue) {
             (batch.stage, batch.waiting, batch.read_again) = (BatchStage::Held, taken.into(), is_cut);
