@@ -77,6 +77,21 @@ async fn message_behind_many_that_may_wait_is_reported() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn backlog_that_is_delivered_quickly_is_not_searched_for_stalls() {
+    let database = database();
+    database.commit((0..40_000).map(|_| row(&database, "a.x".to_owned(), None)).collect());
+    let line = line(&database, Weather::CALM);
+    let watched = line.watched.clone();
+    let rate = Some(Rate { per_second: 4_000, burst: 100 });
+    let worker = start_with(line, receiver(), |relay| relay.destinations.get_mut("east").unwrap().rate = rate);
+    assert_eq!(stalled_within(7, &worker, || {}).await, None);
+    // The front once, and then its first page.
+    let watched = *watched.lock().unwrap();
+    assert!((5_000..6_000).contains(&watched), "{watched}");
+    worker.abort();
+}
+
+#[tokio::test(start_paused = true)]
 async fn statement_without_a_response_is_reported() {
     let line = line(&database(), Weather::CALM);
     let stuck = line.stuck.clone();
