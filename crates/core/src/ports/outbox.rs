@@ -317,9 +317,9 @@ pub trait Outbox: Send + Sync + 'static {
         None
     }
 
-    /// Whether [`route`](Self::route) may run during a [`poll`](Self::poll), as [parallel settles](Self::parallel_settles) do.
-    /// That needs reads that see one snapshot: a queue that is read in steps could show neither a parent nor its child.
-    fn routes_in_parallel(&self) -> bool {
+    /// Whether a [`poll`](Self::poll) is one statement with one snapshot. Then larger reads are cheaper, and [`route`](Self::route)
+    /// may run during it: a queue that is read in steps could show neither a parent nor its child.
+    fn polls_in_one_statement(&self) -> bool {
         false
     }
 

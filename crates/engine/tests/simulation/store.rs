@@ -56,6 +56,8 @@ pub struct Line {
     pub notifications: Option<Arc<tokio::sync::Notify>>,
     /// Calls so far.
     pub calls: Arc<Mutex<u32>>,
+    /// Rows that the watchdog has scanned so far.
+    pub watched: Arc<Mutex<usize>>,
 }
 
 impl Line {
@@ -79,6 +81,7 @@ impl Line {
             stuck: Arc::default(),
             notifications: None,
             calls: Arc::default(),
+            watched: Arc::default(),
         }
     }
 
@@ -165,7 +168,9 @@ impl Outbox for Line {
     async fn poll(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         // The watchdog only scans, and may do that next to the dispatcher and in lanes that have just been given away.
         if settles.is_empty() && read.is_some_and(|read| read.payload_max == 0) {
-            return self.call(|database| database.poll(fence, &[], read)).await;
+            let polled = self.call(|database| database.poll(fence, &[], read)).await?;
+            *self.watched.lock().unwrap() += polled.scanned.len();
+            return Ok(polled);
         }
         self.answers("poll").await;
         self.database.polls.fetch_add(1, Ordering::SeqCst);
@@ -200,7 +205,7 @@ impl Outbox for Line {
     }
 
     /// Worlds with one lane are of a database that writes one statement after the other.
-    fn routes_in_parallel(&self) -> bool {
+    fn polls_in_one_statement(&self) -> bool {
         self.database.lane_count > 1
     }
 

@@ -99,7 +99,7 @@ impl Db {
 
     async fn conn_before(&self, reason_after: Option<Duration>) -> Result<Conn, Error> {
         let (refresh, reason) = (|| self.refresh_secrets(), || self.reason());
-        let link = self.pool.get(reason_after, refresh, reason, |error| self.connect_error(error)).await?;
+        let link = self.pool.get(false, reason_after, refresh, reason, |error| self.connect_error(error)).await?;
         Ok(Conn { link })
     }
 

@@ -27,6 +27,15 @@ const MARK: &str = "queuebox.direct";
 /// A worker that is cut off in the middle of a transaction must not go on holding its locks: whoever takes over waits for them.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '5s'";
 
+/// Makes a session fail instead of waiting for a lock or running for long. It returns no row if a pooler has dropped the
+/// [`MARK`]: there the settings would reach the sessions of others.
+const IMPATIENT: &str = "SELECT set_config('lock_timeout', '50ms', false), set_config('statement_timeout', '1s', false)
+                          WHERE current_setting('queuebox.direct', true) = 'on'";
+/// The same for one transaction.
+const IMPATIENT_LOCAL: &str = "SET LOCAL lock_timeout = '50ms'; SET LOCAL statement_timeout = '1s'";
+/// Undoes [`IMPATIENT`].
+const PATIENT: &str = "RESET lock_timeout; RESET statement_timeout";
+
 /// What stands between us and the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
@@ -116,9 +125,16 @@ impl Db {
     }
 
     async fn conn_before(&self, reason_after: Option<Duration>) -> Result<Conn, Error> {
+        let mut conn = self.any_conn(false, reason_after).await?;
+        conn.reset_settings().await?;
+        Ok(conn)
+    }
+
+    /// It may be [`IMPATIENT`] or not, whichever is preferred.
+    async fn any_conn(&self, impatient: bool, reason_after: Option<Duration>) -> Result<Conn, Error> {
         let mode = self.mode().await?;
         let (refresh, reason) = (|| self.refresh_secrets(mode), || self.reason(mode));
-        let link = self.pool.get(reason_after, refresh, reason, |error| self.connect_error(error)).await?;
+        let link = self.pool.get(impatient, reason_after, refresh, reason, |error| self.connect_error(error)).await?;
         Ok(Conn { link, mode })
     }
 
@@ -172,14 +188,25 @@ impl Db {
         conn.last_rows(sql, args).await
     }
 
-    /// The same, but it fails instead of waiting for a lock or running for long.
+    /// The same, but it fails instead of waiting for a lock or running for long. A direct connection keeps the settings for
+    /// that until it is needed for something else, which saves two of three round trips.
     pub async fn rows_at_once(&self, sql: &Arc<str>, args: Args) -> Result<Vec<PgRow>, Error> {
-        let mut conn = self.conn().await?;
-        conn.link.in_transaction = true;
-        conn.batch(&format!("{BEGIN}; SET LOCAL lock_timeout = '50ms'; SET LOCAL statement_timeout = '1s'")).await?;
-        let rows = conn.last_rows(sql, args).await?;
-        self.keep_warm(conn);
-        Ok(rows)
+        let mut conn = self.any_conn(true, None).await?;
+        if conn.mode == Mode::Direct && !conn.link.has_settings {
+            conn.link.has_settings = true;
+            conn.link.has_settings = !conn.rows(&IMPATIENT.into(), Args::new()).await?.is_empty();
+        }
+        if !conn.link.has_settings {
+            conn.link.in_transaction = true;
+            conn.batch(&format!("{BEGIN}; {IMPATIENT_LOCAL}")).await?;
+            return conn.last_rows(sql, args).await;
+        }
+        let rows = conn.rows(sql, args).await;
+        if let Some(link) = self.pool.keep_warm(conn.link).filter(|link| !link.is_dirty()) {
+            // If that fails, the connection is closed.
+            let _ = Conn { link, mode: conn.mode }.reset_settings().await;
+        }
+        rows
     }
 
     /// Runs one statement that is planned for its very values, with every kind of scan allowed: lists and other work off the hot
@@ -263,6 +290,14 @@ impl Conn {
         let query = sqlx::query_with(statement(sql.clone()), args).persistent(persistent);
         let answer = tokio::time::timeout(self.link.timeout, query.fetch_all(self.link.start())).await;
         self.link.record(answer)
+    }
+
+    async fn reset_settings(&mut self) -> Result<(), Error> {
+        if self.link.has_settings {
+            Box::pin(self.batch(PATIENT)).await?;
+            self.link.has_settings = false;
+        }
+        Ok(())
     }
 
     /// Runs the last statement of a transaction, and ends it.

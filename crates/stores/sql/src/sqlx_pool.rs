@@ -5,6 +5,7 @@
 //!   dropped in the middle) is closed, never pooled.
 //! - After such a failure, idle connections are checked before they are used again. Otherwise they are not: a round trip before
 //!   every statement would halve the hot path.
+//! - A connection with session settings of its own is kept warm or closed. Whoever gets it next sees that it has them.
 //! - Secrets are read again before a connection may be opened.
 
 use std::{
@@ -112,9 +113,10 @@ impl<DB: Database> SqlxPool<DB> {
     /// A connection. While the server refuses, it is tried until `connectTimeout` is over, so that a restart of the server goes unnoticed.
     ///
     /// sqlx only says that time ran out, so `reason` is asked why: then, or after `reason_after`. `connect_error` adds the address
-    /// and a hint to an error.
+    /// and a hint to an error. Among warm connections, one is preferred whose [`Link::has_settings`] is `with_settings`.
     pub async fn get<D: Driver<Error = sqlx::Error>, Reason: Future<Output = Option<Error<D>>>>(
         &self,
+        with_settings: bool,
         reason_after: Option<Duration>,
         refresh_secrets: impl FnOnce() -> Result<(), Error<D>>,
         reason: impl Fn() -> Reason,
@@ -124,7 +126,7 @@ impl<DB: Database> SqlxPool<DB> {
         // Counted before the look at what is kept warm: a task that would keep one more sees that another one waits.
         self.waiting.fetch_add(1, Ordering::SeqCst);
         let _waiting = Waiting(&self.waiting);
-        if let Some(mut link) = self.take_warm() {
+        if let Some(mut link) = self.take_warm(with_settings) {
             link.turn = turn;
             return Ok(link);
         }
@@ -169,6 +171,7 @@ impl<DB: Database> SqlxPool<DB> {
             inner,
             timeout: self.statement_timeout,
             in_transaction: false,
+            has_settings: false,
             is_dirty: false,
             last_failure: self.last_failure.clone(),
             acquired: Instant::now(),
@@ -176,8 +179,9 @@ impl<DB: Database> SqlxPool<DB> {
         })
     }
 
-    fn take_warm(&self) -> Option<Link<DB>> {
+    fn take_warm(&self, with_settings: bool) -> Option<Link<DB>> {
         let mut warm = self.warm.lock();
+        warm.sort_by_key(|(link, used)| (link.has_settings == with_settings, *used));
         while let Some((mut link, used)) = warm.pop() {
             if self.last_failure.lock().is_none_or(|failure| used > failure) {
                 return Some(link);
@@ -188,17 +192,19 @@ impl<DB: Database> SqlxPool<DB> {
         None
     }
 
-    /// Keeps a connection at hand that has responded well; it is used next.
-    pub fn keep_warm(&self, mut link: Link<DB>) {
+    /// Keeps a connection at hand that has responded well; it is used next. Returns one that is not kept.
+    pub fn keep_warm(&self, mut link: Link<DB>) -> Option<Link<DB>> {
         // It ends when the next statement can find the connection.
         let _turn = link.turn.take();
         let mut warm = self.warm.lock();
         warm.retain(|(_, used)| used.elapsed() < UNUSED_FOR);
         let is_wanted = self.waiting.load(Ordering::SeqCst) > 0;
         let is_fit = !link.is_dirty && !link.in_transaction && link.acquired.elapsed() < WARM_FOR;
-        if is_fit && warm.len() < WARM_MAX && !is_wanted && !self.pool.is_closed() {
-            warm.push((link, Instant::now()));
+        if !is_fit || warm.len() >= WARM_MAX || is_wanted || self.pool.is_closed() {
+            return Some(link);
         }
+        warm.push((link, Instant::now()));
+        None
     }
 }
 
@@ -233,6 +239,8 @@ pub struct Link<DB: Database> {
     pub timeout: Duration,
     /// It holds a transaction or a lock.
     pub in_transaction: bool,
+    /// Its session has settings that a new connection lacks.
+    pub has_settings: bool,
     is_dirty: bool,
     last_failure: LastFailure,
     acquired: Instant,
@@ -273,7 +281,7 @@ impl<DB: Database> Link<DB> {
 
 impl<DB: Database> Drop for Link<DB> {
     fn drop(&mut self) {
-        if self.is_dirty || self.in_transaction {
+        if self.is_dirty || self.in_transaction || self.has_settings {
             self.inner.close_on_drop();
         }
     }
@@ -328,7 +336,7 @@ mod tests {
             is_read.set(true);
             Err(Error::<Any>::Timeout(minute))
         };
-        pool.get(None, unreadable, || async { None }, Error::Sql).await.unwrap();
+        pool.get(false, None, unreadable, || async { None }, Error::Sql).await.unwrap();
         assert!(is_read.get());
     }
 }

@@ -5,7 +5,8 @@ use queuebox_core::{
     Fault,
     ports::{Fence, outbox::Polled},
 };
-use tokio::time::Instant;
+use tokio::{task::JoinError, time::Instant};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{Dispatcher, Report};
 use crate::outbox::{
@@ -26,6 +27,19 @@ pub async fn response(call: &mut Option<Call>) -> Response {
     let response = running.await;
     *call = None;
     response
+}
+
+/// Runs a call as a task of its own, so that messages go on starting while its rows are decoded. It ends when it is dropped.
+fn spawned(call: impl Future<Output = Response> + Send + 'static) -> Call {
+    let task = AbortOnDropHandle::new(tokio::spawn(call));
+    Box::pin(async move {
+        match task.await.map_err(JoinError::try_into_panic) {
+            Ok(response) => response,
+            Err(Ok(panic)) => std::panic::resume_unwind(panic),
+            // The runtime shuts down.
+            Err(Err(_)) => std::future::pending().await,
+        }
+    })
 }
 
 fn scans(statement: &Statement) -> bool {
@@ -53,7 +67,7 @@ impl Dispatcher {
     pub(super) fn call_database(&mut self, may_start: bool, now: Instant) {
         let works = self.pace.failing.is_none();
         let store = &self.parts.store;
-        let routes_aside = works && store.routes_in_parallel() && store.parallel_settles().is_some();
+        let routes_aside = works && store.polls_in_one_statement() && store.parallel_settles().is_some();
         let (look, may_write) = self.pace_statement(now);
         let Some(fence) = &self.fence else { return };
         if self.call.is_none() && may_write && (works || look != Look::No) {
@@ -81,7 +95,7 @@ impl Dispatcher {
     fn execute(&self, fence: Fence, statement: Statement) -> Call {
         let (store, poll_time) = (self.parts.store.clone(), self.parts.metrics.poll.clone());
         let holds_keys = self.parts.config.holds_keys();
-        Box::pin(async move {
+        let call = async move {
             let lost = |lost| Polled { lost, ..Polled::default() };
             let result = match &statement.request {
                 Request::Claim(rows) => {
@@ -99,7 +113,8 @@ impl Dispatcher {
                 }
             };
             Response::Statement(Box::new(statement), result)
-        })
+        };
+        spawned(call)
     }
 
     pub(super) fn on_response(&mut self, response: Response, now: Instant) {

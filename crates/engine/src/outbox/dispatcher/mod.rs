@@ -206,8 +206,7 @@ impl Dispatcher {
         if !drained.is_empty() {
             let _ = self.parts.reports.send(Report::Drained(drained));
         }
-        // Where a poll takes several statements, as on MySQL, larger reads are slower.
-        if self.parts.store.routes_in_parallel() {
+        if self.parts.store.polls_in_one_statement() {
             self.scheduler.adapt_capacity(now);
         }
         let may_start = self.may_start(now);

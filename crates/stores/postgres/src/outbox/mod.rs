@@ -28,14 +28,10 @@ const PARALLEL_SETTLES: usize = 256;
 /// Counts stop at the bound. The oldest row is looked for among the rows with the lowest sequences, where it stands unless a
 /// transaction stayed open for longer than it took to insert `bound` rows behind it.
 const BACKLOG: &str = "
-WITH pending AS MATERIALIZED (
-    SELECT o.{o.created_at} AS created_at, o.{o.scheduled_at} AS scheduled_at
-      FROM {outbox} o WHERE o.{o.state} = 'pending' ORDER BY o.{o.sequence} LIMIT $1
-), clock AS MATERIALIZED (SELECT clock_timestamp() AS now)
-SELECT (SELECT count(*) FROM pending),
-       (SELECT count(*) FROM (SELECT FROM {outbox} o WHERE o.{o.state} = 'dead' LIMIT $1) dead),
-       clock.now, (SELECT min(created_at) FROM pending), (SELECT min(scheduled_at) FROM pending)
-  FROM clock";
+SELECT count(*), (SELECT count(*) FROM (SELECT FROM {outbox} o WHERE o.{o.state} = 'dead' LIMIT $1) dead),
+       clock_timestamp(), min(created_at), min(scheduled_at)
+  FROM (SELECT o.{o.created_at} AS created_at, o.{o.scheduled_at} AS scheduled_at
+          FROM {outbox} o WHERE o.{o.state} = 'pending' ORDER BY o.{o.sequence} LIMIT $1) pending";
 
 /// The ids in the first column; the first row is the fence's and says that it holds.
 pub(crate) fn fenced_ids(rows: &[PgRow]) -> Result<Vec<Uuid>, Error> {
@@ -78,7 +74,7 @@ impl Outbox for PostgresStore {
         Some(PARALLEL_SETTLES)
     }
 
-    fn routes_in_parallel(&self) -> bool {
+    fn polls_in_one_statement(&self) -> bool {
         true
     }
 

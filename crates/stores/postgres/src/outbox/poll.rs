@@ -66,7 +66,9 @@ SELECT part, ord, id, sequence, lane, convert_to(topic, {encoding}), convert_to(
        , convert_to(row_id, {encoding}) --if row_id
   FROM (";
 
-const LOST: &str = "ARRAY(SELECT unnest({ids}) EXCEPT ALL SELECT id FROM {part})";
+/// The ids are only compared if their numbers differ.
+const LOST: &str = "CASE WHEN (SELECT count(*) FROM {part}) < cardinality({ids})
+            THEN ARRAY(SELECT unnest({ids}) EXCEPT ALL SELECT id FROM {part}) END";
 
 /// Which parts a statement has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

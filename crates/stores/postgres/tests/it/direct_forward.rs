@@ -6,8 +6,9 @@ use queuebox_core::{
     message::{Consumption, Forward, NewInboxRow},
     ports::{Admitted, Inbox, inbox::AdmittedAndForwarded, schema::Schema},
 };
-use queuebox_postgres::PostgresStore;
-use sqlx::Executor;
+use queuebox_postgres::{Pooler, PostgresConfig, PostgresStore};
+use queuebox_testkit::{PoolMode, pgbouncer_with};
+use sqlx::{Connection, Executor, PgConnection, Row};
 
 use crate::harness::PostgresHarness;
 
@@ -130,4 +131,37 @@ async fn nothing_is_written_if_the_outbox_is_locked_or_slow_or_refuses_or_the_in
     assert_eq!(h.one("SELECT ((SELECT count(*) FROM inbox) + (SELECT count(*) FROM outbox))::text").await, "0");
     h.execute("DROP TRIGGER t ON inbox").await;
     assert_eq!(receive(&store, &rows).await.forwarded, [rows[0].id]);
+}
+
+#[tokio::test]
+async fn the_next_statement_of_the_connection_waits_for_a_lock() {
+    let h = PostgresHarness::start(Setup::default()).await;
+    let store = PostgresStore::open(PostgresConfig { pool_size: 1, ..h.config() }).unwrap();
+    store.check().await.unwrap();
+    receive(&store, &[message("first", None)]).await;
+    let mut migration = h.connect().await;
+    migration.execute("BEGIN; LOCK TABLE inbox").await.unwrap();
+    let second = [message("second", None)];
+    let (stored, ended) = tokio::join!(store.admit(&second), migration.execute("SELECT pg_sleep(1.5); COMMIT"));
+    ended.unwrap();
+    assert_eq!(stored.unwrap(), [Admitted::New(second[0].id)]);
+
+    migration.execute("BEGIN; LOCK TABLE outbox").await.unwrap();
+    assert_eq!(try_once(&store, &[message("third", None)]).await, None);
+}
+
+#[tokio::test]
+async fn no_setting_reaches_other_clients_of_a_pooler() {
+    for pooler in [Pooler::Auto, Pooler::None] {
+        let h = PostgresHarness::start(Setup::default()).await;
+        let pgbouncer = pgbouncer_with(&h.server, PoolMode::Transaction, 1).await;
+        let url = pgbouncer.url_of(&h.database);
+        let target = PostgresConfig::from_url(&url).unwrap().target;
+        let store = PostgresStore::open(PostgresConfig { target, pooler, pool_size: 1, ..h.config() }).unwrap();
+        store.check().await.unwrap();
+        assert_eq!(receive(&store, &[message("m", None)]).await.forwarded.len(), 1);
+        let mut other = PgConnection::connect(&url).await.unwrap();
+        let timeout: String = other.fetch_one("SHOW lock_timeout").await.unwrap().get(0);
+        assert_eq!(timeout, "0", "{pooler:?}");
+    }
 }
