@@ -317,6 +317,12 @@ pub trait Outbox: Send + Sync + 'static {
         None
     }
 
+    /// Whether parallel settles may include children. With `onSent: Delete` the last child deletes its parent, and two statements
+    /// would each see a child of the other.
+    fn settles_children_in_parallel(&self) -> bool {
+        false
+    }
+
     /// Whether a [`poll`](Self::poll) is one statement with one snapshot. Then larger reads are cheaper, and [`route`](Self::route)
     /// may run during it: a queue that is read in steps could show neither a parent nor its child.
     fn polls_in_one_statement(&self) -> bool {

@@ -44,6 +44,8 @@ pub struct Line {
     reads: AtomicBool,
     /// Held by a statement that settles children of a fan-out.
     settles_children: tokio::sync::Mutex<()>,
+    /// Whether that must be one at a time, as with `onSent: Delete`.
+    deletes_parents: bool,
     weather: Weather,
     rng: Mutex<StdRng>,
     /// After this nothing goes wrong any more.
@@ -74,6 +76,7 @@ impl Line {
             database,
             reads: AtomicBool::new(false),
             settles_children: Default::default(),
+            deletes_parents: seed % 2 == 1,
             weather,
             rng: Mutex::new(StdRng::seed_from_u64(seed)),
             calm,
@@ -118,7 +121,7 @@ impl Line {
             tables.find(settle.position.id).filter(|row| row.parent_id.is_some()).map(|row| row.id)
         })?;
         let alone = self.settles_children.try_lock().ok();
-        if alone.is_none() {
+        if alone.is_none() && self.deletes_parents {
             tables.breaches.push(format!("PARENT: child {child} is settled while another statement settles children"));
         }
         alone
@@ -207,6 +210,10 @@ impl Outbox for Line {
     /// Worlds with one lane are of a database that writes one statement after the other.
     fn polls_in_one_statement(&self) -> bool {
         self.database.lane_count > 1
+    }
+
+    fn settles_children_in_parallel(&self) -> bool {
+        !self.deletes_parents
     }
 
     fn parallel_settles(&self) -> Option<usize> {

@@ -66,9 +66,9 @@ impl Dispatcher {
 
     pub(super) fn call_database(&mut self, may_start: bool, now: Instant) {
         let works = self.pace.failing.is_none();
+        let (look, may_write) = self.pace_statement(now);
         let store = &self.parts.store;
         let routes_aside = works && store.polls_in_one_statement() && store.parallel_settles().is_some();
-        let (look, may_write) = self.pace_statement(now);
         let Some(fence) = &self.fence else { return };
         if self.call.is_none() && may_write && (works || look != Look::No) {
             self.called_at = now;
@@ -86,8 +86,9 @@ impl Dispatcher {
                 self.pace.look_later(now);
             }
         }
-        if let Some(least) = self.parts.store.parallel_settles().filter(|_| works && self.parallel_call.is_none()) {
-            let statement = self.scheduler.parallel_statement(least, routes_aside);
+        if let Some(least) = store.parallel_settles().filter(|_| works && self.parallel_call.is_none()) {
+            let statement =
+                self.scheduler.parallel_statement(least, routes_aside, store.settles_children_in_parallel());
             self.parallel_call = statement.map(|statement| self.execute(fence.clone(), statement));
         }
     }

@@ -101,6 +101,8 @@ pub struct Scheduler {
     wanted: VecDeque<QueueId>,
     /// The last read of key queues left rows in one of them.
     last_read_was_cut: bool,
+    /// It found at most one row in each.
+    last_queues_were_short: bool,
     /// Messages from their start until their outcome is written.
     pub started: Map<Uuid, Message>,
     /// Messages that ended since the last read began. Its scans may still show them.
@@ -136,6 +138,7 @@ impl Scheduler {
             batches: Map::default(),
             wanted: VecDeque::new(),
             last_read_was_cut: false,
+            last_queues_were_short: false,
             started: Map::default(),
             just_ended: HashSet::default(),
             unwritten: Default::default(),

@@ -14,6 +14,8 @@ use crate::outbox::{holds::Holds, routing::Way};
 const MESSAGE_OVERHEAD: u64 = 256;
 /// Rows that a read allows for each key at least. Finding the front of a queue costs as much as three more rows.
 const ROWS_PER_KEY: usize = 4;
+/// The same while each key has one row. The second shows where its queue ends.
+const ROWS_PER_SHORT_QUEUE: usize = 2;
 
 /// How much a poll looks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,8 +39,11 @@ impl Scheduler {
         self.just_ended.clear();
         let (bounds, batch_size) = (self.config.outbox.bounds, self.config.outbox.batch_size as usize);
         let mut read = Read { lanes: self.lanes.active, ..Read::default() };
+        // Other batches must be left to deliver during a read of many keys.
+        let reads_many = self.last_queues_were_short && self.batches.len() >= bounds.queues * 2;
+        let rows_per_key = if reads_many { ROWS_PER_SHORT_QUEUE } else { ROWS_PER_KEY };
         while read.queues.len() + read.rows.len() < bounds.queues
-            && read.queues.len() * ROWS_PER_KEY + read.rows.len() < batch_size
+            && read.queues.len() * rows_per_key + read.rows.len() < batch_size
             && let Some(queue) = self.wanted.pop_front()
         {
             self.add_to_read(queue, &mut read, now);
@@ -93,6 +98,7 @@ impl Scheduler {
         if !read.queues.is_empty() {
             self.last_read_was_cut =
                 polled.is_cut || polled.queues.iter().any(|rows| rows.len() >= read.queue_limit as usize);
+            self.last_queues_were_short = polled.queues.iter().all(|rows| rows.len() < ROWS_PER_SHORT_QUEUE);
         }
         let mut queues = polled.queues.into_iter();
         let holds = Holds::new(&mut self.routes, &polled.dead_letters);

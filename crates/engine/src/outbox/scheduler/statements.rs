@@ -62,15 +62,16 @@ impl Scheduler {
     }
 
     /// What to write next to a running statement: routings, or deliveries if there are at least `least`. Those of
-    /// children are left out: with `onSent: Delete` the last one deletes its parent, and two statements would each see
-    /// a child of the other.
-    pub fn parallel_statement(&mut self, least: usize, routes_aside: bool) -> Option<Statement> {
+    /// children are left out unless `with_children`.
+    pub fn parallel_statement(&mut self, least: usize, routes_aside: bool, with_children: bool) -> Option<Statement> {
         if routes_aside && !self.unwritten.routings.is_empty() {
             let count = self.unwritten.routings.len().min(self.config.outbox.batch_size as usize);
             let ids = self.unwritten.routings.drain(..count).collect();
             return Some(self.statement(ids, None));
         }
-        let fits = |at: &Message| matches!(at.stage, Stage::Settle(Outcome::Sent)) && at.row.parent_id.is_none();
+        let fits = |at: &Message| {
+            matches!(at.stage, Stage::Settle(Outcome::Sent)) && (with_children || at.row.parent_id.is_none())
+        };
         let fits = |id: &Uuid| self.started.get(id).is_some_and(fits);
         let outcomes = &mut self.unwritten.outcomes;
         if outcomes.len() < least || outcomes.iter().filter(|id| fits(id)).count() < least {

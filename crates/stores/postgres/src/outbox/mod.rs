@@ -74,6 +74,10 @@ impl Outbox for PostgresStore {
         Some(PARALLEL_SETTLES)
     }
 
+    fn settles_children_in_parallel(&self) -> bool {
+        !self.config.on_sent_delete
+    }
+
     fn polls_in_one_statement(&self) -> bool {
         true
     }

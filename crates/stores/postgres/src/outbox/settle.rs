@@ -45,7 +45,7 @@ failed AS (
 )";
 
 /// With `onSent: Delete` a parent goes with the last of its open children, be that sent or dead. Children of one parent that are settled
-/// in two statements at the same time would not see each other end: the engine settles rows with a parent in one statement at a time.
+/// in two statements at the same time would not see each other end: the engine then settles rows with a parent in one statement at a time.
 pub(super) const PARENTS: &str = ",
 ended AS (
     {ended}
