@@ -101,6 +101,7 @@ impl Streak {
 
 /// A due row at the last look.
 struct Seen {
+    position: Position,
     destination: Option<usize>,
     /// It has waited for its start, so there is a backlog.
     is_overdue: bool,
@@ -110,8 +111,12 @@ struct Seen {
     streak: Option<Streak>,
 }
 
-fn is_overdue(due: &DueRow) -> bool {
-    !due.has_started && due.row.due_in_us <= -OVERDUE_US
+/// Whether a row that was overdue is no longer among `rows`, which are those at the front.
+fn is_draining(seen: &HashMap<Unmoved, Seen>, rows: &[FoundRow]) -> bool {
+    let Some(last) = rows.last() else { return false };
+    let were_overdue = seen.values().filter(|seen| seen.is_overdue && seen.position <= last.position);
+    let are_left = rows.iter().filter(|row| seen.get(&unmoved(row)).is_some_and(|seen| seen.is_overdue));
+    are_left.count() < were_overdue.count()
 }
 
 fn is_current(backlog: &Backlog) -> bool {
@@ -134,12 +139,11 @@ impl OutboxWatchdog {
     /// Runs until it is dropped.
     pub async fn run(self) {
         let (mut seen, mut window, mut ticks) = (HashMap::new(), None, ticks(LOOK_EVERY));
-        let (mut first_overdue, mut had_more) = (None, false);
+        let mut had_more = false;
         loop {
             ticks.tick().await;
-            let (due, more_after) = self.front(&seen, first_overdue).await.unwrap_or_default();
+            let (due, more_after) = self.front(&seen).await.unwrap_or_default();
             seen = compare(&seen, &due);
-            first_overdue = due.iter().find(|due| is_overdue(due)).map(|due| due.row.position);
             let mut stall = self.first_stall(&due, &seen);
             // The next look tells whether a new backlog is just being delivered.
             let lasts = std::mem::replace(&mut had_more, more_after.is_some());
@@ -173,38 +177,32 @@ impl OutboxWatchdog {
     }
 
     /// The due rows among the first ones, and where it is worth looking on. `None` if nothing is overdue, or if the
-    /// database fails, which has a cause of its own. `seen` and `first_overdue` are of the last look.
-    async fn front(
-        &self,
-        seen: &HashMap<Unmoved, Seen>,
-        first_overdue: Option<Position>,
-    ) -> Option<(Vec<DueRow>, Option<Position>)> {
+    /// database fails, which has a cause of its own.
+    async fn front(&self, seen: &HashMap<Unmoved, Seen>) -> Option<(Vec<DueRow>, Option<Position>)> {
         let is_calm = |backlog: &Backlog| is_current(backlog) && backlog.outbox.oldest_due_age_us < OVERDUE_US;
         if is_calm(&self.backlog.borrow()) {
             return None;
         }
         // A backlog that is delivered at full speed is not worth more pages.
         let is_new = |row: &FoundRow| row.due_in_us <= 0 && !seen.contains_key(&unmoved(row));
-        let is_draining = |page: &[FoundRow]| {
-            first_overdue.zip(page.last()).is_some_and(|(was, last)| was <= last.position) && page.iter().all(is_new)
-        };
-        let (rows, more_after) = self.scan(START, is_draining).await?;
+        let is_enough = |rows: &[FoundRow], page: &[FoundRow]| page.iter().all(is_new) && is_draining(seen, rows);
+        let (rows, more_after) = self.scan(START, is_enough).await?;
         Some((self.inspect(rows).await, more_after))
     }
 
-    /// Pending rows, of which the first page may be enough, and the last of them if they were too many.
+    /// Pending rows until they and their last page are enough, and the last of them if they were too many.
     async fn scan(
         &self,
         mut after: Position,
-        is_enough: impl Fn(&[FoundRow]) -> bool,
+        is_enough: impl Fn(&[FoundRow], &[FoundRow]) -> bool,
     ) -> Option<(Vec<FoundRow>, Option<Position>)> {
         let mut rows: Vec<FoundRow> = Vec::new();
         while rows.len() < ROWS {
             let limit = if rows.is_empty() { FIRST_PAGE } else { PAGE.min(ROWS - rows.len()) } as u32;
             let page = self.read(|lanes| Read { scan: Some(Scan { lanes, after, limit }), ..Read::default() }).await?;
-            let is_last = page.scan_ended || (rows.is_empty() && is_enough(&page.scanned));
-            let last = page.scanned.last().map(|row| row.position);
+            let (first, last) = (rows.len(), page.scanned.last().map(|row| row.position));
             rows.extend(page.scanned);
+            let is_last = page.scan_ended || is_enough(&rows, &rows[first..]);
             match last {
                 Some(last) if !is_last => after = last,
                 _ => return Some((rows, None)),
@@ -261,23 +259,24 @@ fn compare(before: &HashMap<Unmoved, Seen>, due: &[DueRow]) -> HashMap<Unmoved, 
     let moving: HashSet<Option<usize>> = moved().map(|seen| seen.destination).collect();
     let draining: HashSet<Option<usize>> =
         moved().filter(|seen| seen.is_overdue).map(|seen| seen.destination).collect();
-    let seen = due.iter().map(|due| {
-        let &DueRow { ref row, destination, could_start, is_behind_limit, has_started, progress } = due;
-        let last = before.get(&unmoved(row));
-        // All rows share the router, and it waits for room at their destinations.
-        let has_turn = if destination.is_none() { draining.is_empty() } else { !draining.contains(&destination) };
-        // Rows whose outcomes have no effect are sent again and again, and keep their destination at its limit.
-        let is_repeated =
-            is_behind_limit && last.is_some_and(|last| last.was_started) && !moving.contains(&destination);
-        let is_stuck = (could_start && has_turn) || is_repeated;
-        let seen = Seen {
-            destination,
-            is_overdue: is_overdue(due),
-            was_started: has_started || is_repeated,
-            progress,
-            streak: is_stuck.then(|| Streak::after(last.and_then(|last| last.streak))),
-        };
-        (unmoved(row), seen)
-    });
+    let seen =
+        due.iter().map(|&DueRow { ref row, destination, could_start, is_behind_limit, has_started, progress }| {
+            let last = before.get(&unmoved(row));
+            // All rows share the router, and it waits for room at their destinations.
+            let has_turn = if destination.is_none() { draining.is_empty() } else { !draining.contains(&destination) };
+            // Rows whose outcomes have no effect are sent again and again, and keep their destination at its limit.
+            let is_repeated =
+                is_behind_limit && last.is_some_and(|last| last.was_started) && !moving.contains(&destination);
+            let is_stuck = (could_start && has_turn) || is_repeated;
+            let seen = Seen {
+                position: row.position,
+                destination,
+                is_overdue: !has_started && row.due_in_us <= -OVERDUE_US,
+                was_started: has_started || is_repeated,
+                progress,
+                streak: is_stuck.then(|| Streak::after(last.and_then(|last| last.streak))),
+            };
+            (unmoved(row), seen)
+        });
     seen.collect()
 }

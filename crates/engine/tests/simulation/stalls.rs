@@ -77,18 +77,20 @@ async fn message_behind_many_that_may_wait_is_reported() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn backlog_that_is_delivered_quickly_is_not_searched_for_stalls() {
-    let database = database();
-    database.commit((0..40_000).map(|_| row(&database, "a.x".to_owned(), None)).collect());
-    let line = line(&database, Weather::CALM);
-    let watched = line.watched.clone();
-    let rate = Some(Rate { per_second: 4_000, burst: 100 });
-    let worker = start_with(line, receiver(), |relay| relay.destinations.get_mut("east").unwrap().rate = rate);
-    assert_eq!(stalled_within(7, &worker, || {}).await, None);
-    // The front once, and then its first page.
-    let watched = *watched.lock().unwrap();
-    assert!((5_000..6_000).contains(&watched), "{watched}");
-    worker.abort();
+async fn backlog_that_is_delivered_is_not_searched_for_stalls() {
+    // Three looks read the front at most. After the first, a fast backlog needs only its first page.
+    for (per_second, most) in [(4_000, 5_200), (1_000, 15_000)] {
+        let database = database();
+        database.commit((0..40_000).map(|_| row(&database, "a.x".to_owned(), None)).collect());
+        let line = line(&database, Weather::CALM);
+        let watched = line.watched.clone();
+        let rate = Some(Rate { per_second, burst: 100 });
+        let worker = start_with(line, receiver(), |relay| relay.destinations.get_mut("east").unwrap().rate = rate);
+        assert_eq!(stalled_within(7, &worker, || {}).await, None);
+        let watched = *watched.lock().unwrap();
+        assert!((5_000..=most).contains(&watched), "{watched} rows at {per_second} per second");
+        worker.abort();
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -67,7 +67,7 @@ impl OutboxWatchdog {
 
     /// Those of the window, and its end if more rows follow.
     async fn due_rows(&self, after: Position) -> Option<(Vec<DueRow>, Option<Position>)> {
-        let (rows, mut more_after) = self.scan(after, |_| false).await?;
+        let (rows, mut more_after) = self.scan(after, |_, _| false).await?;
         let mut due = self.inspect(rows).await;
         let fans_out = self.relay.routes_in_database();
         let queue_of = |due: &DueRow| {
