@@ -5,7 +5,7 @@
 //!   dropped in the middle) is closed, never pooled.
 //! - After such a failure, idle connections are checked before they are used again. Otherwise they are not: a round trip before
 //!   every statement would halve the hot path.
-//! - A connection with session settings of its own is kept warm or closed. Whoever gets it next sees that it has them.
+//! - A connection with session settings of its own is kept warm or closed. The next caller checks [`Link::has_settings`].
 //! - Secrets are read again before a connection may be opened.
 
 use std::{
