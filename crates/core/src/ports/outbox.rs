@@ -323,8 +323,8 @@ pub trait Outbox: Send + Sync + 'static {
         false
     }
 
-    /// Whether a [`poll`](Self::poll) is one statement with one snapshot. Then larger reads are cheaper, and [`route`](Self::route)
-    /// may run during it: a queue that is read in steps could show neither a parent nor its child.
+    /// Whether a [`poll`](Self::poll) is one statement with one snapshot. Then [`route`](Self::route) may run during it:
+    /// a queue that is read in steps could show neither a parent nor its child.
     fn polls_in_one_statement(&self) -> bool {
         false
     }

@@ -15,7 +15,7 @@ async fn every_hot_statement_uses_its_index() {
     let by_id = "INDEX sqlite_autoindex_outbox_1 (id=?)";
     let statements = [
         (read::SCAN, "INDEX idx_outbox_pending (sequence>?)"),
-        (read::LOADED, "INDEX idx_outbox_key (key=?)"),
+        (read::LOADED, "INDEX idx_outbox_key (key=? AND sequence<?)"),
         (read::LOADED, by_id),
         (read::DUE, "INDEX idx_outbox_later (scheduled_at>?"),
         (read::NEXT_DUE, "INDEX idx_outbox_later (scheduled_at>?)"),

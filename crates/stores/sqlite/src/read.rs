@@ -26,13 +26,15 @@ pub(crate) const PENDING: &str = "o.{o.state} = 'pending' AND o.{o.id} NOT IN (S
 /// what it returns. Rows of other destinations are skipped in the index.
 ///
 /// The rows are picked first, by an index and a limit, and only then numbered and summed. `octet_length` of a plain column is read from
-/// the record's head, so that a large payload is not touched before it is known to fit. `?5` now, `?6` `payload_max`, `?7` `bytes_max`.
+/// the record's head, so that a large payload is not touched before it is known to fit. `?5` now, `?6` `payload_max`, `?7` `bytes_max`,
+/// `?8` `queues_until`.
 pub(crate) const LOADED: &str = "WITH picked AS (
     SELECT k.key AS place, o.rowid AS r, o.{o.sequence} AS a, o.{o.id} AS b, coalesce(octet_length({payload_bytes o}), octet_length({payload_text o})) AS size,
            min(coalesce(octet_length(o.{o.headers}), 0), 1048576) AS more
       FROM json_each(?2) AS k CROSS JOIN {outbox} AS o WHERE o.rowid IN (
         SELECT o.rowid FROM {outbox} AS o
-         WHERE {pending} AND o.{o.key} = k.value ->> 0 AND (o.{o.attempt} > 0 OR o.{o.crashes} > 0 OR o.{o.scheduled_at} <= MAX(o.{o.created_at}, ?5))
+         WHERE {pending} AND o.{o.key} = k.value ->> 0 AND o.{o.sequence} <= ?8
+           AND (o.{o.attempt} > 0 OR o.{o.crashes} > 0 OR o.{o.scheduled_at} <= MAX(o.{o.created_at}, ?5))
            AND (k.value ->> 1 IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = k.value ->> 1)
          ORDER BY o.{o.sequence}, o.{o.id} LIMIT ?3)
     UNION ALL
@@ -207,7 +209,8 @@ impl SqliteStore {
             .bind(id_list(read.rows.iter().copied()))
             .bind(session.now.clone())
             .bind(clamp(read.payload_max))
-            .bind(clamp(read.bytes_max.max(1)));
+            .bind(clamp(read.bytes_max.max(1)))
+            .bind(read.queues_until.unwrap_or(i64::MAX));
         let rows = query.fetch_all(session.connection()).await.map_err(|error| classify(&error))?;
         if let Some(row) = rows.first() {
             let found: i64 = row.try_get(12).map_err(|error| classify(&error))?;

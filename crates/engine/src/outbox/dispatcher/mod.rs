@@ -206,9 +206,7 @@ impl Dispatcher {
         if !drained.is_empty() {
             let _ = self.parts.reports.send(Report::Drained(drained));
         }
-        if self.parts.store.polls_in_one_statement() {
-            self.scheduler.adapt_capacity(now);
-        }
+        self.scheduler.adapt_capacity(now);
         let may_start = self.may_start(now);
         if may_start {
             self.scheduler.start(now);
