@@ -42,3 +42,27 @@ async fn bench_measures_a_worker_process_under_each_workload() {
     assert_eq!(names, ["forward", "fan-out", "no-key", "steady-bare", "steady", "idle", "pull-hot"]);
     assert!(suites[5]["connections"].as_u64().unwrap() > 0, "{report}");
 }
+
+#[tokio::test]
+async fn bench_runs_on_sqlite_and_leaves_no_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let url = format!("sqlite:{}", directory.path().display());
+    let wanted = ["claim-batch", "null", "latency", "forward", "fan-out", "no-key"];
+    let (suites, sizes) = (wanted.join(","), ["--messages", "90", "--messages-few", "2", "--keys", "8"]);
+    let words = ["bench", "--suite", &suites, "--output", "json", "--database-url", &url].into_iter().chain(sizes);
+    let (status, stdout, stderr) = Process::queuebox(words).run(PATIENCE * 3).await;
+    assert!(status.success(), "{stderr}");
+    let report: Value = serde_json::from_str(&stdout).unwrap();
+    let suites = report["suites"].as_array().unwrap();
+    assert_eq!(suites.iter().map(|suite| suite["suite"].as_str().unwrap()).collect::<Vec<_>>(), wanted);
+    assert!(suites.iter().all(|suite| suite["database_cpu_us_per_message"].is_null()), "{report}");
+
+    let (status, _, stderr) =
+        Process::queuebox(["bench", "--suite", "idle", "--database-url", &url]).run(PATIENCE).await;
+    assert!(!status.success() && stderr.contains("needs PostgreSQL"), "{stderr}");
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+
+    let missing = format!("{url}/shop.db");
+    let (status, _, stderr) = Process::queuebox(["bench", "--database-url", &missing]).run(PATIENCE).await;
+    assert!(!status.success() && stderr.contains("must name an existing directory"), "{stderr}");
+}

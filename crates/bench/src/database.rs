@@ -6,7 +6,7 @@ use anyhow::{Context, bail, ensure};
 use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, Row};
 use url::Url;
 
-use crate::{cpu, mysql, rows::Rows, sqlserver};
+use crate::{cpu, mysql, rows::Rows, sqlite, sqlserver};
 
 /// A database of its own on a given server.
 pub struct Database {
@@ -35,8 +35,11 @@ impl Database {
     /// # Errors
     /// The server cannot be reached, or the role lacks CREATEDB.
     pub async fn make(server: &str) -> anyhow::Result<Self> {
-        let mut url: Url = server.parse().context("invalid URL in --database-url")?;
         let name = format!("queuebox_bench_{}", &uuid::Uuid::new_v4().simple().to_string()[..8]);
+        if let Some(parent) = sqlite::path(server) {
+            return Ok(Self { url: sqlite::make(parent, &name)?, server: server.to_owned(), name, postmaster: None });
+        }
+        let mut url: Url = server.parse().context("invalid URL in --database-url")?;
         if mysql::is_meant(server) {
             let postmaster = mysql::make(server, &name).await?;
             url.set_path(&name);
@@ -48,7 +51,7 @@ impl Database {
             return Ok(Self { url: url.to_string(), server: server.to_owned(), name, postmaster });
         }
         if !matches!(url.scheme(), "postgres" | "postgresql") {
-            bail!("--database-url must begin with postgres://, mysql:// or sqlserver://");
+            bail!("--database-url must begin with postgres://, mysql://, sqlserver:// or sqlite:");
         }
         let mut maintenance = PgConnection::connect(server).await.context("cannot reach the database server")?;
         maintenance
@@ -71,9 +74,14 @@ impl Database {
         sqlserver::is_meant(&self.url)
     }
 
+    /// SQLite.
+    pub fn is_sqlite(&self) -> bool {
+        sqlite::path(&self.url).is_some()
+    }
+
     /// For suites whose statements exist only for PostgreSQL.
     pub fn require_postgres(&self) -> anyhow::Result<()> {
-        ensure!(!self.is_mysql() && !self.is_sqlserver(), "this suite needs PostgreSQL");
+        ensure!(!self.is_mysql() && !self.is_sqlserver() && !self.is_sqlite(), "this suite needs PostgreSQL");
         Ok(())
     }
 
@@ -96,6 +104,9 @@ impl Database {
 
     /// Settings that make figures worthless.
     pub async fn doubts(&self) -> anyhow::Result<Vec<String>> {
+        if self.is_sqlite() {
+            return Ok(Vec::new());
+        }
         let mut doubts = if self.is_mysql() {
             mysql::doubts(&self.url).await?
         } else if self.is_sqlserver() {
@@ -131,6 +142,9 @@ impl Database {
         if self.is_sqlserver() {
             return sqlserver::fill(&self.url, rows).await;
         }
+        if self.is_sqlite() {
+            return sqlite::fill(&self.url, rows).await;
+        }
         let Rows { table, count, keys, key_prefix, topic } = rows;
         let mut connection = self.connect().await?;
         // As in a table from which rows are taken soon after they came: their pages were first written since the last checkpoint, so
@@ -150,8 +164,12 @@ impl Database {
         Ok(())
     }
 
-    /// What it has cost so far.
-    pub async fn cost(&self) -> anyhow::Result<Cost> {
+    /// What it has cost its server so far. SQLite has none: its time is part of the worker's.
+    pub async fn cost(&self) -> anyhow::Result<Option<Cost>> {
+        if self.is_sqlite() { Ok(None) } else { self.server_cost().await.map(Some) }
+    }
+
+    async fn server_cost(&self) -> anyhow::Result<Cost> {
         if self.is_mysql() {
             let log_bytes = mysql::log_position(&self.url).await?;
             return Ok(Cost { log_bytes, cpu: self.postmaster.and_then(cpu::of_server) });
@@ -175,6 +193,8 @@ impl Database {
         let sql = AssertSqlSafe(sql.to_owned());
         let count: i64 = if self.is_mysql() {
             mysql::connect(&self.url).await?.fetch_one(sql).await?.try_get_unchecked(0)?
+        } else if self.is_sqlite() {
+            sqlite::connect(&self.url).await?.fetch_one(sql).await?.get(0)
         } else {
             self.connect().await?.fetch_one(sql).await?.get(0)
         };
@@ -183,6 +203,9 @@ impl Database {
 
     /// Drops it.
     pub async fn drop(self) {
+        if let Some(parent) = sqlite::path(&self.server) {
+            return sqlite::remove(parent, &self.name);
+        }
         if self.is_mysql() {
             if let Ok(mut maintenance) = mysql::connect(&self.server).await {
                 let _ = maintenance.execute(AssertSqlSafe(format!("DROP DATABASE IF EXISTS {}", self.name))).await;

@@ -16,6 +16,7 @@ mod report;
 mod rows;
 mod servers;
 mod sink;
+mod sqlite;
 mod sqlserver;
 mod suites;
 mod traffic;

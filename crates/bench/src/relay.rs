@@ -133,6 +133,9 @@ pub fn object(kind: &str, name: &str, spec: Value) -> Value {
 
 /// `spec.database` for a URL that stands in the Secret `bench`.
 pub fn database_spec(url: &str) -> Value {
+    if let Some(path) = crate::sqlite::path(url) {
+        return json!({ "sqlite": { "path": path } });
+    }
     let kind = match url {
         url if crate::mysql::is_meant(url) => "mysql",
         url if crate::sqlserver::is_meant(url) => "sqlserver",

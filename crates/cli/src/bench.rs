@@ -55,7 +55,8 @@ pub struct Options {
     #[arg(long, value_name = "PATH")]
     program: Option<std::path::PathBuf>,
 
-    /// PostgreSQL, MySQL, MariaDB or SQL Server, with a user that can create databases. Default: start PostgreSQL.
+    /// PostgreSQL, MySQL, MariaDB or SQL Server, with a user that can create databases, or sqlite:DIRECTORY for files in
+    /// that directory. Default: start PostgreSQL.
     #[arg(long, value_name = "URL")]
     database_url: Option<String>,
 

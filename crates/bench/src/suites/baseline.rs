@@ -19,7 +19,7 @@ use crate::{
     relay::{Plan, TOPIC, Wish},
     report::Measured,
     rows::Rows,
-    sqlserver,
+    sqlite, sqlserver,
     traffic::{Aside, Receiver},
 };
 
@@ -41,6 +41,8 @@ async fn table(stage: &Stage<'_>, database: &Database, count: u64) -> anyhow::Re
     } else if database.is_sqlserver() {
         let mut app = sqlserver::connect(&database.url).await?;
         sqlserver::run(&mut app, "EXEC sp_rename N'outbox', N'claim_outbox', N'OBJECT'").await?;
+    } else if database.is_sqlite() {
+        sqlite::connect(&database.url).await?.execute("ALTER TABLE outbox RENAME TO claim_outbox").await?;
     } else {
         database.connect().await?.execute("CREATE TABLE claim_outbox (LIKE outbox INCLUDING ALL)").await?;
     }
@@ -70,6 +72,8 @@ async fn claiming(
         mysql::claim(&database.url, name, batch).await?
     } else if database.is_sqlserver() {
         sqlserver::claim(&database.url, name, batch).await?
+    } else if database.is_sqlite() {
+        sqlite::claim(&database.url, name, batch).await?
     } else {
         claim(database, name, batch).await?
     };

@@ -248,18 +248,21 @@ fn one(measured: Measured) -> Vec<Measured> {
 fn with_cost(
     mut measured: Measured,
     spent: Spent,
-    after: Cost,
+    after: Option<Cost>,
     own_after: Option<Duration>,
     aside: Duration,
 ) -> Measured {
     #[allow(clippy::cast_precision_loss)]
     let messages = measured.messages.max(1) as f64;
     let per_message = |time: Duration| time.as_secs_f64() * 1e6 / messages;
-    #[allow(clippy::cast_precision_loss)]
-    let log_bytes = (after.log_bytes - spent.before.log_bytes) as f64 / messages;
-    measured.log_bytes_per_message = Some(log_bytes);
-    let database = after.cpu.zip(spent.before.cpu).map(|(after, before)| per_message(after.saturating_sub(before)));
     let own = own_after.zip(spent.own).map(|(after, before)| after.saturating_sub(before).saturating_sub(aside));
+    let Some((before, after)) = spent.before.zip(after) else {
+        return Measured { cpu_us_per_message: own.map(per_message), ..measured };
+    };
+    #[allow(clippy::cast_precision_loss)]
+    let log_bytes = (after.log_bytes - before.log_bytes) as f64 / messages;
+    measured.log_bytes_per_message = Some(log_bytes);
+    let database = after.cpu.zip(before.cpu).map(|(after, before)| per_message(after.saturating_sub(before)));
     measured.database_cpu_us = database;
     measured.cpu_us_per_message = database.zip(own).map(|(database, own)| database + per_message(own));
     measured
@@ -268,7 +271,7 @@ fn with_cost(
 /// The clocks at the beginning of a run.
 #[derive(Debug, Clone, Copy)]
 struct Spent {
-    before: Cost,
+    before: Option<Cost>,
     own: Option<Duration>,
 }
 

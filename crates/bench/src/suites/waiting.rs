@@ -8,7 +8,7 @@ use std::{
 use anyhow::Context;
 use futures::future::try_join_all;
 use serde_json::json;
-use sqlx::{Connection, Executor, MySqlConnection, PgConnection};
+use sqlx::{Connection, Executor, MySqlConnection, PgConnection, SqliteConnection};
 
 use super::{PATIENCE, Spent, Stage, Suite};
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
     relay::{Plan, TOPIC, Wish},
     report::Measured,
     sink::Seen,
-    sqlserver,
+    sqlite, sqlserver,
     traffic::{Aside, Receiver},
 };
 
@@ -58,6 +58,7 @@ pub async fn latency(stage: &Stage<'_>, database: &Database) -> anyhow::Result<M
 enum App {
     Postgres(PgConnection),
     Mysql(MySqlConnection),
+    Sqlite(SqliteConnection),
     SqlServer(Box<queuebox_sqlserver::Connection>),
 }
 
@@ -69,6 +70,9 @@ impl App {
         if database.is_sqlserver() {
             return Ok(Self::SqlServer(Box::new(sqlserver::connect(&database.url).await?)));
         }
+        if database.is_sqlite() {
+            return Ok(Self::Sqlite(sqlite::connect(&database.url).await?));
+        }
         Ok(Self::Postgres(database.connect().await?))
     }
 
@@ -76,6 +80,7 @@ impl App {
         match self {
             Self::Postgres(app) => insert(app, number, keys).await,
             Self::Mysql(app) => mysql::insert(app, TOPIC, i64::try_from(number)?, i64::try_from(keys)?).await,
+            Self::Sqlite(app) => sqlite::insert(app, TOPIC, i64::try_from(number)?, i64::try_from(keys)?).await,
             Self::SqlServer(app) => sqlserver::insert(app, TOPIC, i64::try_from(number)?, i64::try_from(keys)?).await,
         }
     }

@@ -1,0 +1,84 @@
+//! The statements of the benchmarks for SQLite. A database is a file in a directory of its own.
+
+use std::{
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, ensure};
+use sqlx::{AssertSqlSafe, Connection, Row, SqliteConnection, sqlite::SqliteConnectOptions};
+
+use crate::{report::Measured, rows::Rows};
+
+/// How long a statement waits for the worker, which writes the same file.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The path in `sqlite:PATH`.
+pub fn path(url: &str) -> Option<&str> {
+    url.strip_prefix("sqlite:")
+}
+
+/// Makes the directory `name` in `parent`. Returns the URL of a file in it, which the migration creates.
+pub fn make(parent: &str, name: &str) -> anyhow::Result<String> {
+    let directory = Path::new(parent).join(name);
+    std::fs::create_dir(&directory).with_context(|| {
+        format!("cannot create {}: sqlite: in --database-url must name an existing directory", directory.display())
+    })?;
+    Ok(format!("sqlite:{}", directory.join("bench.db").display()))
+}
+
+/// Removes what [`make`] made.
+pub fn remove(parent: &str, name: &str) {
+    let _ = std::fs::remove_dir_all(Path::new(parent).join(name));
+}
+
+/// A connection to the file of `url`. It flushes its commits, which is SQLite's default.
+pub async fn connect(url: &str) -> anyhow::Result<SqliteConnection> {
+    let options = SqliteConnectOptions::new().filename(path(url).unwrap_or(url)).busy_timeout(BUSY_TIMEOUT);
+    SqliteConnection::connect_with(&options).await.context("cannot open the database of the suite")
+}
+
+/// Inserts rows with payloads of about 512 bytes.
+pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
+    let Rows { table, count, keys, key_prefix, topic } = rows;
+    let sql = format!(
+        "WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s LIMIT {count}) \
+         INSERT INTO {table} (topic, key, payload) \
+         SELECT '{topic}', '{key_prefix}' || (n % nullif({keys}, 0)), json_object('n', n, 'fill', hex(randomblob(224))) FROM s; \
+         PRAGMA wal_checkpoint(TRUNCATE)"
+    );
+    sqlx::raw_sql(AssertSqlSafe(sql))
+        .execute(&mut connect(url).await?)
+        .await
+        .context("cannot fill the outbox")
+        .map(drop)
+}
+
+/// Inserts one message with a number.
+pub async fn insert(app: &mut SqliteConnection, topic: &str, number: i64, keys: i64) -> anyhow::Result<()> {
+    let sql = "INSERT INTO outbox (topic, key, payload) VALUES (?1, 'k' || (?2 % ?3), json_object('n', ?2, 'fill', hex(zeroblob(235))))";
+    sqlx::query(sql).bind(topic).bind(number).bind(keys).execute(app).await.context("cannot insert").map(drop)
+}
+
+/// Claims a batch, reads it, marks it, until nothing is left: the suites `naive` and `claim-batch`.
+pub async fn claim(url: &str, name: &str, batch: i64) -> anyhow::Result<Measured> {
+    let claim = "UPDATE claim_outbox SET state = 'processing', claimed_at = strftime('%Y-%m-%dT%H:%M:%f000Z', 'now') \
+                 WHERE rowid IN (SELECT rowid FROM claim_outbox WHERE state = 'pending' ORDER BY sequence LIMIT ?1) \
+                 RETURNING rowid, topic, key, payload, headers";
+    let mark = "UPDATE claim_outbox SET state = 'sent', updated_at = strftime('%Y-%m-%dT%H:%M:%f000Z', 'now'), claimed_at = NULL \
+                WHERE rowid IN (SELECT value FROM json_each(?1))";
+    let mut app = connect(url).await?;
+    let started = Instant::now();
+    let (mut moved, mut took) = (0, Vec::new());
+    loop {
+        let begun = Instant::now();
+        let rows = sqlx::query(claim).bind(batch).fetch_all(&mut app).await?;
+        if rows.is_empty() {
+            return Ok(Measured::new(name, moved, started.elapsed()).latencies(took));
+        }
+        ensure!(rows.iter().all(|row| !row.get::<&str, _>(3).is_empty()), "a payload is empty");
+        let ids: Vec<i64> = rows.iter().map(|row| row.get(0)).collect();
+        moved += sqlx::query(mark).bind(serde_json::to_string(&ids)?).execute(&mut app).await?.rows_affected();
+        took.push(begun.elapsed().as_secs_f64());
+    }
+}
