@@ -2,10 +2,28 @@
 //!
 //! They give a warning, and are neither honoured nor refused: either could stop an installation that runs with them.
 
+use std::{os::unix::process::CommandExt, process::Command};
+
 use queuebox_sql::server::{Target, TlsMode};
 
 const SERVICE: &str = "QueueBox reads no service file";
 const UNSUPPORTED: &str = "QueueBox does not support it";
+const HOSTADDR: &str = "PGHOSTADDR";
+/// Keeps the value of [`HOSTADDR`] for its warning.
+const HIDDEN_HOSTADDR: &str = "QUEUEBOX_IGNORED_PGHOSTADDR";
+
+/// If `PGHOSTADDR` is set, replaces this process by one without it. Call it before the program does anything else.
+///
+/// sqlx would connect to that address instead of the manifest's host, and has no option against it. Only unsafe code can
+/// change the environment of a running process.
+///
+/// # Errors
+/// The program cannot be started again.
+pub fn restart_without_hostaddr() -> std::io::Result<()> {
+    let Some(address) = std::env::var_os(HOSTADDR) else { return Ok(()) };
+    let mut program = Command::new(std::env::current_exe()?);
+    Err(program.args(std::env::args_os().skip(1)).env_remove(HOSTADDR).env(HIDDEN_HOSTADDR, address).exec())
+}
 
 /// A warning for each variable with which libpq would connect otherwise than `target` says. None shows a value.
 pub(crate) fn warnings(target: &Target, variable: impl Fn(&str) -> Option<String>) -> Vec<String> {
@@ -31,7 +49,7 @@ pub(crate) fn warnings(target: &Target, variable: impl Fn(&str) -> Option<String
         ("PGREQUIREAUTH", is_set("PGREQUIREAUTH"), UNSUPPORTED.to_owned()),
         ("PGSERVICE", is_set("PGSERVICE"), SERVICE.to_owned()),
         ("PGHOST", has_default_host && differs("PGHOST", &target.host), set("host")),
-        ("PGHOSTADDR", differs("PGHOSTADDR", &target.host), set("host")),
+        (HOSTADDR, differs(HIDDEN_HOSTADDR, &target.host), set("host")),
         ("PGPORT", target.port == 5432 && differs("PGPORT", "5432"), set("port")),
         ("PGDATABASE", has_default_database && differs("PGDATABASE", &target.database), set("database")),
         ("PGPASSWORD", target.password.is_none() && is_set("PGPASSWORD"), set("passwordFrom")),

@@ -122,6 +122,10 @@ enum Command {
 const THREADS_MAX: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
+    if let Err(error) = queuebox_catalog::restart_without_hostaddr() {
+        eprintln!("queuebox: cannot ignore the environment variable PGHOSTADDR; unset it: {error}");
+        return ExitCode::FAILURE;
+    }
     // With huge pages the allocator takes memory 2 MiB at a time, and a worker needs several times what it holds.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);

@@ -7,6 +7,7 @@ mod failover;
 mod grants;
 mod idle_in_transaction;
 mod lagging_replica;
+mod libpq_variables;
 mod numbers;
 mod pooler_of_two;
 mod secrets_in_errors;

@@ -4,7 +4,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
 use queuebox_sql::{
     server::Credentials,
     sqlx_pool::{Link, REASON_AFTER, SqlxPool, probe},
@@ -50,8 +49,6 @@ pub struct Db {
     pool: SqlxPool<Postgres>,
     config: Arc<PostgresConfig>,
     mode: OnceCell<Mode>,
-    /// Secrets as used last.
-    secrets: Mutex<Option<Credentials>>,
 }
 
 impl Db {
@@ -61,7 +58,7 @@ impl Db {
         let connect = PgConnectOptions::new_without_pgpass();
         let pool =
             SqlxPool::<Postgres>::new(options, connect, config.statement_timeout, |conn| Box::pin(writable(conn)));
-        Self { pool, config, mode: OnceCell::new(), secrets: Mutex::new(None) }
+        Self { pool, config, mode: OnceCell::new() }
     }
 
     /// Open connections, idle ones, callers that wait.
@@ -85,7 +82,7 @@ impl Db {
             Pooler::None => Mode::Direct,
             Pooler::Auto => self.look_for_pooler().await?,
         };
-        self.pool.set_connect_options(options(&self.config.target, mode, self.config.statement_timeout)?);
+        self.refresh_secrets(mode)?;
         Ok(mode)
     }
 
@@ -166,13 +163,9 @@ impl Db {
         (!is_full).then(|| self.connect_error(error))
     }
 
+    /// Also when no secret has changed: options keep the files of `PGSSLCERT` and its like as they first read them.
     fn refresh_secrets(&self, mode: Mode) -> Result<(), Error> {
-        let now = self.config.target.credentials().map_err(Error::Secret)?;
-        let mut used = self.secrets.lock();
-        if used.as_ref() != Some(&now) {
-            self.pool.set_connect_options(options(&self.config.target, mode, self.config.statement_timeout)?);
-            *used = Some(now);
-        }
+        self.pool.set_connect_options(options(&self.config.target, mode, self.config.statement_timeout)?);
         Ok(())
     }
 
