@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, Row};
 use url::Url;
 
-use crate::{cpu, mysql, rows::Rows, sqlite, sqlserver};
+use crate::{cpu, kind::Kind, mysql, rows::Rows, sqlite, sqlserver};
 
 /// A database of its own on a given server.
 pub struct Database {
     /// Where it is.
     pub url: String,
+    pub kind: Kind,
     server: String,
     name: String,
     postmaster: Option<u64>,
@@ -36,52 +37,25 @@ impl Database {
     /// The server cannot be reached, or the role lacks CREATEDB.
     pub async fn make(server: &str) -> anyhow::Result<Self> {
         let name = format!("queuebox_bench_{}", &uuid::Uuid::new_v4().simple().to_string()[..8]);
-        if let Some(parent) = sqlite::path(server) {
-            return Ok(Self { url: sqlite::make(parent, &name)?, server: server.to_owned(), name, postmaster: None });
+        let kind = Kind::of(server)
+            .context("--database-url must begin with postgres://, mysql://, sqlserver:// or sqlite:")?;
+        if kind == Kind::Sqlite {
+            let url = sqlite::make(server, &name)?;
+            return Ok(Self { url, kind, server: server.to_owned(), name, postmaster: None });
         }
         let mut url: Url = server.parse().context("invalid URL in --database-url")?;
-        if mysql::is_meant(server) {
-            let postmaster = mysql::make(server, &name).await?;
-            url.set_path(&name);
-            return Ok(Self { url: url.to_string(), server: server.to_owned(), name, postmaster });
-        }
-        if sqlserver::is_meant(server) {
-            let postmaster = sqlserver::make(server, &name).await?;
-            url.set_path(&name);
-            return Ok(Self { url: url.to_string(), server: server.to_owned(), name, postmaster });
-        }
-        if !matches!(url.scheme(), "postgres" | "postgresql") {
-            bail!("--database-url must begin with postgres://, mysql://, sqlserver:// or sqlite:");
-        }
-        let mut maintenance = PgConnection::connect(server).await.context("cannot reach the database server")?;
-        maintenance
-            .execute(AssertSqlSafe(format!("CREATE DATABASE {name}")))
-            .await
-            .context("cannot create a database; the role of --database-url needs CREATEDB")?;
-        let backend: i32 = maintenance.fetch_one("SELECT pg_backend_pid()").await?.get(0);
+        let postmaster = match kind {
+            Kind::Mysql => mysql::make(server, &name).await?,
+            Kind::SqlServer => sqlserver::make(server, &name).await?,
+            _ => make_postgres(&url, &name).await?,
+        };
         url.set_path(&name);
-        let postmaster = if is_local(&url) { cpu::postmaster(backend) } else { None };
-        Ok(Self { url: url.to_string(), server: server.to_owned(), name, postmaster })
-    }
-
-    /// MySQL or MariaDB.
-    pub fn is_mysql(&self) -> bool {
-        mysql::is_meant(&self.url)
-    }
-
-    /// SQL Server.
-    pub fn is_sqlserver(&self) -> bool {
-        sqlserver::is_meant(&self.url)
-    }
-
-    /// SQLite.
-    pub fn is_sqlite(&self) -> bool {
-        sqlite::path(&self.url).is_some()
+        Ok(Self { url: url.to_string(), kind, server: server.to_owned(), name, postmaster })
     }
 
     /// For suites whose statements exist only for PostgreSQL.
     pub fn require_postgres(&self) -> anyhow::Result<()> {
-        ensure!(!self.is_mysql() && !self.is_sqlserver() && !self.is_sqlite(), "this suite needs PostgreSQL");
+        ensure!(self.kind == Kind::Postgres, "this suite needs PostgreSQL");
         Ok(())
     }
 
@@ -104,15 +78,11 @@ impl Database {
 
     /// Settings that make figures worthless.
     pub async fn doubts(&self) -> anyhow::Result<Vec<String>> {
-        if self.is_sqlite() {
-            return Ok(Vec::new());
-        }
-        let mut doubts = if self.is_mysql() {
-            mysql::doubts(&self.url).await?
-        } else if self.is_sqlserver() {
-            sqlserver::doubts(&self.url).await?
-        } else {
-            self.postgres_doubts().await?
+        let mut doubts = match self.kind {
+            Kind::Postgres => self.postgres_doubts().await?,
+            Kind::Mysql => mysql::doubts(&self.url).await?,
+            Kind::SqlServer => sqlserver::doubts(&self.url).await?,
+            Kind::Sqlite => return Ok(Vec::new()),
         };
         if self.postmaster.is_none() {
             doubts.push("the server runs on another machine: its CPU time is not included".to_owned());
@@ -136,15 +106,15 @@ impl Database {
 
     /// Inserts rows with payloads of about 512 bytes, and leaves the table as autovacuum would.
     pub async fn fill(&self, rows: Rows<'_>) -> anyhow::Result<()> {
-        if self.is_mysql() {
-            return mysql::fill(&self.url, rows).await;
+        match self.kind {
+            Kind::Postgres => self.fill_postgres(rows).await,
+            Kind::Mysql => mysql::fill(&self.url, rows).await,
+            Kind::SqlServer => sqlserver::fill(&self.url, rows).await,
+            Kind::Sqlite => sqlite::fill(&self.url, rows).await,
         }
-        if self.is_sqlserver() {
-            return sqlserver::fill(&self.url, rows).await;
-        }
-        if self.is_sqlite() {
-            return sqlite::fill(&self.url, rows).await;
-        }
+    }
+
+    async fn fill_postgres(&self, rows: Rows<'_>) -> anyhow::Result<()> {
         let Rows { table, count, keys, key_prefix, topic } = rows;
         let mut connection = self.connect().await?;
         // As in a table from which rows are taken soon after they came: their pages were first written since the last checkpoint, so
@@ -166,61 +136,59 @@ impl Database {
 
     /// What it has cost its server so far. SQLite has none: its time is part of the worker's.
     pub async fn cost(&self) -> anyhow::Result<Option<Cost>> {
-        if self.is_sqlite() { Ok(None) } else { self.server_cost().await.map(Some) }
-    }
-
-    async fn server_cost(&self) -> anyhow::Result<Cost> {
-        if self.is_mysql() {
-            let log_bytes = mysql::log_position(&self.url).await?;
-            return Ok(Cost { log_bytes, cpu: self.postmaster.and_then(cpu::of_server) });
-        }
-        if self.is_sqlserver() {
-            let log_bytes = sqlserver::log_position(&self.url).await?;
-            return Ok(Cost { log_bytes, cpu: self.postmaster.and_then(cpu::of_server) });
-        }
-        let mut connection = self.connect().await?;
-        let row = connection.fetch_one("SELECT (pg_current_wal_lsn() - '0/0')::bigint").await?;
-        let cpu = self.postmaster.and_then(cpu::of_server);
-        Ok(Cost { log_bytes: row.get(0), cpu })
+        let log_bytes = match self.kind {
+            Kind::Postgres => {
+                self.connect().await?.fetch_one("SELECT (pg_current_wal_lsn() - '0/0')::bigint").await?.get(0)
+            }
+            Kind::Mysql => mysql::log_position(&self.url).await?,
+            Kind::SqlServer => sqlserver::log_position(&self.url).await?,
+            Kind::Sqlite => return Ok(None),
+        };
+        Ok(Some(Cost { log_bytes, cpu: self.postmaster.and_then(cpu::of_server) }))
     }
 
     /// The number that a query gives.
     pub async fn count(&self, sql: &str) -> anyhow::Result<u64> {
-        if self.is_sqlserver() {
-            let count = sqlserver::number(&mut sqlserver::connect(&self.url).await?, sql).await?;
-            return Ok(u64::try_from(count).unwrap_or(0));
-        }
-        let sql = AssertSqlSafe(sql.to_owned());
-        let count: i64 = if self.is_mysql() {
-            mysql::connect(&self.url).await?.fetch_one(sql).await?.try_get_unchecked(0)?
-        } else if self.is_sqlite() {
-            sqlite::connect(&self.url).await?.fetch_one(sql).await?.get(0)
-        } else {
-            self.connect().await?.fetch_one(sql).await?.get(0)
+        let query = AssertSqlSafe(sql.to_owned());
+        let count: i64 = match self.kind {
+            Kind::Postgres => self.connect().await?.fetch_one(query).await?.get(0),
+            Kind::Mysql => mysql::connect(&self.url).await?.fetch_one(query).await?.try_get_unchecked(0)?,
+            Kind::SqlServer => sqlserver::number(&mut sqlserver::connect(&self.url).await?, sql).await?,
+            Kind::Sqlite => sqlite::connect(&self.url).await?.fetch_one(query).await?.get(0),
         };
         Ok(u64::try_from(count).unwrap_or(0))
     }
 
     /// Drops it.
     pub async fn drop(self) {
-        if let Some(parent) = sqlite::path(&self.server) {
-            return sqlite::remove(parent, &self.name);
-        }
-        if self.is_mysql() {
-            if let Ok(mut maintenance) = mysql::connect(&self.server).await {
-                let _ = maintenance.execute(AssertSqlSafe(format!("DROP DATABASE IF EXISTS {}", self.name))).await;
+        let sql = format!("DROP DATABASE IF EXISTS {}", self.name);
+        match self.kind {
+            Kind::Postgres => {
+                let Ok(mut maintenance) = PgConnection::connect(&self.server).await else { return };
+                let _ = maintenance.execute(AssertSqlSafe(format!("{sql} WITH (FORCE)"))).await;
             }
-            return;
-        }
-        if self.is_sqlserver() {
-            if let Ok(mut maintenance) = sqlserver::connect(&self.server).await {
-                let _ = sqlserver::run(&mut maintenance, &format!("DROP DATABASE IF EXISTS {}", self.name)).await;
+            Kind::Mysql => {
+                let Ok(mut maintenance) = mysql::connect(&self.server).await else { return };
+                let _ = maintenance.execute(AssertSqlSafe(sql)).await;
             }
-            return;
+            Kind::SqlServer => {
+                let Ok(mut maintenance) = sqlserver::connect(&self.server).await else { return };
+                let _ = sqlserver::run(&mut maintenance, &sql).await;
+            }
+            Kind::Sqlite => sqlite::remove(&self.server, &self.name),
         }
-        let Ok(mut maintenance) = PgConnection::connect(&self.server).await else { return };
-        let _ = maintenance.execute(AssertSqlSafe(format!("DROP DATABASE IF EXISTS {} WITH (FORCE)", self.name))).await;
     }
+}
+
+/// Returns the main process of the server, if it runs here.
+async fn make_postgres(server: &Url, name: &str) -> anyhow::Result<Option<u64>> {
+    let mut maintenance = PgConnection::connect(server.as_str()).await.context("cannot reach the database server")?;
+    maintenance
+        .execute(AssertSqlSafe(format!("CREATE DATABASE {name}")))
+        .await
+        .context("cannot create a database; the role of --database-url needs CREATEDB")?;
+    let backend: i32 = maintenance.fetch_one("SELECT pg_backend_pid()").await?.get(0);
+    Ok(if is_local(server) { cpu::postmaster(backend) } else { None })
 }
 
 fn is_local(url: &Url) -> bool {

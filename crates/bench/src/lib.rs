@@ -9,6 +9,7 @@
 
 mod cpu;
 mod database;
+mod kind;
 mod mysql;
 mod process;
 mod relay;

@@ -10,11 +10,6 @@ use crate::{cpu, report::Measured, rows::Rows};
 /// Rows of one INSERT when a table is filled.
 const FILL_STEP: u64 = 100_000;
 
-/// A server of this kind.
-pub fn is_meant(url: &str) -> bool {
-    url.starts_with("mysql://") || url.starts_with("mariadb://")
-}
-
 /// A connection to the database of `url`.
 pub async fn connect(url: &str) -> anyhow::Result<MySqlConnection> {
     let url = url.replacen("mariadb://", "mysql://", 1);

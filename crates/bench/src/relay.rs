@@ -13,6 +13,7 @@ use queuebox_engine::{
 use serde_json::{Value, json};
 
 use crate::{
+    kind::Kind,
     report::histogram_quantile,
     sink::{Seen, Sink},
 };
@@ -133,12 +134,10 @@ pub fn object(kind: &str, name: &str, spec: Value) -> Value {
 
 /// `spec.database` for a URL that stands in the Secret `bench`.
 pub fn database_spec(url: &str) -> Value {
-    if let Some(path) = crate::sqlite::path(url) {
-        return json!({ "sqlite": { "path": path } });
-    }
-    let kind = match url {
-        url if crate::mysql::is_meant(url) => "mysql",
-        url if crate::sqlserver::is_meant(url) => "sqlserver",
+    let kind = match Kind::of(url) {
+        Some(Kind::Sqlite) => return json!({ "sqlite": { "path": crate::sqlite::path(url) } }),
+        Some(Kind::Mysql) => "mysql",
+        Some(Kind::SqlServer) => "sqlserver",
         _ => "postgres",
     };
     json!({ kind: { "urlFrom": { "secretKeyRef": { "name": "bench", "key": "database" } } } })

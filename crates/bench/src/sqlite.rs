@@ -14,27 +14,28 @@ use crate::{report::Measured, rows::Rows};
 const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The path in `sqlite:PATH`.
-pub fn path(url: &str) -> Option<&str> {
-    url.strip_prefix("sqlite:")
+pub fn path(url: &str) -> &Path {
+    Path::new(url.strip_prefix("sqlite:").unwrap_or(url))
 }
 
-/// Makes the directory `name` in `parent`. Returns the URL of a file in it, which the migration creates.
+/// Makes the directory `name` in that of the URL `parent`. Returns the URL of a file in it, which the migration creates.
 pub fn make(parent: &str, name: &str) -> anyhow::Result<String> {
-    let directory = Path::new(parent).join(name);
+    let parent = path(parent);
+    let directory = parent.join(name);
     std::fs::create_dir(&directory).with_context(|| {
-        format!("cannot create {}: sqlite: in --database-url must name an existing directory", directory.display())
+        format!("cannot write to {}; for SQLite, --database-url must name an existing directory", parent.display())
     })?;
     Ok(format!("sqlite:{}", directory.join("bench.db").display()))
 }
 
 /// Removes what [`make`] made.
 pub fn remove(parent: &str, name: &str) {
-    let _ = std::fs::remove_dir_all(Path::new(parent).join(name));
+    let _ = std::fs::remove_dir_all(path(parent).join(name));
 }
 
 /// A connection to the file of `url`. It flushes its commits, which is SQLite's default.
 pub async fn connect(url: &str) -> anyhow::Result<SqliteConnection> {
-    let options = SqliteConnectOptions::new().filename(path(url).unwrap_or(url)).busy_timeout(BUSY_TIMEOUT);
+    let options = SqliteConnectOptions::new().filename(path(url)).busy_timeout(BUSY_TIMEOUT);
     SqliteConnection::connect_with(&options).await.context("cannot open the database of the suite")
 }
 

@@ -15,6 +15,7 @@ use super::{PATIENCE, Spent, Stage};
 use crate::{
     OtherRelay,
     database::Database,
+    kind::Kind,
     mysql,
     relay::{Plan, TOPIC, Wish},
     report::Measured,
@@ -36,15 +37,20 @@ const MARK: &str = "UPDATE claim_outbox SET state = 'sent', updated_at = now(), 
 /// A table as the classic installation has it: QueueBox's own columns and indexes, pages filled.
 async fn table(stage: &Stage<'_>, database: &Database, count: u64) -> anyhow::Result<()> {
     Plan::new(&Wish { database: database.url.clone(), ..Wish::default() })?.migrate().await?;
-    if database.is_mysql() {
-        mysql::connect(&database.url).await?.execute("CREATE TABLE claim_outbox LIKE outbox").await?;
-    } else if database.is_sqlserver() {
-        let mut app = sqlserver::connect(&database.url).await?;
-        sqlserver::run(&mut app, "EXEC sp_rename N'outbox', N'claim_outbox', N'OBJECT'").await?;
-    } else if database.is_sqlite() {
-        sqlite::connect(&database.url).await?.execute("ALTER TABLE outbox RENAME TO claim_outbox").await?;
-    } else {
-        database.connect().await?.execute("CREATE TABLE claim_outbox (LIKE outbox INCLUDING ALL)").await?;
+    match database.kind {
+        Kind::Postgres => {
+            database.connect().await?.execute("CREATE TABLE claim_outbox (LIKE outbox INCLUDING ALL)").await?;
+        }
+        Kind::Mysql => {
+            mysql::connect(&database.url).await?.execute("CREATE TABLE claim_outbox LIKE outbox").await?;
+        }
+        Kind::SqlServer => {
+            let mut app = sqlserver::connect(&database.url).await?;
+            sqlserver::run(&mut app, "EXEC sp_rename N'outbox', N'claim_outbox', N'OBJECT'").await?;
+        }
+        Kind::Sqlite => {
+            sqlite::connect(&database.url).await?.execute("ALTER TABLE outbox RENAME TO claim_outbox").await?;
+        }
     }
     database.fill(Rows { table: "claim_outbox", count, keys: stage.options.keys, key_prefix: "k", topic: TOPIC }).await
 }
@@ -68,14 +74,11 @@ async fn claiming(
 ) -> anyhow::Result<Measured> {
     table(stage, database, count).await?;
     let spent = Spent::begin(database).await?;
-    let measured = if database.is_mysql() {
-        mysql::claim(&database.url, name, batch).await?
-    } else if database.is_sqlserver() {
-        sqlserver::claim(&database.url, name, batch).await?
-    } else if database.is_sqlite() {
-        sqlite::claim(&database.url, name, batch).await?
-    } else {
-        claim(database, name, batch).await?
+    let measured = match database.kind {
+        Kind::Postgres => claim(database, name, batch).await?,
+        Kind::Mysql => mysql::claim(&database.url, name, batch).await?,
+        Kind::SqlServer => sqlserver::claim(&database.url, name, batch).await?,
+        Kind::Sqlite => sqlite::claim(&database.url, name, batch).await?,
     };
     if measured.messages != count {
         bail!("{} of {count} rows were marked", measured.messages);

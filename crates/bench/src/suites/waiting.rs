@@ -13,6 +13,7 @@ use sqlx::{Connection, Executor, MySqlConnection, PgConnection, SqliteConnection
 use super::{PATIENCE, Spent, Stage, Suite};
 use crate::{
     database::Database,
+    kind::Kind,
     mysql,
     relay::{Plan, TOPIC, Wish},
     report::Measured,
@@ -64,16 +65,12 @@ enum App {
 
 impl App {
     async fn connect(database: &Database) -> anyhow::Result<Self> {
-        if database.is_mysql() {
-            return Ok(Self::Mysql(mysql::connect(&database.url).await?));
-        }
-        if database.is_sqlserver() {
-            return Ok(Self::SqlServer(Box::new(sqlserver::connect(&database.url).await?)));
-        }
-        if database.is_sqlite() {
-            return Ok(Self::Sqlite(sqlite::connect(&database.url).await?));
-        }
-        Ok(Self::Postgres(database.connect().await?))
+        Ok(match database.kind {
+            Kind::Postgres => Self::Postgres(database.connect().await?),
+            Kind::Mysql => Self::Mysql(mysql::connect(&database.url).await?),
+            Kind::SqlServer => Self::SqlServer(Box::new(sqlserver::connect(&database.url).await?)),
+            Kind::Sqlite => Self::Sqlite(sqlite::connect(&database.url).await?),
+        })
     }
 
     async fn insert(&mut self, number: u64, keys: u64) -> anyhow::Result<()> {
