@@ -112,13 +112,8 @@ pub struct Admissions {
 
 impl Admissions {
     /// Starts the queue in front of `inbox`, on the current runtime. `stored` is notified when push rows were stored that are
-    /// due at once.
-    pub fn start(inbox: Arc<dyn Inbox>, limits: AdmissionLimits, stored: Arc<Notify>) -> Self {
-        Self::start_with(inbox, limits, stored, None)
-    }
-
-    /// The same, and tries `direct` first for each flush.
-    pub fn start_with(
+    /// due at once. Each flush tries `direct` first.
+    pub fn start(
         inbox: Arc<dyn Inbox>,
         limits: AdmissionLimits,
         stored: Arc<Notify>,

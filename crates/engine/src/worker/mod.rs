@@ -210,7 +210,7 @@ impl Worker {
             stop: stop_tasks.clone(),
         };
         let direct = config.forward.is_some().then(|| forward::DirectForward::new(parts.clone()));
-        let admissions = Admissions::start_with(inbox, config.admissions, stored.clone(), direct);
+        let admissions = Admissions::start(inbox, config.admissions, stored.clone(), direct);
         let relay =
             config.forward.map(|forward| forward::Relay::new(forward, parts).rest_with(rests_alone.subscribe()));
         let in_use = relay.as_ref().map_or_else(|| watch::channel(Default::default()).1, forward::Relay::lanes_in_use);

@@ -14,7 +14,7 @@ use crate::fake::{FakeInbox, push_row};
 
 fn start(inbox: &Arc<FakeInbox>, limits: AdmissionLimits) -> (Admissions, Arc<Notify>) {
     let stored = Arc::new(Notify::new());
-    (Admissions::start(inbox.clone(), limits, stored.clone()), stored)
+    (Admissions::start(inbox.clone(), limits, stored.clone(), None), stored)
 }
 
 fn is_new(answers: &[queuebox_engine::intake::admissions::Answered]) -> bool {

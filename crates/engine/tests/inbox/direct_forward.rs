@@ -42,7 +42,7 @@ fn start(lanes: LaneSet) -> World {
         stop: Default::default(),
     };
     let direct = Some(DirectForward::new(parts.clone()));
-    let admissions = Admissions::start_with(inbox.clone(), AdmissionLimits::default(), parts.stored.clone(), direct);
+    let admissions = Admissions::start(inbox.clone(), AdmissionLimits::default(), parts.stored.clone(), direct);
     World { inbox, counted, parts, admissions }
 }
 

@@ -70,7 +70,7 @@ pub fn world(config: SourceConfig) -> World {
     let counted = Arc::new(Counted::default());
     let stop = CancellationToken::new();
     let parts = IntakeParts {
-        admissions: Admissions::start(inbox.clone(), AdmissionLimits::default(), Arc::new(Notify::new())),
+        admissions: Admissions::start(inbox.clone(), AdmissionLimits::default(), Arc::new(Notify::new()), None),
         ids: Arc::new(Ids::new(1, 1_790_000_000_000_000)),
         observer: counted.clone(),
         tracer: None,

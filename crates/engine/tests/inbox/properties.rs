@@ -56,7 +56,7 @@ proptest! {
                 if is_bad { Err(Fault::transient("raised", "no")) } else { Ok(()) }
             }));
             let limits = AdmissionLimits { flush_rows_max: 16, ..AdmissionLimits::default() };
-            let admissions = Admissions::start(inbox.clone(), limits, Arc::new(Notify::new()));
+            let admissions = Admissions::start(inbox.clone(), limits, Arc::new(Notify::new()), None);
             let answers = join_all(requests.iter().enumerate().map(|(index, (at, rows))| {
                 let admissions = &admissions;
                 async move {
