@@ -9,6 +9,7 @@ mod database;
 mod faults;
 mod limits;
 mod rest;
+mod room;
 mod stalls;
 mod store;
 mod worker;

@@ -106,6 +106,26 @@ async fn statement_without_a_response_is_reported() {
     worker.abort();
 }
 
+/// Polls go on meanwhile, and are answered.
+#[tokio::test(start_paused = true)]
+async fn routing_without_a_response_is_reported() {
+    let database = database();
+    let line = line(&database, Weather::CALM);
+    let stuck = line.stuck.clone();
+    stuck.lock().unwrap().insert("route");
+    let worker = start_with(line, receiver(), |relay| {
+        relay.destinations.insert("west".to_owned(), relay.destinations["east"].clone());
+        relay.routes[0].destinations.push("west".to_owned());
+    });
+    database.commit(vec![keyed(&database, "a.x", "k")]);
+    sleep(Duration::from_secs(18)).await;
+    assert!(worker.state().dispatcher.unanswered > Duration::from_secs(15));
+    stuck.lock().unwrap().clear();
+    sleep(Duration::from_secs(3)).await;
+    assert!(worker.state().dispatcher.unanswered < Duration::from_secs(1));
+    worker.abort();
+}
+
 #[tokio::test(start_paused = true)]
 async fn message_with_a_reason_to_wait_is_not_reported() {
     type Case = (&'static str, fn(&mut RelayConfig), fn(&Database, u32) -> Row);

@@ -60,6 +60,8 @@ pub struct Line {
     pub calls: Arc<Mutex<u32>>,
     /// Rows that the watchdog has scanned so far.
     pub watched: Arc<Mutex<usize>>,
+    /// The most keys and single rows that one read has asked for.
+    pub widest_read: Arc<Mutex<usize>>,
 }
 
 impl Line {
@@ -85,6 +87,7 @@ impl Line {
             notifications: None,
             calls: Arc::default(),
             watched: Arc::default(),
+            widest_read: Arc::default(),
         }
     }
 
@@ -183,6 +186,8 @@ impl Outbox for Line {
                 self.database.judge_lanes(fence, read.lanes);
             }
             self.reads.store(true, Ordering::SeqCst);
+            let mut widest = self.widest_read.lock().unwrap();
+            *widest = (read.queues.len() + read.rows.len()).max(*widest);
         } else if self.reads.load(Ordering::SeqCst) {
             SETTLED_BESIDE.fetch_add(1, Ordering::SeqCst);
         }
@@ -235,6 +240,7 @@ impl Outbox for Line {
     }
 
     async fn route(&self, fence: &Fence, rows: &[Routing]) -> Result<Vec<Uuid>, Fault> {
+        self.answers("route").await;
         self.call(|database| {
             self.refused(rows.iter().map(|row| row.position.id))?;
             database.route(fence, rows)

@@ -1,5 +1,7 @@
 //! Runs the scheduler's statements on the store.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 use queuebox_core::{
     Fault,
@@ -90,7 +92,14 @@ impl Dispatcher {
             let statement =
                 self.scheduler.parallel_statement(least, routes_aside, store.settles_children_in_parallel());
             self.parallel_call = statement.map(|statement| self.execute(fence.clone(), statement));
+            self.parallel_called_at = now;
         }
+    }
+
+    /// How long the oldest running statement has had no response.
+    pub(super) fn unanswered(&self, now: Instant) -> Duration {
+        let calls = [(&self.call, self.called_at), (&self.parallel_call, self.parallel_called_at)];
+        calls.into_iter().filter(|(call, _)| call.is_some()).map(|(_, at)| now - at).max().unwrap_or_default()
     }
 
     fn execute(&self, fence: Fence, statement: Statement) -> Call {

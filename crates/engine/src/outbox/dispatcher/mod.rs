@@ -108,6 +108,7 @@ pub(crate) struct Dispatcher {
     /// When the last `call` began.
     called_at: Instant,
     parallel_call: Option<Call>,
+    parallel_called_at: Instant,
     pace: Pace,
     /// The next scan or write waits for more messages.
     gathers_until: Option<Instant>,
@@ -140,6 +141,7 @@ impl Dispatcher {
             call: None,
             called_at: now,
             parallel_call: None,
+            parallel_called_at: now,
             pace: Pace::new(parts.config.outbox.poll_interval, now),
             gathers_until: None,
             is_alone: false,

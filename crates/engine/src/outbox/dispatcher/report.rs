@@ -32,7 +32,7 @@ pub struct DispatcherState {
     pub failing: Option<String>,
     /// A row that the database refuses to write, and why.
     pub refused: Option<String>,
-    /// How long the running statement has had no response.
+    /// How long the oldest running statement has had no response.
     pub unanswered: Duration,
 }
 
@@ -196,7 +196,7 @@ impl Dispatcher {
             no_route_per_minute: *no_route - trail.earlier(),
             failing: failing.or_else(|| refused.clone().filter(|_| scheduler.refuses_many())),
             refused,
-            unanswered: if self.call.is_some() { now - self.called_at } else { Duration::ZERO },
+            unanswered: self.unanswered(now),
         });
     }
 }
