@@ -205,6 +205,11 @@ fn a_group_that_is_full_of_refused_rows_is_no_stall() {
     run_kind(KINDS.into_iter().find(|kind| kind.name == "refused-kills").unwrap(), [415, 576].into_iter());
 }
 
+#[test]
+fn a_retry_behind_the_front_hides_no_row_from_a_new_worker() {
+    run_kind(KINDS.into_iter().find(|kind| kind.name == "refused-rough").unwrap(), std::iter::once(459));
+}
+
 /// A world in which a classic bug was put back is found out by some seed; and it is the bug that is found, for without it the same
 /// world is all right.
 fn is_caught(sabotage: Sabotage, kind: Kind) {

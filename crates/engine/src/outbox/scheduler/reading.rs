@@ -87,7 +87,8 @@ impl Scheduler {
         let places: Vec<Position> = shares.iter().map(|(_, (_, at))| *at).collect();
         let limit = self.config.outbox.bounds.scan;
         let scan = self.scans.next(self.lanes.active, &wants, &places, !self.is_rechecking(), limit, now);
-        for (destination, (share, _)) in shares.into_iter().filter(|(_, (_, at))| *at == scan.after) {
+        let front = self.scans.front;
+        for (destination, (share, _)) in shares.into_iter().filter(|(_, (_, at))| front.min(*at) == scan.after) {
             self.destinations[destination].flow.scanning(share);
         }
         Some(scan)

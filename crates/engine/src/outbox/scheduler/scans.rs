@@ -220,7 +220,7 @@ impl Scans {
 
     /// No scan from the position of this destination will come to the rows up to here.
     pub fn passed_until(&self, destination: usize) -> Position {
-        self.catch_up[destination].unwrap_or(self.front)
+        self.catch_up[destination].map_or(self.front, |at| at.min(self.front))
     }
 
     /// Rows of gained lanes may be anywhere.
@@ -255,11 +255,13 @@ impl Scans {
         let mut places: Vec<_> = wanted.map(|(at, _)| (lanes, at.or(self.overlap).unwrap_or(self.front))).collect();
         places.extend(shares.iter().map(|at| (lanes, *at)));
         places.extend(self.gained.map(|(gained, at)| (gained.intersect(lanes), at)));
+        // A row that was found as due may lie behind the front. A scan from there would move the front over unseen rows.
+        places.iter_mut().for_each(|(_, at)| *at = self.front.min(*at));
         places.sort_by_key(|(_, at)| *at);
         places.dedup();
         let rescan = if std::mem::take(&mut self.is_owed) || !may_rescan { None } else { self.next_rescan(now) };
         self.turn += usize::from(rescan.is_none());
-        let (scan_lanes, after) = rescan.map_or(places[self.turn % places.len()], |at| (lanes, at));
+        let (scan_lanes, after) = rescan.map_or(places[self.turn % places.len()], |at| (lanes, at.min(self.front)));
         let limit = if rescan.is_some() { limit } else { limit.min(self.length) };
         self.length = self.length.saturating_add(self.length / 4);
         let scan = Scan { lanes: scan_lanes, after, limit };
@@ -399,8 +401,17 @@ mod tests {
     }
 
     #[test]
+    fn no_scan_begins_behind_the_front() {
+        let mut scans = Scans::new(1, Instant::now());
+        scan_to(&mut scans, 100);
+        scans.revisit(0, at(5_000));
+        assert_eq!(begin(&mut scans), 100);
+    }
+
+    #[test]
     fn a_scan_does_not_pass_a_row_that_was_routed_while_it_ran() {
         let mut scans = Scans::new(1, Instant::now());
+        scan_to(&mut scans, 100);
         scans.revisit(0, at(10));
         assert_eq!(begin(&mut scans), 9);
         scans.revisit(0, at(50));
