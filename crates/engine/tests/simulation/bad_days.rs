@@ -12,7 +12,7 @@ use crate::{
     database::{Database, Row},
     faults::Weather,
     limits::{plan, row},
-    world::{World, start},
+    world::{Plan, World, start},
 };
 
 /// The destination of `b.x` is away.
@@ -143,4 +143,17 @@ async fn old_snapshot_makes_a_read_no_longer_and_hides_no_row() {
     }
     database.lock().find(oldest).unwrap().state = State::Pending;
     assert_sent_within(seconds(6), database, oldest).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_messages_with_keys_leave_a_turn_to_one_without() {
+    for payloads_in_memory in [2, 8, 32] {
+        let (world, _victims) = World::new(Plan { payloads_in_memory, ..plan(Weather::CALM, false) });
+        let database = &world.database;
+        let first = commit(database, row(database, "a.x".to_owned(), None));
+        database.commit((0..4_000).map(|n| row(database, "a.x".to_owned(), Some((n % 8).to_string()))).collect());
+        let process = start(&world, 0, 0);
+        assert_sent_within(seconds(1), database, first).await;
+        process.worker.abort();
+    }
 }

@@ -114,6 +114,8 @@ pub struct Scheduler {
     batches: Map<QueueId, Batch>,
     /// Batches to be read, in the order in which they were found.
     wanted: VecDeque<QueueId>,
+    /// The last read of batches ended at its bound on bytes.
+    last_read_lacked_bytes: bool,
     /// The last read of key queues left rows in one of them.
     last_read_was_cut: bool,
     /// It found at most one row in each.
@@ -155,6 +157,7 @@ impl Scheduler {
             obstacles: Default::default(),
             batches: Map::default(),
             wanted: VecDeque::new(),
+            last_read_lacked_bytes: false,
             last_read_was_cut: false,
             last_queues_were_short: false,
             started: Map::default(),

@@ -53,6 +53,7 @@ impl Scheduler {
         let rows_per_key = if reads_many { ROWS_PER_SHORT_QUEUE } else { ROWS_PER_KEY };
         while read.queues.len() + read.rows.len() < bounds.queues
             && read.queues.len() * rows_per_key + read.rows.len() < batch_size
+            && !self.would_overtake_single_rows(&read)
             && let Some(queue) = self.wanted.pop_front()
         {
             self.add_to_read(queue, &mut read, now);
@@ -72,6 +73,11 @@ impl Scheduler {
         read.bytes_max = self.bytes_per_read();
         read.payload_max = self.config.outbox.max_payload_bytes;
         (!read.queues.is_empty() || !read.rows.is_empty() || read.scan.is_some() || read.due.is_some()).then_some(read)
+    }
+
+    /// A store spends the bytes of a read on key queues first. While they do not last, later keys wait for the next read.
+    fn would_overtake_single_rows(&self, read: &Read) -> bool {
+        self.last_read_lacked_bytes && !read.rows.is_empty() && matches!(self.wanted.front(), Some(QueueId::Key(_)))
     }
 
     fn next_scan(&mut self, now: Instant) -> Option<Scan> {
@@ -126,14 +132,8 @@ impl Scheduler {
         polled.scan_ended &= step_end.is_none();
         self.check_routed_rows(read.scan, &polled);
         self.recheck_released(&survey, now);
-        let mut has_more = self.take_queues(&mut read, &mut polled, now);
+        let mut has_more = self.take_batches(&mut read, &mut polled, now);
         self.scans.commits.answered(survey.writers, now);
-        let mut rows: Map<Uuid, OutboxRow> = polled.rows.into_iter().map(|row| (row.id, row)).collect();
-        for id in read.rows {
-            let row = rows.remove(&id);
-            let is_cut = polled.is_cut && row.is_none();
-            has_more |= self.fill_batch(QueueId::Single(id), row.into_iter().collect(), is_cut, now);
-        }
         has_more |= read
             .due
             .is_some_and(|scan| self.due.scanned(scan, &polled.due, polled.due_until, polled.next_due_in_us, now));
@@ -157,7 +157,26 @@ impl Scheduler {
         has_more
     }
 
-    /// Fills the batches of the key queues that were read. Returns whether any got rows.
+    /// Fills the batches that were read. Returns whether any got rows.
+    fn take_batches(&mut self, read: &mut Read, polled: &mut Polled, now: Instant) -> bool {
+        if !read.queues.is_empty() || !read.rows.is_empty() {
+            self.last_read_lacked_bytes = polled.is_cut;
+        }
+        let not_read = self.wanted.len();
+        let mut has_rows = self.take_queues(read, polled, now);
+        let mut rows: Map<Uuid, OutboxRow> = polled.rows.drain(..).map(|row| (row.id, row)).collect();
+        for id in read.rows.drain(..) {
+            let row = rows.remove(&id);
+            let is_cut = polled.is_cut && row.is_none();
+            has_rows |= self.fill_batch(QueueId::Single(id), row.into_iter().collect(), is_cut, now);
+        }
+        if polled.is_cut {
+            // Batches for which no bytes were left keep their place in line.
+            self.wanted.rotate_left(not_read);
+        }
+        has_rows
+    }
+
     fn take_queues(&mut self, read: &mut Read, polled: &mut Polled, now: Instant) -> bool {
         if !read.queues.is_empty() {
             self.last_read_was_cut =
