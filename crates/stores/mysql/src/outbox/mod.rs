@@ -69,6 +69,10 @@ impl Outbox for MysqlStore {
         Some(PARALLEL_SETTLES)
     }
 
+    fn settles_children_in_parallel(&self) -> bool {
+        !self.config.on_sent_delete
+    }
+
     async fn claim(&self, fence: &Fence, rows: &[(Position, RowVersion)]) -> Result<Vec<Uuid>, Fault> {
         Ok(self.claim_rows(fence, rows).await?)
     }
