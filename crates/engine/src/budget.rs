@@ -8,8 +8,16 @@ use std::time::Duration;
 /// Reading this many rows is cheap enough to need no rest, so a healthy table is always checked quickly.
 pub const FREE_ROWS: u64 = 5_000;
 
+/// Reading few rows takes this long only if it passes many dead rows, or if the database is overloaded.
+const SLOW: Duration = Duration::from_millis(250);
+
 /// Each of the three gets one part in this many.
 const PARTS: u32 = 150;
+
+/// Whether work that found `rows` needs a rest.
+pub fn is_expensive(rows: u64, took: Duration) -> bool {
+    rows > FREE_ROWS || took > SLOW
+}
 
 /// The rest after a piece of such work. It is at most `longest`, so that the work goes on when the database is slow.
 pub fn rest_after(took: Duration, longest: Duration) -> Duration {

@@ -8,8 +8,6 @@ use crate::budget;
 
 /// Counts that are older than 30 seconds are reported as a problem.
 const PAUSE_MAX: Duration = Duration::from_secs(20);
-/// A count of few rows takes this long only if it passes many dead rows, or if the database is overloaded.
-const SLOW: Duration = Duration::from_millis(250);
 
 /// Keeps `pendingGaugeInterval`, unless counting is so expensive that the [`budget`] asks for up to four times as long.
 pub(super) struct CountPace {
@@ -27,7 +25,7 @@ impl CountPace {
     pub fn counted(&mut self, began: Instant, rows: Option<u64>) -> Duration {
         // A single slow count may only have waited for a lock.
         let took = began.elapsed().min(std::mem::replace(&mut self.last_took, began.elapsed()));
-        let is_expensive = rows.is_some_and(|rows| rows > budget::FREE_ROWS || took > SLOW);
+        let is_expensive = rows.is_some_and(|rows| budget::is_expensive(rows, took));
         let rest = budget::rest_after(took, PAUSE_MAX.min(self.interval.saturating_mul(4)));
         let postponed = if is_expensive { rest.saturating_sub(self.interval) } else { Duration::ZERO };
         self.next = began + self.interval + postponed;

@@ -154,7 +154,9 @@ impl OutboxWatchdog {
             let (due, more_after) = self.front(&seen).await.unwrap_or_default();
             seen = compare(&seen, &due);
             let mut stall = self.first_stall(&due, &seen);
-            let mut may_rest = false;
+            // Under an old snapshot, even a look that finds nothing overdue passes all dead rows.
+            let mut may_rest = budget::is_expensive(due.len() as u64, began.elapsed())
+                && due.iter().all(|due| due.row.due_in_us > -OVERDUE_US);
             match (more_after, &mut further) {
                 (Some(after), Some(further)) if stall.is_none() => {
                     stall = self.look_further(further, after).await;
