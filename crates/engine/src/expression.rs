@@ -1,7 +1,8 @@
 //! JSONata, bounded: an expression of a manifest is a guest in the process and must not block other messages (contract 9).
 //!
 //! Invariants:
-//! - An evaluation runs on a thread of the blocking pool, never on one that drives sockets.
+//! - An evaluation runs on a thread of the blocking pool, not on one that drives sockets. Only conditions that compare a
+//!   path of a small input with a text run in place: they have no loop and no call.
 //! - It ends within its time-out and depth. A single built-in call over a large input cannot be interrupted. Its caller waits
 //!   for it, so that the message counts a crash if the call ends the process. `$pad` is bounded: its result does not depend on
 //!   the size of the input.
@@ -239,7 +240,7 @@ impl Expression {
         let error = tokio::select! {
             biased;
             result = &mut task => {
-                return result.map_err(|_| EvaluationError::new("the expression crashed the evaluator; simplify it"))?;
+                return result.map_err(|_| crashed())?;
             }
             () = memory::runs_out(bounds.memory) => EvaluationError::new(
                 "the worker ran out of memory during the expression: give it more memory, or simplify the expression",
@@ -292,6 +293,10 @@ async fn stands_still(step: &AtomicUsize, length: Duration) {
             return;
         }
     }
+}
+
+fn crashed() -> EvaluationError {
+    EvaluationError::new("the expression crashed the evaluator; simplify it")
 }
 
 fn too_slow(bounds: Bounds) -> EvaluationError {

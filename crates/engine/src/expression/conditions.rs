@@ -1,8 +1,11 @@
 //! Tests several conditions on one input, which is parsed once.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -12,7 +15,10 @@ use jsonata_core::{
     value::JValue,
 };
 
-use super::{Bounds, EvaluationError, Expression, Program, Variables, evaluate_on, read_any};
+use super::{Bounds, EvaluationError, Expression, Program, Variables, crashed, evaluate_on, read_any};
+
+/// Comparisons on an input of up to this size take about as long as handing them to another thread.
+const SMALL_INPUT: usize = 4096;
 
 /// A condition such as `tenant = 'acme'`. Routes often differ only in the text, so the path is evaluated once for them.
 pub(super) struct Comparison {
@@ -48,21 +54,20 @@ pub async fn first_true(
     bounds: Bounds,
 ) -> Result<Option<usize>, (usize, EvaluationError)> {
     let Some(first) = conditions.first() else { return Ok(None) };
-    let programs: Vec<_> = conditions.iter().map(|condition| condition.program.clone()).collect();
-    let bytes = input.as_ref().ok().filter(|_| programs.iter().any(|it| it.reads_input)).map_or(0, Bytes::len);
+    let programs = || conditions.iter().map(|condition| &condition.program);
+    let bytes = input.as_ref().ok().filter(|_| programs().any(|it| it.reads_input)).map_or(0, Bytes::len);
     let place = Arc::new(AtomicUsize::new(0));
-    let reached = place.clone();
-    let work = move |_: &Program, cancel| {
-        let mut tests = Tests { input, data: None, last_path: None, variables, bounds, cancel };
-        for (place, program) in programs.iter().enumerate() {
-            reached.store(place, Ordering::Relaxed);
-            if tests.holds(program)? {
-                return Ok(Some(place));
-            }
-        }
-        Ok(None)
+    let result = if bytes <= SMALL_INPUT && programs().all(|program| program.comparison.is_some()) {
+        let work = || Tests::new(input, variables, bounds, CancelToken::new()).first_true(programs(), &place);
+        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(crashed()))
+    } else {
+        let (programs, reached): (Vec<_>, _) = (programs().cloned().collect(), place.clone());
+        let work = move |_: &Program, cancel| {
+            Tests::new(input, variables, bounds, cancel).first_true(programs.iter(), &reached)
+        };
+        first.run_in_steps(bytes, bounds, &place, work).await
     };
-    first.run_in_steps(bytes, bounds, &place, work).await.map_err(|error| (place.load(Ordering::Relaxed), error))
+    result.map_err(|error| (place.load(Ordering::Relaxed), error))
 }
 
 /// What the conditions of one input share.
@@ -77,6 +82,25 @@ struct Tests<'a> {
 }
 
 impl<'a> Tests<'a> {
+    fn new(input: Result<Bytes, String>, variables: Variables, bounds: Bounds, cancel: CancelToken) -> Self {
+        Self { input, data: None, last_path: None, variables, bounds, cancel }
+    }
+
+    /// `reached` gets the place of the condition that is being tested.
+    fn first_true(
+        mut self,
+        programs: impl Iterator<Item = &'a Arc<Program>>,
+        reached: &AtomicUsize,
+    ) -> Result<Option<usize>, EvaluationError> {
+        for (place, program) in programs.enumerate() {
+            reached.store(place, Ordering::Relaxed);
+            if self.holds(program)? {
+                return Ok(Some(place));
+            }
+        }
+        Ok(None)
+    }
+
     fn holds(&mut self, program: &'a Program) -> Result<bool, EvaluationError> {
         if program.reads_input && self.data.is_none() {
             let input = self.input.as_ref().map_err(EvaluationError::new)?;

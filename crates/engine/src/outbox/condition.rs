@@ -153,6 +153,9 @@ mod tests {
                 }
             }
             assert_eq!(first_match(&routes, &subject(payload)).await, alone, "{payload}");
+            // The first five are all comparisons with a text, and so need no other thread.
+            let in_place = first_match(&routes[..5], &subject(payload)).await;
+            assert_eq!(in_place, first_match(&routes[..6], &subject(payload)).await, "{payload}");
         }
     }
 

@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use foldhash::HashMap;
 use queuebox_core::settings::OnDeadLetter;
 
 use super::condition::Condition;
@@ -32,16 +33,30 @@ pub enum Way {
 /// Topics whose routes are cached. Further ones are matched each time.
 const CACHED_MAX: usize = 4096;
 
+/// Routes with their indexes, for [`first_match`](super::condition::first_match).
+pub type Candidates = Arc<[(usize, Option<Condition>)]>;
+
+/// A destination, and the routes that lead only to it.
+struct Target {
+    index: usize,
+    own_routes: Vec<usize>,
+}
+
 pub struct Routes {
     config: Arc<RelayConfig>,
     /// Each destination has its own queue of a key.
     pub fans_out: bool,
-    cache: foldhash::HashMap<String, Way>,
+    targets: HashMap<String, Target>,
+    cache: HashMap<String, (Way, Candidates)>,
 }
 
 impl Routes {
     pub fn new(config: Arc<RelayConfig>) -> Self {
-        Self { fans_out: config.routes_in_database(), config, cache: foldhash::HashMap::default() }
+        let targets = config.destinations.keys().enumerate().map(|(index, name)| {
+            let own = (0..config.routes.len()).filter(|route| config.routes[*route].destinations == [name.as_str()]);
+            (name.clone(), Target { index, own_routes: own.collect() })
+        });
+        Self { fans_out: config.routes_in_database(), targets: targets.collect(), config, cache: HashMap::default() }
     }
 
     /// `to`: the destination that is written in the row.
@@ -51,12 +66,17 @@ impl Routes {
             let route = routes.position(|route| names(route, name) && matches(route, topic));
             return route.map_or(Way::Nowhere, |route| self.one(name, route));
         }
-        match (self.by_topic(topic), to.map(|name| self.config.current_name(name))) {
-            (Way::Undecided, Some(name)) => candidates(&self.config.routes, topic, None)
-                .find(|(_, route)| route.destinations == [name])
-                .map_or(Way::Undecided, |(route, _)| self.one(name, route)),
-            (way, _) => way,
-        }
+        let (way, candidates) = self.by_topic(topic);
+        let target = |name| self.targets.get(name).or_else(|| self.targets.get(self.config.current_name(name)));
+        let Some(target) = to.filter(|_| way == Way::Undecided).and_then(target) else { return way };
+        let is_candidate = |route: &usize| candidates.binary_search_by_key(route, |(index, _)| *index).is_ok();
+        let route = target.own_routes.iter().copied().find(is_candidate);
+        route.map_or(way, |route| Way::One { destination: target.index, route })
+    }
+
+    /// The routes that a topic could take.
+    pub fn candidates(&mut self, topic: &str) -> Candidates {
+        self.by_topic(topic).1
     }
 
     /// The way of the messages that a route takes.
@@ -93,24 +113,24 @@ impl Routes {
         })
     }
 
-    fn by_topic(&mut self, topic: &str) -> Way {
-        if let Some(way) = self.cache.get(topic) {
-            return *way;
+    fn by_topic(&mut self, topic: &str) -> (Way, Candidates) {
+        if let Some(known) = self.cache.get(topic) {
+            return known.clone();
         }
-        let way = match candidates(&self.config.routes, topic, None).next() {
-            Some((_, route)) if route.when.is_some() => Way::Undecided,
-            Some((route, _)) => self.of_route(route),
+        let candidates: Candidates = conditions(&self.config.routes, topic, None).into();
+        let way = match candidates.first() {
+            Some((_, Some(_))) => Way::Undecided,
+            Some((route, None)) => self.of_route(*route),
             None => Way::Nowhere,
         };
         if self.cache.len() < CACHED_MAX {
-            self.cache.insert(topic.to_owned(), way);
+            self.cache.insert(topic.to_owned(), (way, candidates.clone()));
         }
-        way
+        (way, candidates)
     }
 
     fn one(&self, name: &str, route: usize) -> Way {
-        let destination = self.config.destinations.keys().position(|known| known == name);
-        destination.map_or(Way::Nowhere, |destination| Way::One { destination, route })
+        self.targets.get(name).map_or(Way::Nowhere, |target| Way::One { destination: target.index, route })
     }
 }
 

@@ -36,7 +36,6 @@ use self::{
 use super::{
     condition,
     publish::Publisher,
-    routing,
     scheduler::{Decision, DueRow, Evaluation, Failure, Loaded, Scheduler},
     trail::Trail,
 };
@@ -227,7 +226,7 @@ impl Dispatcher {
             self.publishes.spawn(async move { (row.id, row.max_attempts, publisher.publish(row, route).await) });
         }
         for (evaluation, subject) in self.scheduler.conditions.to_evaluate.drain(..) {
-            let routes = routing::conditions(&self.parts.config.routes, &subject.topic, None);
+            let routes = self.scheduler.routes.candidates(&subject.topic);
             self.evaluations.spawn(async move { (evaluation, condition::first_match(&routes, &subject).await) });
         }
         for (index, destination) in self.scheduler.destinations.iter_mut().enumerate() {
