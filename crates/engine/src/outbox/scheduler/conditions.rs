@@ -54,6 +54,11 @@ impl Conditions {
 }
 
 impl Scheduler {
+    /// New rows are decided in their order. Otherwise queues would be read in vain, up to rows that still need a decision.
+    pub(super) fn waits_for_earlier_decisions(&mut self, row: &FoundRow) -> bool {
+        row.destination.is_none() && row.due_in_us <= 0 && self.routes.way(&row.topic, None, false) == Way::Undecided
+    }
+
     pub(super) fn load_undecided(&mut self, row: FoundRow, now: Instant) {
         let queue = QueueId::Single(row.position.id);
         self.add_batch(queue.clone(), self.router(), &row, now);

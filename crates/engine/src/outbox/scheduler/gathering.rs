@@ -15,6 +15,7 @@ impl Scheduler {
             && unwritten.claims.is_empty()
             && unwritten.routings.is_empty()
             && self.wanted.is_empty()
+            && self.just_routed.is_empty()
             && self.retries.is_empty()
             && self.lanes.draining.is_empty()
     }

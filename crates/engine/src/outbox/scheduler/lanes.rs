@@ -112,6 +112,7 @@ impl Scheduler {
         }
         let open = self.destinations.iter().map(|destination| destination.flow.is_open(now));
         if !self.lanes.in_recovery.is_empty()
+            && self.just_routed.is_empty()
             && self.scans.have_seen_all()
             && !self.scans.has_skipped_rows(open)
             && !self.has_share_behind(now)

@@ -68,7 +68,7 @@ use std::{
 };
 
 use foldhash::{HashSet, fast::FixedState};
-use queuebox_core::Uuid;
+use queuebox_core::{Uuid, ports::outbox::FoundRow};
 use rand::{SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
@@ -124,6 +124,8 @@ pub struct Scheduler {
     pub started: Map<Uuid, Message>,
     /// Messages that ended since the last read began. Its scans may still show them.
     just_ended: HashSet<Uuid>,
+    /// Rows that have got their destination since the last read began. They count as found before the next one.
+    just_routed: Vec<FoundRow>,
     unwritten: statements::Unwritten,
     retries: Vec<retries::Retry>,
     claims: claims::Claims,
@@ -162,6 +164,7 @@ impl Scheduler {
             last_queues_were_short: false,
             started: Map::default(),
             just_ended: HashSet::default(),
+            just_routed: Vec::new(),
             unwritten: Default::default(),
             retries: Vec::new(),
             claims: Default::default(),

@@ -43,6 +43,11 @@ pub(super) fn size(row: &OutboxRow) -> u64 {
 impl Scheduler {
     pub(super) fn next_read(&mut self, look: Look, now: Instant) -> Option<Read> {
         self.just_ended.clear();
+        for row in std::mem::take(&mut self.just_routed) {
+            if self.lanes.active.contains(row.lane) {
+                self.found(row, now);
+            }
+        }
         if look != Look::No {
             self.review_shares(now);
         }
@@ -85,7 +90,7 @@ impl Scheduler {
         let mut wants: Vec<bool> = destinations.clone().map(|index| self.wants_scan(index, now)).collect();
         // Rows for the router may stand behind those of closed destinations.
         let any_open = self.destinations.iter().any(|destination| destination.flow.is_open(now));
-        wants.push(self.router_has_room() && (!any_open || wants.contains(&true)));
+        wants.push(self.router_wants_scan() && (!any_open || wants.contains(&true)));
         let shares: Vec<_> = destinations.filter_map(|index| Some((index, self.share_to_scan(index, now)?))).collect();
         if shares.is_empty() && !wants.contains(&true) {
             return None;
@@ -224,9 +229,14 @@ impl Scheduler {
         for (index, _) in self.destinations.iter().enumerate().filter(|(_, it)| it.flow.has_skipped_rows()) {
             self.scans.catch_up_fully(index);
         }
+        let is_ahead_of_router = scan.after > self.scans.passed_until(self.router());
         let has_more = self.scans.scanned(last, is_end, now);
         for row in rows {
             let position = row.position;
+            if is_ahead_of_router && self.waits_for_earlier_decisions(&row) {
+                self.scans.revisit(self.router(), position);
+                continue;
+            }
             let Admission::Unread(to) = self.offer(row, now) else { continue };
             if is_gaining || position > passed[to] || !self.destinations[to].flow.is_open(now) {
                 self.scans.revisit(to, position);

@@ -15,7 +15,7 @@ use queuebox_core::{
 use rand::RngExt;
 use tokio::time::Instant;
 
-use super::{QueueId, Scheduler, Stage};
+use super::{Message, QueueId, Scheduler, Stage, scans::Scans};
 use crate::outbox::{
     copies::{self, SentBefore},
     routing::Way,
@@ -38,6 +38,24 @@ impl Scheduler {
 
     pub(super) fn router_has_room(&self) -> bool {
         self.loads[self.router()].batches < self.config.outbox.bounds.routings
+    }
+
+    /// Only with half of its room free, or most rows would be found in vain. Refused rows may keep their room for long.
+    pub(super) fn router_wants_scan(&self) -> bool {
+        self.loads[self.router()].batches * 2 <= self.config.outbox.bounds.routings
+            || (self.router_has_room() && !self.retries.is_empty())
+    }
+
+    /// The routing or the outcome of a row is written. Routed rows behind it may have waited for that, at any destination.
+    pub(super) fn left_router(&mut self, Message { row, stage, .. }: &Message, is_lost: bool) {
+        let is_newest = row.destination.is_none() && row.position.sequence > self.scans.routed_until;
+        if let (Stage::Route(Destinations::One(to)), true) = (stage, is_newest && !is_lost) {
+            self.scans.routed_until = row.position.sequence;
+            return self.just_routed.push(FoundRow { destination: Some(to.clone()), ..row.clone() });
+        }
+        // A row that was routed before has also ended the check of its lane, which must go on to the end.
+        let revisit = if row.destination.is_some() { Scans::revisit } else { Scans::revisit_routed };
+        (0..=self.router()).for_each(|destination| revisit(&mut self.scans, destination, row.position));
     }
 
     pub(super) fn waits_for_newest_config(&self) -> bool {

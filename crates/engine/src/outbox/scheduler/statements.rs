@@ -10,7 +10,7 @@ use queuebox_core::{
 };
 use tokio::time::Instant;
 
-use super::{Look, Message, Note, Scheduler, Stage, outcomes::Outcomes, scans::Scans};
+use super::{Look, Message, Note, Scheduler, Stage, outcomes::Outcomes};
 use crate::outbox::survey::Survey;
 
 /// Started messages whose [`Stage`] waits for its first statement.
@@ -168,10 +168,7 @@ impl Scheduler {
             self.due.expect(delay_us, now);
         }
         if message.destination == self.router() {
-            // Later rows of its key may have waited for it at any destination.
-            // A row that was routed before has also ended the check of its lane, which must go on to the end.
-            let revisit = if message.row.destination.is_some() { Scans::revisit } else { Scans::revisit_routed };
-            (0..=self.router()).for_each(|destination| revisit(&mut self.scans, destination, message.row.position));
+            self.left_router(&message, is_lost);
         }
         if !is_lost {
             self.loads[message.destination].written += 1;

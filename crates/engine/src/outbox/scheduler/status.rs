@@ -68,7 +68,7 @@ pub struct Startable {
 impl Scheduler {
     /// Everything was looked at, and nothing is in memory.
     pub fn is_idle(&self) -> bool {
-        self.scans.have_seen_all() && self.batches.is_empty()
+        self.scans.have_seen_all() && self.batches.is_empty() && self.just_routed.is_empty()
     }
 
     /// Rows wait for a destination that is closed or full, or for the router.
