@@ -109,10 +109,11 @@ export async function receive(database: TestDatabase, ...aggregates: (string | n
 /** Waits until `probe` gives something. */
 export async function eventually<T>(what: string, probe: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
   const end = performance.now() + 180_000;
-  while (performance.now() < end) {
+  // A long wait leaves the processor to the workers that it waits for.
+  for (let pauseMs = 10; performance.now() < end; pauseMs = Math.min(pauseMs + 2, 50)) {
     const found = await probe();
     if (found) return found;
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
   throw new Error(`not within three minutes: ${what}`);
 }
