@@ -1,7 +1,7 @@
 //! How much of the database's time a worker spends on rows that merely wait.
 //!
 //! The sweep, the counts and the watchdog all read such rows again and again. Each of them rests in proportion to what it
-//! took, so together they need about 2 % of one connection's time, however large the tables are.
+//! took, so together they need about 1 % of one connection's time, however large the tables are.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ pub const FREE_ROWS: u64 = 5_000;
 const SLOW: Duration = Duration::from_millis(250);
 
 /// Each of the three gets one part in this many.
-const PARTS: u32 = 150;
+const PARTS: u32 = 300;
 
 /// Whether work that found `rows` needs a rest.
 pub fn is_expensive(rows: u64, took: Duration) -> bool {

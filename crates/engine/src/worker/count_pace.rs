@@ -40,7 +40,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_counts_that_stay_expensive_are_postponed() {
         let mut pace = CountPace::new(Duration::from_secs(5));
-        for (ms, rows, pause) in [(9_000, 10, 5), (80, 10, 5), (80, 100_000, 12), (900, 10, 5), (900, 10, 20)] {
+        for (ms, rows, pause) in [(9_000, 10, 5), (40, 10, 5), (40, 100_000, 12), (900, 10, 5), (900, 10, 20)] {
             let began = Instant::now();
             tokio::time::advance(Duration::from_millis(ms)).await;
             pace.counted(began, Some(rows));
