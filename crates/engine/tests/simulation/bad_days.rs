@@ -68,6 +68,30 @@ async fn message_of_a_long_transaction_leaves_at_its_commit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn late_commit_does_not_wait_while_an_import_is_read_again() {
+    let mut plan = plan(WITH_LISTS, false);
+    plan.bounds.scan = 10;
+    let (world, _victims) = World::new(plan);
+    let (database, _worker) = (&world.database, start(&world, 0, 0));
+    let import = || database.commit((0..12_000).map(|_| row(database, "b.x".to_owned(), None)).collect());
+    let single = || row(database, "a.x".to_owned(), None);
+    sleep(seconds(3)).await;
+    let first = single();
+    import();
+    let middle = single();
+    import();
+    assert_sent_within(seconds(60), database, commit(database, single())).await;
+    sleep(seconds(2)).await;
+    let last = single();
+    assert_sent_within(seconds(1), database, commit(database, single())).await;
+    sleep(seconds(45)).await;
+    let (first, middle) = (commit(database, first), commit(database, middle));
+    assert_sent_within(seconds(4), database, first).await;
+    assert_sent_within(seconds(4), database, commit(database, last)).await;
+    assert_sent_within(seconds(20), database, middle).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_lists_of_writers_it_waits_at_most_four_times_its_transaction() {
     let database = crowded(WITHOUT_LISTS).await;
     assert_sent_within(seconds(1), &database, commit_after(8, &database).await).await;

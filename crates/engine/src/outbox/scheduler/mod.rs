@@ -55,6 +55,7 @@ mod publishing;
 mod reading;
 mod rechecks;
 mod rerouting;
+mod rescan;
 mod retries;
 mod router;
 mod scans;

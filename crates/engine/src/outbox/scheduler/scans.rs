@@ -16,6 +16,7 @@
 //!
 //! - *Late*: rows do not commit in the order of their numbers. It starts where [commits](super::commits) may have been
 //!   missed, and ends where the front was then.
+//! - *Remainder*: the middle of a long scan for late rows. That one skips it, so that newer commits do not wait.
 //! - *Sweep*: all rows, within the [`budget`]. It is the safety net for manual edits.
 
 use std::time::Duration;
@@ -23,7 +24,11 @@ use std::time::Duration;
 use queuebox_core::{LaneSet, Uuid, message::Position, ports::outbox::Scan};
 use tokio::time::Instant;
 
-use super::{blocked::BlockedKeys, commits::Commits};
+use super::{
+    blocked::BlockedKeys,
+    commits::Commits,
+    rescan::{Remainder, Rescan},
+};
 use crate::budget;
 
 /// Before every row.
@@ -34,6 +39,8 @@ const SWEEP_EVERY: Duration = Duration::from_secs(5);
 const REST: u32 = 20;
 /// Between the steps of a scan for late rows. Messages wait for it, so it takes its rest at the end.
 const REST_WHILE_LATE: u32 = 2;
+/// A scan for late rows takes this many steps from its start, and at most as many before its end.
+const LATE_STEPS: u32 = 10;
 /// Lower, because rechecks take far longer than their step, and a rescan must keep up with inserts.
 const REST_AFTER_RECHECKS: u32 = 5;
 const REST_MIN: Duration = Duration::from_millis(2);
@@ -44,32 +51,6 @@ const SHORT_SCAN: u32 = 256;
 const OVERLAP_MAX: i64 = 64;
 /// Numbers that a step of the sweep passes under an old snapshot, whose dead rows do not count for the limit of a scan.
 const STEP_OVER_DEAD_ROWS: i64 = 10_000;
-
-/// A scan that comes again and again, step by step, and rests in between.
-struct Rescan {
-    /// `None` = it begins again.
-    at: Option<Position>,
-    step_began: Instant,
-    next: Instant,
-    /// Steps since it began.
-    steps: u32,
-}
-
-impl Rescan {
-    fn begin_step(&mut self, start: impl FnOnce() -> Position, now: Instant) -> Position {
-        self.step_began = now;
-        self.steps = if self.at.is_some() { self.steps.saturating_add(1) } else { 1 };
-        *self.at.get_or_insert_with(start)
-    }
-
-    fn move_on(&mut self, moved: impl Fn(Position) -> Option<Position>, next_step: Instant, next_round: Instant) {
-        let Some(at) = self.at else { return };
-        self.at = moved(at);
-        if self.at != Some(at) {
-            self.next = if self.at.is_some() { next_step } else { next_round };
-        }
-    }
-}
 
 struct Running {
     scan: Scan,
@@ -114,6 +95,7 @@ pub struct Scans {
     gained: Option<(LaneSet, Position)>,
     late: Rescan,
     late_until: Position,
+    remainder: Remainder,
     sweep: Rescan,
     /// The sweep has passed the rows that are free of the [`budget`].
     is_sweep_long: bool,
@@ -139,9 +121,10 @@ impl Scans {
             catch_up: vec![None; destinations],
             catch_up_until: vec![i64::MIN; destinations],
             gained: None,
-            late: Rescan { at: None, step_began: now, next: now, steps: 0 },
+            late: Rescan::new(now, now),
             late_until: START,
-            sweep: Rescan { at: None, step_began: now, next: now + SWEEP_EVERY, steps: 0 },
+            remainder: Remainder::new(now),
+            sweep: Rescan::new(now + SWEEP_EVERY, now),
             is_sweep_long: false,
             sweep_began: now,
             blocked: BlockedKeys::default(),
@@ -171,7 +154,10 @@ impl Scans {
     /// When a scan is needed even without new rows.
     pub fn next_at(&self, now: Instant) -> Option<Instant> {
         let late = (self.late.at.is_some() || self.commits.has_missed()).then_some(self.late.next);
-        [self.is_owed.then_some(now), late, self.commits.next_list_at()].into_iter().flatten().min()
+        [self.is_owed.then_some(now), late, self.remainder.next_at(), self.commits.next_list_at()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Where the running scan ends at the latest, if it is a step of the sweep that would hold deliveries up.
@@ -230,8 +216,9 @@ impl Scans {
 
     /// The last step of a rescan has caused work until now.
     pub fn extend_rest(&mut self, now: Instant) {
-        let is_late = self.late.step_began > self.sweep.step_began;
-        let rescan = if is_late { &mut self.late } else { &mut self.sweep };
+        let late = std::cmp::max_by_key(&mut self.remainder.rescan, &mut self.late, |rescan| rescan.step_began);
+        let is_late = late.step_began > self.sweep.step_began;
+        let rescan = if is_late { late } else { &mut self.sweep };
         let took = now - rescan.step_began;
         let rest = if self.is_sweep_long && !is_late {
             budget::rest_after(took, REST_MAX)
@@ -259,7 +246,7 @@ impl Scans {
         places.iter_mut().for_each(|(_, at)| *at = self.front.min(*at));
         places.sort_by_key(|(_, at)| *at);
         places.dedup();
-        let rescan = if std::mem::take(&mut self.is_owed) || !may_rescan { None } else { self.next_rescan(now) };
+        let rescan = if std::mem::take(&mut self.is_owed) || !may_rescan { None } else { self.next_rescan(limit, now) };
         self.turn += usize::from(rescan.is_none());
         let (scan_lanes, after) = rescan.map_or(places[self.turn % places.len()], |at| (lanes, at.min(self.front)));
         let limit = if rescan.is_some() { limit } else { limit.min(self.length) };
@@ -278,11 +265,20 @@ impl Scans {
     }
 
     /// The one that has been due for longer: on an idle worker the scan for late rows is due at every poll.
-    fn next_rescan(&mut self, now: Instant) -> Option<Position> {
-        if now < self.late.next.min(self.sweep.next) {
+    fn next_rescan(&mut self, limit: u32, now: Instant) -> Option<Position> {
+        let due = self.late.next.min(self.sweep.next);
+        if self.remainder.next_at().is_some_and(|at| at <= now.min(due)) {
+            return self.remainder.begin_step(now);
+        }
+        if now < due {
             return None;
         }
         if self.late.next <= self.sweep.next {
+            let newest = behind(self.late_until.sequence.saturating_sub(i64::from(LATE_STEPS) * i64::from(limit)));
+            if let Some(at) = self.late.at.filter(|at| self.late.steps >= LATE_STEPS && *at < newest) {
+                self.remainder.add(at, newest);
+                self.late.at = Some(newest);
+            }
             let start = || {
                 self.late_until = self.front;
                 behind(self.commits.begin_rescan()).min(self.front)
@@ -351,6 +347,7 @@ impl Scans {
         let after = |times: u32| now + took.saturating_mul(times).clamp(REST_MIN, REST_MAX);
         let (until, next_round) = (self.late_until, after(REST.saturating_mul(self.late.steps)));
         self.late.move_on(|at| moved(at).filter(|at| *at < until), after(REST_WHILE_LATE), next_round);
+        self.remainder.move_on(&moved, after(REST_WHILE_LATE), after(REST.saturating_mul(self.remainder.rescan.steps)));
         self.is_sweep_long = u64::from(self.sweep.steps) * u64::from(rows) > budget::FREE_ROWS;
         let next_step = if self.is_sweep_long { now + budget::rest_after(took, REST_MAX) } else { after(REST) };
         self.sweep.move_on(moved, next_step, now + SWEEP_EVERY);
