@@ -170,6 +170,47 @@ async fn old_snapshot_makes_a_read_no_longer_and_hides_no_row() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn slow_read_under_an_old_snapshot_is_not_repeated() {
+    let (world, _victims) = World::new(plan(Weather { old_snapshot: true, ..WITH_LISTS }, false));
+    let database = &world.database;
+    database.commit((0..3_000).map(|_| Row { state: State::Sent, ..message(database) }).collect());
+    database.lock().time_per_passed = Duration::from_millis(3);
+    let _worker = start(&world, 0, 0);
+    for _ in 0..40 {
+        commit(database, message(database));
+        sleep(seconds(1)).await;
+    }
+    assert_sent_within(seconds(1), database, commit(database, message(database))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn replay_in_a_long_transaction_keeps_its_place_under_an_old_snapshot() {
+    let (world, _victims) = World::new(plan(Weather { old_snapshot: true, ..WITH_LISTS }, false));
+    let (database, _worker) = (&world.database, start(&world, 0, 0));
+    let oldest = commit(database, message(database));
+    // The scan for due rows moves on with each of these.
+    let stream = async |length| {
+        for _ in 0..length {
+            commit(database, Row { scheduled_at: database.now() + 1, ..message(database) });
+            sleep(seconds(1)).await;
+        }
+    };
+    for length in [3, 14, 31, 57, 83] {
+        stream(15).await;
+        let (transaction, began) = (message(database), database.now());
+        stream(length).await;
+        {
+            let mut tables = database.lock();
+            let replayed = tables.find(oldest).unwrap();
+            (replayed.state, replayed.scheduled_at) = (State::Pending, began);
+        }
+        database.roll_back(&[transaction]);
+        assert_sent_within(seconds(1), database, commit(database, message(database))).await;
+        assert_eq!(database.lock().find(oldest).unwrap().state, State::Sent, "after {length} seconds");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn large_messages_with_keys_leave_a_turn_to_one_without() {
     for payloads_in_memory in [2, 8, 32] {
         let (world, _victims) = World::new(Plan { payloads_in_memory, ..plan(Weather::CALM, false) });

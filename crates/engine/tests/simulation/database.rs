@@ -77,6 +77,8 @@ pub struct Tables {
     pub scanned: usize,
     /// Sent rows that reads of queues have passed.
     pub passed: usize,
+    /// How much later a poll responds for each of them.
+    pub time_per_passed: std::time::Duration,
     /// Laws that were broken, as the database itself sees it.
     pub breaches: Vec<String>,
 }

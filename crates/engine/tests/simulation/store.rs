@@ -201,12 +201,20 @@ impl Outbox for Line {
         if !settles.is_empty() && self.strikes(self.weather.locked) {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
+        let passed = self.database.lock().passed;
         let mut answer = self
             .call(|database| {
                 self.refused(settles.iter().map(|settle| settle.position.id))?;
                 database.poll(fence, settles, read)
             })
             .await;
+        let delay = {
+            let tables = self.database.lock();
+            tables.time_per_passed * tables.passed.saturating_sub(passed) as u32
+        };
+        if read.is_some() && !delay.is_zero() {
+            tokio::time::sleep(delay).await;
+        }
         if read.is_some() {
             self.reads.store(false, Ordering::SeqCst);
         }

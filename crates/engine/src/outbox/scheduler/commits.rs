@@ -27,9 +27,9 @@ const PERIODS: [u64; 4] = [10, 40, 160, 640];
 
 /// The highest number that was known at some time.
 #[derive(Clone, Copy)]
-struct Mark {
-    sequence: i64,
-    at: Instant,
+pub struct Mark {
+    pub sequence: i64,
+    pub at: Instant,
 }
 
 struct Period {
@@ -153,9 +153,9 @@ impl Commits {
         self.oldest_snapshot.as_ref().filter(|(_, since)| self.listed[1].at >= *since + OLD).map(|_| self.dead_rows)
     }
 
-    /// No row up to this number is still to be committed. `None` if a transaction may have been writing for long.
-    pub fn committed_until(&self, now: Instant) -> Option<i64> {
+    /// No row up to this number is still to be committed, and no open transaction has written before this time.
+    pub fn committed_until(&self) -> Option<Mark> {
         let oldest = self.open.values().chain([&self.listed[1]]).min_by_key(|mark| (mark.at, mark.sequence))?;
-        (self.has_lists && now < oldest.at + LATE / 2).then_some(oldest.sequence)
+        self.has_lists.then_some(*oldest)
     }
 }

@@ -11,22 +11,33 @@ use tokio::time::Instant;
 use super::commits::LATE;
 use crate::outbox::trail::Trail;
 
+/// A transaction may write a time that is this much older than its first write.
+const MARGIN: Duration = Duration::from_secs(5);
+
 pub struct DueRows {
     after: Option<DuePlace>,
     trail: Trail<Option<DuePlace>>,
+    /// The scan goes back at least to where it was then.
+    kept: Option<Instant>,
     /// When the next row is due, as far as is known.
     pub next: Option<Instant>,
 }
 
 impl DueRows {
     pub fn new(now: Instant) -> Self {
-        Self { after: None, trail: Trail::new(None, LATE, now), next: Some(now) }
+        Self { after: None, trail: Trail::new(None, LATE, now), kept: None, next: Some(now) }
     }
 
     /// A row will be due.
     pub fn expect(&mut self, in_us: i64, now: Instant) {
         let at = now + Duration::from_micros(u64::try_from(in_us).unwrap_or(0));
         self.next = Some(self.next.map_or(at, |next| next.min(at)));
+    }
+
+    /// Lets the scans go back far enough for transactions that have been writing `since` then. Returns whether they do.
+    pub fn reach_back(&mut self, since: Option<Instant>) -> bool {
+        self.kept = since.and_then(|since| since.checked_sub(MARGIN));
+        self.kept.is_some_and(|kept| self.trail.earlier().is_none() || self.trail.earlier_at() <= kept)
     }
 
     pub fn next_scan(&mut self, in_any_case: bool, limit: u32, now: Instant) -> Option<DueScan> {
@@ -47,7 +58,7 @@ impl DueRows {
         let has_more = rows.len() >= scan.limit as usize;
         self.after = until.or(last).or(self.after);
         if !has_more {
-            self.trail.record(self.after, now);
+            self.trail.record_keeping(self.after, now, self.kept.unwrap_or(now));
             self.after = self.trail.earlier();
         }
         if let Some(in_us) = if has_more { Some(0) } else { next_in_us } {

@@ -8,6 +8,8 @@
 //!
 //! A row that a manual `UPDATE` makes pending without a new `scheduled_at` joins its queue when the sweep finds it.
 
+use std::time::Duration;
+
 use queuebox_core::{
     message::OutboxRow,
     ports::outbox::{FoundRow, KeyQueue, Polled, Read},
@@ -18,6 +20,9 @@ use super::{Map, Message, QueueId, Scheduler};
 
 /// Further queues are read from their fronts. Among so many keys, each has few dead rows.
 const FLOORS_MAX: usize = 20_000;
+/// The scan for due rows goes back to the oldest open transaction, which may be a replay. A longer one ends all floors.
+/// A read without floors must take less than this, or none is ever set again.
+const REACH_MAX: Duration = Duration::from_secs(60);
 
 struct Floor {
     sequence: i64,
@@ -81,9 +86,9 @@ impl Scheduler {
     pub(super) fn check_floors(&mut self, read: &Read, polled: &Polled, now: Instant) -> Option<i64> {
         let commits = &self.scans.commits;
         let has_all_due = read.due.is_none_or(|scan| polled.due.len() < scan.limit as usize);
-        // The scan for due rows goes back only a few seconds, so it would miss a replay in a long transaction.
-        let committed = commits.kept_rows().and_then(|_| commits.committed_until(now));
-        if committed.is_none() || !has_all_due || self.started.values().any(|message| self.changes_queue(message)) {
+        let committed = commits.kept_rows().and(commits.committed_until()).filter(|mark| now < mark.at + REACH_MAX);
+        let sees_replays = self.due.reach_back(committed.map(|mark| mark.at));
+        if !sees_replays || !has_all_due || self.started.values().any(|message| self.changes_queue(message)) {
             self.floors.clear();
             return None;
         }
@@ -100,7 +105,7 @@ impl Scheduler {
                 self.floors.drop_above(&queue, row);
             }
         }
-        committed.filter(|_| !self.floors.is_read_outdated)
+        committed.filter(|_| !self.floors.is_read_outdated).map(|mark| mark.sequence)
     }
 
     /// The router moves this row into a queue that it was not in.
