@@ -146,7 +146,7 @@ SELECT NULL::uuid FROM fence UNION ALL SELECT id FROM moved";
 
 /// Through `idx_inbox_state_created`, oldest first. No index knows sources, so the look is bounded over all of them together.
 const BACKLOG: &str = "
-WITH clock AS MATERIALIZED (SELECT clock_timestamp() AS now), rows AS (
+WITH rows AS (
     (SELECT i.{i.source} AS source, i.{i.consumption} AS consumption, i.{i.state} AS state, i.{i.created_at} AS created_at
        FROM {inbox} i WHERE i.{i.state} = 'pending' ORDER BY i.{i.created_at} LIMIT $2)
     UNION ALL
@@ -154,7 +154,7 @@ WITH clock AS MATERIALIZED (SELECT clock_timestamp() AS now), rows AS (
        FROM {inbox} i WHERE i.{i.state} = 'dead' ORDER BY i.{i.created_at} LIMIT $2)
 )
 SELECT r.source, r.consumption, least(count(*) FILTER (WHERE r.state = 'pending'), $1),
-       least(count(*) FILTER (WHERE r.state = 'dead'), $1), (SELECT now FROM clock),
+       least(count(*) FILTER (WHERE r.state = 'dead'), $1), statement_timestamp(),
        min(r.created_at) FILTER (WHERE r.state = 'pending')
   FROM rows r GROUP BY r.source, r.consumption ORDER BY r.source, r.consumption";
 

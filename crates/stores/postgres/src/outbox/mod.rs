@@ -28,9 +28,11 @@ const PARALLEL_SETTLES: usize = 256;
 
 /// Counts stop at the bound. The oldest row is looked for among the rows with the lowest sequences, where it stands unless a
 /// transaction stayed open for longer than it took to insert `bound` rows behind it.
+///
+/// Ages end at the start of the statement: during a slow count, the rows that it sees may have left.
 const BACKLOG: &str = "
 SELECT count(*), (SELECT count(*) FROM (SELECT FROM {outbox} o WHERE o.{o.state} = 'dead' LIMIT $1) dead),
-       clock_timestamp(), min(created_at), min(scheduled_at)
+       statement_timestamp(), min(created_at), min(scheduled_at)
   FROM (SELECT o.{o.created_at} AS created_at, {due_at o} AS scheduled_at
           FROM {outbox} o WHERE o.{o.state} = 'pending' ORDER BY o.{o.sequence} LIMIT $1) pending";
 

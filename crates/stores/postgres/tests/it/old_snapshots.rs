@@ -2,7 +2,7 @@
 
 use queuebox_conformance::store::{Setup, StoreHarness};
 use queuebox_core::ports::{
-    Outbox,
+    Inbox, Outbox,
     outbox::{KeyQueue, Read},
 };
 
@@ -48,4 +48,22 @@ async fn a_read_keeps_to_its_floors_and_to_the_end_of_its_scan() {
     let polled = store.poll(&owner(&store).await, &[], Some(&read)).await.unwrap();
     assert_eq!(polled.queues.iter().flatten().map(|row| row.sequence).collect::<Vec<_>>(), [4, 6, 1, 3, 5]);
     assert_eq!((polled.scanned.len(), polled.scan_ended), (2, true));
+}
+
+#[tokio::test]
+async fn a_slow_count_does_not_make_messages_older() {
+    let h = PostgresHarness::start(Setup::default()).await;
+    let store = h.open();
+    // Each table gets a row that is new when the count begins, and slow to read.
+    for table in ["outbox", "inbox"] {
+        h.execute(&format!(
+            "ALTER TABLE {table} RENAME TO real_{table};
+             CREATE VIEW {table} AS SELECT r.* FROM pg_sleep(0.05), jsonb_populate_record(NULL::real_{table}, jsonb_build_object(
+                 'state', 'pending', 'created_at', statement_timestamp(), 'scheduled_at', statement_timestamp())) r"
+        ))
+        .await;
+    }
+    let (outbox, inbox) = (store.outbox_backlog(10).await.unwrap(), store.inbox_backlog(10).await.unwrap());
+    assert_eq!((outbox.pending, outbox.oldest_due_age_us), (1, 0));
+    assert_eq!((inbox[0].pending, inbox[0].oldest_pending_age_us), (1, 0));
 }
