@@ -45,7 +45,7 @@ use crate::{
 
 /// From the start of one look to that of the next.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// The longest rest after a look at many rows, of which none could start.
+/// The longest rest after an expensive look that gave no reason for the next one.
 const REST_MAX: Duration = Duration::from_secs(10);
 /// A message is stalled when it could start at this many looks in a row. Twice the pause between the scheduler's sweeps.
 const LOOKS: u32 = 6;
@@ -119,6 +119,13 @@ struct Seen {
     streak: Option<Streak>,
 }
 
+impl Seen {
+    /// It could start at more than one look.
+    fn has_stayed(&self) -> bool {
+        self.streak.is_some_and(|streak| streak.looks > 1)
+    }
+}
+
 /// Whether a row that was overdue is no longer among `rows`, which are those at the front.
 fn is_draining(seen: &HashMap<Unmoved, Seen>, rows: &[FoundRow]) -> bool {
     let Some(last) = rows.last() else { return false };
@@ -152,15 +159,18 @@ impl OutboxWatchdog {
             ticks.tick().await;
             let began = Instant::now();
             let (due, more_after) = self.front(&seen).await.unwrap_or_default();
-            seen = compare(&seen, &due);
+            let before = seen;
+            seen = compare(&before, &due);
             let mut stall = self.first_stall(&due, &seen);
-            // Under an old snapshot, even a look that finds nothing overdue passes all dead rows.
+            // Under an old snapshot, each look passes all dead rows, even if nothing is overdue or the backlog moves.
+            let moves = before.keys().any(|row| !seen.contains_key(row)) && !seen.values().any(Seen::has_stayed);
             let mut may_rest = budget::is_expensive(due.len() as u64, began.elapsed())
-                && due.iter().all(|due| due.row.due_in_us > -OVERDUE_US);
+                && (moves || due.iter().all(|due| due.row.due_in_us > -OVERDUE_US));
             match (more_after, &mut further) {
                 (Some(after), Some(further)) if stall.is_none() => {
                     stall = self.look_further(further, after).await;
-                    may_rest = !further.has_suspects() && seen.values().all(|seen| seen.streak.is_none());
+                    may_rest &= !further.has_stayed();
+                    may_rest |= !further.has_suspects() && seen.values().all(|seen| seen.streak.is_none());
                 }
                 // The next look tells whether a new backlog is just being delivered.
                 _ => further = more_after.map(|_| Further::default()),

@@ -94,6 +94,21 @@ async fn backlog_that_is_delivered_is_not_searched_for_stalls() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn slow_looks_at_a_backlog_that_moves_are_rare() {
+    let database = database();
+    database.commit((0..900).map(|_| row(&database, "a.x".to_owned(), None)).collect());
+    let mut line = line(&database, Weather::CALM);
+    line.watching_takes = Duration::from_millis(500);
+    let watched = line.watched.clone();
+    let rate = Some(Rate { per_second: 2, burst: 1 });
+    let worker = start_with(line, receiver(), |relay| relay.destinations.get_mut("east").unwrap().rate = rate);
+    assert_eq!(stalled_within(60, &worker, || {}).await, None);
+    let looks = *watched.lock().unwrap() / 800;
+    assert!((4..=9).contains(&looks), "{looks} looks in a minute");
+    worker.abort();
+}
+
+#[tokio::test(start_paused = true)]
 async fn statement_without_a_response_is_reported() {
     let line = line(&database(), Weather::CALM);
     let stuck = line.stuck.clone();

@@ -65,6 +65,8 @@ pub struct Line {
     pub calls: Arc<Mutex<u32>>,
     /// Rows that the watchdog has scanned so far.
     pub watched: Arc<Mutex<usize>>,
+    /// How long each of its scans takes.
+    pub watching_takes: Duration,
     /// The most keys and single rows that one read has asked for.
     pub widest_read: Arc<Mutex<usize>>,
 }
@@ -93,6 +95,7 @@ impl Line {
             notifications: None,
             calls: Arc::default(),
             watched: Arc::default(),
+            watching_takes: Duration::ZERO,
             widest_read: Arc::default(),
         }
     }
@@ -183,6 +186,9 @@ impl Outbox for Line {
             self.has_surveyed.fetch_or(read.is_some_and(|read| !read.rows.is_empty()), Ordering::SeqCst);
             let polled = self.call(|database| database.poll(fence, &[], read)).await?;
             *self.watched.lock().unwrap() += polled.scanned.len();
+            if !self.watching_takes.is_zero() {
+                tokio::time::sleep(self.watching_takes).await;
+            }
             return Ok(polled);
         }
         self.answers("poll").await;

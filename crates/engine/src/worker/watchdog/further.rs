@@ -34,6 +34,11 @@ impl Further {
     pub(super) fn has_suspects(&self) -> bool {
         self.newest.iter().chain(&self.moving).any(Window::stays)
     }
+
+    /// The same for more than one look.
+    pub(super) fn has_stayed(&self) -> bool {
+        self.newest.iter().chain(&self.moving).any(|window| window.looks > 1)
+    }
 }
 
 struct Window {
