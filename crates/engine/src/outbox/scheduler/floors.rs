@@ -21,7 +21,7 @@ use super::{Map, Message, QueueId, Scheduler};
 /// Further queues are read from their fronts. Among so many keys, each has few dead rows.
 const FLOORS_MAX: usize = 20_000;
 /// The scan for due rows goes back to the oldest open transaction, which may be a replay. A longer one ends all floors.
-/// A read without floors must take less than this, or none is ever set again.
+/// Two reads without floors must take less than this, or none is set again.
 const REACH_MAX: Duration = Duration::from_secs(60);
 
 struct Floor {
