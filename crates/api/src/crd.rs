@@ -7,7 +7,7 @@
 use std::sync::LazyLock;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::CustomResourceExt;
+use kube_core::CustomResourceExt;
 use serde::{Serialize, ser::SerializeSeq};
 use serde_json::{Map, Value, json};
 

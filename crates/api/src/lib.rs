@@ -18,6 +18,7 @@ pub mod crd;
 mod deprecated;
 pub mod load;
 pub mod names;
+pub mod object_names;
 pub mod problem;
 pub mod secret;
 pub mod single_file;

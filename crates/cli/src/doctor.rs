@@ -8,7 +8,6 @@ use std::{fmt::Write as _, sync::Arc, time::Duration};
 use anyhow::bail;
 use clap::Args;
 use futures::future::join_all;
-use queuebox_api::checked::{DatabaseLogin, DatabaseServer, Relay};
 use queuebox_catalog::{BrokerSource, Catalog, open_store};
 use queuebox_core::{
     Fault,
@@ -22,6 +21,7 @@ use queuebox_core::{
 use crate::{
     manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
+    serve::{aws_login_fix, forwards},
 };
 
 /// Time limit for checking one server.
@@ -77,7 +77,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
             findings.extend(messages(store.as_ref()).await.unwrap_or_default());
             findings.extend(inbox_owner(store.as_ref()).await);
             findings.extend(short_lived_owner(loaded, store.as_ref()).await);
-            if crate::takeover::forwards(&loaded.relay) {
+            if forwards(&loaded.relay) {
                 findings.extend(store.forwarding_problems().iter().map(|it| finding("columns", "warning", it, None)));
             }
             findings.push(retention(loaded));
@@ -164,15 +164,6 @@ fn retention(loaded: &Loaded) -> Finding {
         return finding("retention", "ok", "delivered messages are never deleted", Some(fix));
     }
     finding("retention", "ok", "old messages are deleted", None)
-}
-
-/// What helps if the database refuses a token of `awsIam`. The store takes that for a password.
-pub fn aws_login_fix(relay: &Relay, fault: &Fault) -> Option<&'static str> {
-    let (DatabaseServer::Postgres(server) | DatabaseServer::Mysql(server)) = &relay.database.server else {
-        return None;
-    };
-    (fault.code == "login" && matches!(server.login, DatabaseLogin::AwsIam { .. }))
-        .then_some("with awsIam, set no password: turn on IAM authentication for the user, and allow rds-db:connect")
 }
 
 fn unreachable_database(fault: &Fault) -> Finding {

@@ -1,11 +1,13 @@
 //! `queuebox takeover`.
 
 use clap::Args;
-use queuebox_api::checked::Relay;
 use queuebox_catalog::open_store;
-use queuebox_core::{message::Consumption, ports::schema::Takeover};
+use queuebox_core::ports::schema::Takeover;
 
-use crate::manifests::{self, Given};
+use crate::{
+    manifests::{self, Given},
+    serve::forwards,
+};
 
 /// `queuebox takeover`.
 #[derive(Debug, Args)]
@@ -38,11 +40,6 @@ fn condition(rows: &str) -> Result<String, String> {
         rows if rows.eq_ignore_ascii_case("none") => Ok("1 = 0".to_owned()),
         rows => Ok(rows.to_owned()),
     }
-}
-
-/// Whether the Relay inserts received messages into its outbox.
-pub fn forwards(relay: &Relay) -> bool {
-    relay.sources.iter().any(|source| source.consumption == Consumption::Push)
 }
 
 /// Prints the script, and changes nothing.

@@ -31,7 +31,7 @@ pub fn queuebox_binary() -> PathBuf {
 }
 
 fn newer_source(dir: &Path, than: SystemTime) -> Option<PathBuf> {
-    const NOT_IN_THE_BINARY: [&str; 4] = ["tests", "testkit", "xtask", "conformance"];
+    const NOT_IN_THE_BINARY: [&str; 5] = ["tests", "testkit", "xtask", "conformance", "bin"];
     std::fs::read_dir(dir).ok()?.flatten().find_map(|entry| {
         let (path, meta) = (entry.path(), entry.metadata().ok()?);
         if meta.is_dir() {

@@ -39,11 +39,11 @@ const OWNED: [(&str, &[&str]); 13] = [
             "queuebox-inbox-contract",
         ],
     ),
-    ("kube", &["queuebox-api", "queuebox-operator"]),
+    ("kube", &["queuebox-operator"]),
     ("k8s-openapi", &["queuebox-api", "queuebox-operator"]),
     ("jsonata-core", &["queuebox-api", "queuebox-engine"]),
     // Libraries have errors of their own, with classes; a program may be content with text.
-    ("anyhow", &["queuebox", "queuebox-bench", "queuebox-lab", "queuebox-testkit", "xtask"]),
+    ("anyhow", &["queuebox", "queuebox-cli-base", "queuebox-bench", "queuebox-lab", "queuebox-testkit", "xtask"]),
     // One provider of cryptography: aws-lc through rustls.
     ("ring", &[]),
 ];
@@ -70,6 +70,16 @@ fn may_see(krate: &str) -> Option<BTreeSet<&'static str>> {
         "queuebox-catalog" => {
             [&[core, "queuebox-api", "queuebox-engine", "queuebox-sql"][..], &STORES, &CONNECTORS].concat()
         }
+        // `./dev run` waits for all of these to compile.
+        "queuebox-cli-base" => vec![
+            core,
+            "queuebox-admin",
+            "queuebox-api",
+            "queuebox-catalog",
+            "queuebox-engine",
+            "queuebox-http",
+            "queuebox-lab",
+        ],
         "queuebox-admin" => vec![core, "queuebox-api", "queuebox-engine", "queuebox-pages"],
         // What users write is all that it knows of QueueBox: workers are seen through their management port.
         "queuebox-operator" => vec!["queuebox-api", "queuebox-pages"],

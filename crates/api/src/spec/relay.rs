@@ -8,7 +8,7 @@ mod ports;
 mod tables;
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
-use kube::CustomResource;
+use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -24,6 +24,7 @@ use crate::{
 #[skip_serializing_none]
 #[derive(CustomResource, Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema, Default)]
 #[kube(
+    crates(kube_core = "::kube_core"),
     group = "queuebox.io",
     version = "v1alpha1",
     kind = "Relay",

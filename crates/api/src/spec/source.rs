@@ -2,7 +2,7 @@
 
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a name and a type")]
 
-use kube::CustomResource;
+use kube_derive::CustomResource;
 use queuebox_core::{message::Consumption, settings::PayloadFormat};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,7 @@ use crate::{
 #[skip_serializing_none]
 #[derive(CustomResource, Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
+    crates(kube_core = "::kube_core"),
     group = "queuebox.io",
     version = "v1alpha1",
     kind = "Source",

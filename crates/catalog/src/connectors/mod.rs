@@ -5,8 +5,11 @@
 #[cfg(feature = "aws")]
 pub(crate) mod aws;
 mod http;
+#[cfg(feature = "brokers")]
 mod kafka;
+#[cfg(feature = "brokers")]
 mod nats;
+#[cfg(feature = "brokers")]
 mod rabbitmq;
 #[cfg_attr(feature = "aws", allow(dead_code))]
 pub(crate) mod without_aws;
@@ -28,6 +31,9 @@ pub use self::http::inbound_auth;
 #[cfg(not(feature = "aws"))]
 pub(crate) use self::without_aws as aws;
 
+#[cfg(not(feature = "brokers"))]
+const NO_BROKERS: &str = "the demo was built without brokers; use the program that ./dev build makes";
+
 /// What a constructor needs besides the settings of its connector.
 pub(crate) struct Context<'a, Object> {
     /// The Destination or Source.
@@ -39,6 +45,7 @@ pub(crate) struct Context<'a, Object> {
 type DestinationContext<'a> = Context<'a, checked::Destination>;
 type SourceContext<'a> = Context<'a, checked::Source>;
 
+#[cfg(feature = "brokers")]
 impl<Object> Context<'_, Object> {
     /// What a broker shows in its list of connections.
     fn client_name(&self, name: &str) -> String {
@@ -78,9 +85,16 @@ impl BuiltSource {
 pub(crate) fn destination(context: &DestinationContext<'_>) -> Result<Arc<dyn Destination>, String> {
     Ok(match &context.object.connector {
         DestinationConnector::Http(it) => Arc::new(http::destination(it, context)?),
+        #[cfg(feature = "brokers")]
         DestinationConnector::RabbitMq(it) => Arc::new(rabbitmq::destination(it, context)),
+        #[cfg(feature = "brokers")]
         DestinationConnector::Kafka(it) => Arc::new(kafka::destination(it, context)?),
+        #[cfg(feature = "brokers")]
         DestinationConnector::Nats(it) => Arc::new(nats::destination(it, context)),
+        #[cfg(not(feature = "brokers"))]
+        DestinationConnector::RabbitMq(_) | DestinationConnector::Kafka(_) | DestinationConnector::Nats(_) => {
+            return Err(NO_BROKERS.to_owned());
+        }
         DestinationConnector::Sqs(it) => aws::sqs(it, &context.object.headers)?,
         DestinationConnector::Sns(it) => aws::sns(it, &context.object.headers)?,
     })
@@ -89,9 +103,16 @@ pub(crate) fn destination(context: &DestinationContext<'_>) -> Result<Arc<dyn De
 pub(crate) fn source(context: &SourceContext<'_>) -> Result<BuiltSource, String> {
     Ok(match &context.object.connector {
         SourceConnector::Http(it) => http::source(it, context)?,
+        #[cfg(feature = "brokers")]
         SourceConnector::RabbitMq(it) => rabbitmq::source(it, context),
+        #[cfg(feature = "brokers")]
         SourceConnector::Kafka(it) => kafka::source(it, context)?,
+        #[cfg(feature = "brokers")]
         SourceConnector::Nats(it) => nats::source(it, context),
+        #[cfg(not(feature = "brokers"))]
+        SourceConnector::RabbitMq(_) | SourceConnector::Kafka(_) | SourceConnector::Nats(_) => {
+            return Err(NO_BROKERS.to_owned());
+        }
         SourceConnector::Sqs(it) => BuiltSource::new(SourceKind::Sqs, Receiver::Broker(aws::source(it)?)),
     })
 }

@@ -14,7 +14,6 @@ use queuebox_core::{
     Fault, Secret,
     ports::{Destination, Source},
 };
-use queuebox_kafka::TokenSource;
 use queuebox_sql::server;
 
 use crate::CatalogError;
@@ -40,7 +39,8 @@ pub(crate) async fn database_password(_: &manifest::AwsIdentity, _: &server::Tar
     Err(Fault::misconfigured("aws_support", format!("awsIam: {MISSING}")))
 }
 
-pub(crate) fn kafka_tokens(_: &manifest::AwsIdentity) -> Result<Arc<dyn TokenSource>, String> {
+#[cfg(feature = "brokers")]
+pub(crate) fn kafka_tokens(_: &manifest::AwsIdentity) -> Result<Arc<dyn queuebox_kafka::TokenSource>, String> {
     Err(MISSING.to_owned())
 }
 

@@ -9,7 +9,7 @@
 //! A name of a Relay that is too long for a label, or has dots, is shortened and made unique by a hash.
 
 use k8s_openapi::api::core::v1::{Container, PodSpec};
-use sha2::{Digest, Sha256};
+pub use queuebox_api::object_names::{digest, management, short};
 
 /// Field manager of all writes, and value of [`MANAGED_BY`].
 pub const MANAGER: &str = "queuebox-operator";
@@ -51,42 +51,14 @@ pub const MANAGEMENT_PORT: &str = "management";
 /// Annotation of all applied objects: digest of the desired object. It changes when a field is no longer wanted.
 pub const APPLIED_ANNOTATION: &str = "queuebox.io/applied";
 
-/// Maximum length of a short name. With the longest suffix it is still a valid name of a Service (63).
-const SHORT_MAX: usize = 45;
-
-/// The first `digits` hexadecimal digits of the SHA-256 of a text.
-pub fn digest(text: &str, digits: usize) -> String {
-    let hash = Sha256::digest(text.as_bytes());
-    let mut hex: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
-    hex.truncate(digits);
-    hex
-}
-
 /// The worker's container in the spec of a pod. A webhook may have put others before it.
 pub fn worker(pod: &PodSpec) -> Option<&Container> {
     pod.containers.iter().find(|container| container.name == CONTAINER)
 }
 
-/// The Relay's name, shortened to the length of a label.
-pub fn short(relay: &str) -> String {
-    let is_label = relay.len() <= SHORT_MAX && !relay.contains('.');
-    // A Service's name begins with a letter.
-    if is_label && relay.starts_with(|first: char| first.is_ascii_lowercase()) {
-        return relay.to_owned();
-    }
-    let plain: String = relay.chars().map(|it| if it == '.' { '-' } else { it }).take(SHORT_MAX - 11).collect();
-    let plain = plain.trim_end_matches('-');
-    format!("r-{plain}-{}", digest(relay, 8))
-}
-
 /// Deployment, ServiceAccount, PodDisruptionBudget, NetworkPolicy and data Service.
 pub fn workload(relay: &str) -> String {
     format!("{}-relay", short(relay))
-}
-
-/// Headless Service of the management port.
-pub fn management(relay: &str) -> String {
-    format!("{}-relay-management", short(relay))
 }
 
 /// ConfigMap of a rendering.

@@ -117,7 +117,7 @@ pub(super) async fn try_open(
                 format!("Source {} has payloadFormat Bytes; {lack}", source.name),
             ));
         }
-        if crate::takeover::forwards(relay) {
+        if forwards(relay) {
             store.forwarding_problems().iter().for_each(|problem| tracing::warn!("{problem}"));
         }
         let shared_inbox = store.check_inbox_owner(true).await?;
@@ -142,7 +142,7 @@ pub(super) async fn try_open(
 
 /// The store names the fields of a login. With a URL, all of them are in one field, and `awsIam` has no password.
 fn add_field_hint(relay: &Relay, mut fault: Fault) -> Fault {
-    if let Some(fix) = crate::doctor::aws_login_fix(relay, &fault) {
+    if let Some(fix) = aws_login_fix(relay, &fault) {
         fault.detail += &format!("; {fix}");
     }
     let DatabaseServer::Postgres(server) = &relay.database.server else { return fault };
@@ -150,4 +150,18 @@ fn add_field_hint(relay: &Relay, mut fault: Fault) -> Fault {
         fault.detail += "; the login is in Relay.spec.database.postgres.urlFrom";
     }
     fault
+}
+
+/// Whether the Relay inserts received messages into its outbox.
+pub fn forwards(relay: &Relay) -> bool {
+    relay.sources.iter().any(|source| source.consumption == Consumption::Push)
+}
+
+/// What helps if the database refuses a token of `awsIam`. The store takes that for a password.
+pub fn aws_login_fix(relay: &Relay, fault: &Fault) -> Option<&'static str> {
+    let (DatabaseServer::Postgres(server) | DatabaseServer::Mysql(server)) = &relay.database.server else {
+        return None;
+    };
+    (fault.code == "login" && matches!(server.login, DatabaseLogin::AwsIam { .. }))
+        .then_some("with awsIam, set no password: turn on IAM authentication for the user, and allow rds-db:connect")
 }

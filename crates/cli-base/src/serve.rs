@@ -2,7 +2,7 @@
 
 mod database;
 mod kept_secrets;
-pub mod migration;
+pub(crate) mod migration;
 mod ports;
 mod reload;
 mod rollout;
@@ -29,6 +29,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+pub use self::database::{aws_login_fix, forwards};
 use self::{kept_secrets::KeptSecrets, ports::Ports, rollout::checks::Checks};
 use crate::{
     management,
@@ -85,7 +86,7 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
             Err(error) => {
                 tracing::error!(
                     "cannot reload, keeping the old manifests: {}",
-                    crate::without_secrets(&crate::chain(&error))
+                    crate::process::without_secrets(&crate::process::chain(&error))
                 );
             }
         }
@@ -145,7 +146,7 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
 
 /// Where the workers are that this one compares itself with.
 fn other_workers(options: &RunOptions, relay: &Relay) -> Option<String> {
-    let service = queuebox_operator::plan::names::management(&relay.name);
+    let service = queuebox_api::object_names::management(&relay.name);
     let is_of_operator = options.cluster && options.config_version.is_some();
     let usual = is_of_operator.then(|| format!("{service}.{}.svc:{}", relay.namespace, relay.http.management_port));
     options.other_workers.clone().or(usual).filter(|_| !options.force_rollout)

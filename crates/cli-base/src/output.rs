@@ -22,11 +22,13 @@ pub enum Output {
 }
 
 /// `print!` for standard output whose reader may have gone. `queuebox generate crds | head -1` must not fail.
+#[macro_export]
 macro_rules! out {
     ($($text:tt)*) => { $crate::output::write(format_args!($($text)*), "") };
 }
 
 /// `println!` with the same behaviour.
+#[macro_export]
 macro_rules! outln {
     () => { $crate::output::write(format_args!(""), "\n") };
     ($($text:tt)*) => { $crate::output::write(format_args!($($text)*), "\n") };

@@ -1,0 +1,19 @@
+//! The commands `run`, `migrate` and `demo`, and what all commands share.
+//!
+//! They are a crate of their own, so that the demo compiles without operator, benchmarks and brokers.
+
+#[macro_use]
+pub mod output;
+
+pub mod demo;
+pub mod listen;
+pub mod log;
+mod management;
+pub mod manifests;
+mod memory_limit;
+pub mod migrate;
+mod one_line;
+pub mod process;
+pub mod serve;
+pub mod signals;
+mod traces;
