@@ -100,10 +100,10 @@ pub struct Database {
 }
 
 pub fn lane_of(key: Option<&str>, parent: Option<Uuid>, id: Uuid, lane_count: u8) -> u8 {
-    let bytes = match (key.filter(|key| !key.is_empty()), parent) {
-        (Some(key), _) => key.as_bytes().to_vec(),
-        (None, Some(parent)) => parent.as_bytes().to_vec(),
-        (None, None) => id.as_bytes().to_vec(),
+    let bytes = match (key.filter(|key| !key.is_empty()), &parent) {
+        (Some(key), _) => key.as_bytes(),
+        (None, Some(parent)) => parent.as_bytes(),
+        (None, None) => id.as_bytes(),
     };
     let hash = bytes
         .iter()
@@ -324,14 +324,12 @@ impl Database {
             && (self.sabotage != Sabotage::DueRowsHiddenFromReads || read.queues.is_empty())
         {
             let place = |row: &Row| DuePlace { scheduled_at: row.scheduled_at, id: row.id };
-            let mut later: Vec<&Row> =
-                tables.rows.values().filter(|row| row.scheduled_at > row.created_at).filter(is_free).collect();
-            later.sort_by_key(|row| place(row));
-            polled.next_due_in_us = later.iter().map(|row| row.scheduled_at - now).find(|due| *due > 0);
-            let due = later
-                .into_iter()
-                .filter(|row| row.scheduled_at <= now && scan.after.is_none_or(|after| place(row) > after));
-            polled.due = due.take(scan.limit as usize).map(|row| self.found(row, now)).collect();
+            let scheduled = tables.rows.values().filter(|row| row.scheduled_at > row.created_at).filter(is_free);
+            let (mut due, later): (Vec<&Row>, Vec<&Row>) = scheduled.partition(|row| row.scheduled_at <= now);
+            polled.next_due_in_us = later.iter().map(|row| row.scheduled_at - now).min();
+            due.retain(|row| scan.after.is_none_or(|after| place(row) > after));
+            due.sort_by_key(|row| place(row));
+            polled.due = due.into_iter().take(scan.limit as usize).map(|row| self.found(row, now)).collect();
         }
         if let Some(scan) = &read.scan {
             let after = match self.sabotage {
