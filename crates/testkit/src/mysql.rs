@@ -22,8 +22,10 @@ const PASSWORD: &str = "canary-7731-mysql";
 const VERSION: &str = "8.4";
 
 /// Tests kill processes, not machines: what was written to the kernel survives.
-const NO_SYNC: [&str; 3] =
-    ["--innodb-flush-log-at-trx-commit=2", "--innodb-flush-method=nosync", "--innodb-doublewrite=0"];
+const NO_SYNC: [&str; 2] = ["--innodb-flush-log-at-trx-commit=2", "--innodb-flush-method=nosync"];
+
+/// This is only for servers that no test kills. A kill can leave a page half written, and recovery then needs its copy.
+const NO_DOUBLEWRITE: &str = "--innodb-doublewrite=0";
 
 /// A running MariaDB or MySQL server. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -44,7 +46,7 @@ impl Peer for State {
     fn prepare(folder: &Path) -> Result<(Launch, Self)> {
         let (mut launch, state) = prepare_mysql(VERSION, folder)?;
         // Hundreds of tests create tables and triggers here.
-        launch.args.extend(["--skip-log-bin", "--innodb-file-per-table=0"].map(String::from));
+        launch.args.extend(["--skip-log-bin", "--innodb-file-per-table=0", NO_DOUBLEWRITE].map(String::from));
         Ok((launch, state))
     }
 
@@ -67,7 +69,8 @@ fn prepare_mysql(version: &str, folder: &Path) -> Result<(Launch, State)> {
     // No other user can read the programs in root's cache.
     args.extend(is_root().then(|| "--user=root".to_owned()));
     let init_file = format!("--init-file={}", users.display());
-    let initialize = args.iter().map(String::as_str).chain(NO_SYNC).chain(["--initialize-insecure", &init_file]);
+    let initialize =
+        args.iter().map(String::as_str).chain(NO_SYNC).chain([NO_DOUBLEWRITE, "--initialize-insecure", &init_file]);
     run(&program.to_string_lossy(), &initialize.collect::<Vec<_>>())
         .context("cannot create the system tables of MySQL")?;
     let port = crate::free_port();

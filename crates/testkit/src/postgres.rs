@@ -91,7 +91,8 @@ fn settings(port: u16) -> Vec<(&'static str, String)> {
         // Tests kill processes, not machines: what was written to the kernel survives.
         ("fsync", "off".into()),
         ("synchronous_commit", "on".into()),
-        ("full_page_writes", "off".into()),
+        // A kill can leave a page half written, and recovery then needs its copy.
+        ("full_page_writes", "on".into()),
         // Within this time it starts a process for each database, and tests leave hundreds behind.
         ("autovacuum_naptime", "1h".into()),
         ("max_prepared_transactions", "20".into()),

@@ -15,6 +15,7 @@ async fn private_postgres_survives_kill_and_stop() {
     let postgres = testkit::private_postgres().await;
     let database = postgres.fresh_database_name().await;
     postgres.psql(&database, "CREATE TABLE t (n int); INSERT INTO t VALUES (7)").await;
+    assert_eq!(postgres.psql(&database, "SHOW full_page_writes").await, "on", "a kill can tear a page");
     postgres.kill9().await;
     assert!(postgres.try_psql(&database, "SELECT 1").await.is_err());
     postgres.start().await;
@@ -88,6 +89,7 @@ async fn data_survives_kill_and_stop_on_private_mysql() {
     let server = testkit::private_mysql().await;
     let database = server.fresh_database_name().await;
     server.sql(&database, "CREATE TABLE t (n INT); INSERT INTO t VALUES (7)").await;
+    assert_eq!(server.sql(&database, "SELECT @@innodb_doublewrite").await, "ON", "a kill can tear a page");
     server.kill9().await;
     assert!(server.try_sql(&database, "SELECT 1").await.is_err());
     server.start().await;
