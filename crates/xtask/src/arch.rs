@@ -17,7 +17,7 @@ const FOR_TESTS: [&str; 2] = ["queuebox-testkit", "queuebox-conformance"];
 const COMPOSERS: [&str; 3] = ["queuebox", "queuebox-bench", "queuebox-tests"];
 
 /// Drivers that only some crates may use.
-const OWNED: [(&str, &[&str]); 13] = [
+const OWNED: [(&str, &[&str]); 15] = [
     // The benchmarks create the topics, queues and streams that they fill.
     ("rdkafka", &["queuebox-kafka", "queuebox-bench"]),
     ("lapin", &["queuebox-rabbitmq", "queuebox-bench"]),
@@ -40,6 +40,8 @@ const OWNED: [(&str, &[&str]); 13] = [
         ],
     ),
     ("kube", &["queuebox-operator"]),
+    ("kube-core", &["queuebox-api"]),
+    ("kube-derive", &["queuebox-api"]),
     ("k8s-openapi", &["queuebox-api", "queuebox-operator"]),
     ("jsonata-core", &["queuebox-api", "queuebox-engine"]),
     // Libraries have errors of their own, with classes; a program may be content with text.
