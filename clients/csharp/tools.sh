@@ -40,19 +40,21 @@ install_once() (
     [ -e "$1/complete" ] || { rm -rf "$1" && "$2" "$1" && touch "$1/complete"; }
 )
 
-# Puts `dotnet` on the path and finds a driver for the tests, or says why it cannot.
+# Puts `dotnet` on the path and finds a driver for the tests. If it cannot, `dotnet_problem` says what to do.
+# shellcheck disable=SC2034 # The callers read that variable.
 use_dotnet() {
+    dotnet_problem="the installation failed; the output above shows why"
     if command -v micromamba >/dev/null; then
         install_once "$dotnet_cache/$dotnet_sdk" install_dotnet_sdk || return
         export DOTNET_ROOT=$dotnet_cache/$dotnet_sdk/lib/dotnet
         export PATH=$DOTNET_ROOT:$PATH
     elif [[ $(dotnet --version 2>/dev/null) != 10.* ]]; then
-        echo "C# needs the SDK of .NET 10, or micromamba to install it" >&2
+        dotnet_problem="install the SDK of .NET 10, or micromamba"
         return 1
     fi
     [ -z "${QUEUEBOX_TEST_DOTNET_DRIVERS:-}" ] || return 0
     if ! command -v apt-get >/dev/null; then
-        echo "C# needs a database driver: set QUEUEBOX_TEST_DOTNET_DRIVERS=nuget" >&2
+        dotnet_problem="set QUEUEBOX_TEST_DOTNET_DRIVERS=nuget, which fetches its database drivers"
         return 1
     fi
     install_once "$dotnet_cache/sqlite-driver" install_sqlite_driver || return
