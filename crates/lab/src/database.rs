@@ -34,6 +34,9 @@ const TABLES: [&str; 8] = [
     "queuebox_pause",
 ];
 
+/// How often a statement runs before its deadlock is an error.
+const DEADLOCK_ATTEMPTS: u32 = 5;
+
 /// A database of the lab.
 #[derive(Debug, Clone)]
 pub enum Database {
@@ -141,11 +144,22 @@ impl Database {
         })
     }
 
-    /// Runs a statement; rows changed.
+    /// Runs a statement and returns how many rows it changed. A statement that loses a deadlock runs again.
     ///
     /// # Errors
     /// Whatever the database says.
     pub async fn execute(&self, sql: &str, values: &[&str]) -> anyhow::Result<u64> {
+        // The server may still be running a statement of a worker that the lab has crashed.
+        for _ in 1..DEADLOCK_ATTEMPTS {
+            match self.execute_once(sql, values).await {
+                Err(error) if is_deadlock(&error) => {}
+                result => return result,
+            }
+        }
+        self.execute_once(sql, values).await
+    }
+
+    async fn execute_once(&self, sql: &str, values: &[&str]) -> anyhow::Result<u64> {
         let mut tx = self.begin().await?;
         let changed = tx.execute(sql, values).await?;
         tx.commit().await?;
@@ -229,6 +243,14 @@ impl Database {
             Self::SqlServer(pool) => pool.close(),
         }
     }
+}
+
+fn is_deadlock(error: &anyhow::Error) -> bool {
+    if let Some(sqlx::Error::Database(error)) = error.downcast_ref() {
+        // The first code is MySQL's, and the second is PostgreSQL's.
+        return matches!(error.code().as_deref(), Some("40001" | "40P01"));
+    }
+    error.downcast_ref().is_some_and(tiberius::error::Error::is_deadlock)
 }
 
 impl Tx {

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, reason = "tests end by panicking")]
 
+mod deadlocks;
+
 use queuebox_lab::{Break, Database, Line, Shop, dual_write};
 use queuebox_testkit as testkit;
 use tempfile::TempDir;
