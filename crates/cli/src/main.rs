@@ -63,7 +63,7 @@ enum Command {
     /// Deprecated: use `queuebox dead-letters replay`.
     #[command(hide = true)]
     Replay(dead_letters::Replay),
-    /// Pause a destination of running workers. Its messages wait, the others go on.
+    /// Pause a destination of running workers. Its messages wait and use no attempts.
     Pause(pause::Options),
     /// Resume a paused destination.
     Resume(pause::Options),

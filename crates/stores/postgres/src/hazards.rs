@@ -141,7 +141,7 @@ impl Catalog {
         let Some(row) = self.counter.as_ref().ok().and_then(|rows| rows.first()) else { return Ok(None) };
         let (name, cache): (String, i64) = (RowReader::of(row).next()?, RowReader::at(row, 6).next()?);
         let found = format!(
-            "each session takes {cache} numbers of the counter {name} in advance, so a message can overtake an \
+            "each session takes {cache} numbers of the sequence {name} in advance, so a message can overtake an \
              earlier one of its key"
         );
         let fix = format!("run as the owner of the tables: ALTER SEQUENCE {name} CACHE 1");

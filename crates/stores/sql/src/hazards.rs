@@ -9,7 +9,7 @@ use crate::findings::{failure, warning};
 pub const SEQUENCE_MARGIN: i64 = 1000;
 
 /// The log line of a worker that has raised the counter.
-pub const SEQUENCE_RAISED: &str = "raised the counter of the outbox, which was below the numbers of waiting messages; \
+pub const SEQUENCE_RAISED: &str = "raised the sequence of the outbox, which was below the numbers of waiting messages; \
                                    messages that were inserted since it was reset can overtake them";
 
 /// What was found, and what to do.
@@ -20,8 +20,8 @@ pub fn hazard(kind: HazardKind, is_blocking: bool, found: &str, fix: &str) -> Ha
 /// New messages get lower numbers than waiting ones. `statement` raises the counter.
 pub fn sequence_behind(sequence: &str, statement: &str) -> Hazard {
     let found = format!(
-        "the counter {sequence} is below the numbers of waiting messages, so new messages overtake them (logical \
-         replication and imports copy rows, but no counters)"
+        "the sequence {sequence} is below the numbers of waiting messages, so new messages overtake them (logical \
+         replication and imports copy rows, but no sequences)"
     );
     hazard(HazardKind::SequenceBehind, true, &found, &format!("run as the owner of the tables: {statement}"))
 }
