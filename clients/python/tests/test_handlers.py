@@ -213,10 +213,14 @@ def test_threads_are_reused_and_end_with_the_worker(shop: Shop) -> None:
     assert not any(thread.is_alive() for thread in threads)
 
 
-@only("django sqlite")
-def test_a_handler_that_would_never_run_is_an_error(shop: Shop) -> None:
+@pytest.mark.parametrize("shop", ["sqlalchemy sqlite"], indirect=True)
+def test_only_django_runs_an_async_handler_in_a_thread(shop: Shop) -> None:
     with pytest.raises(TypeError, match="handler: must not be async"):
         shop.worker().run(shop.ship)
+
+
+@only("django sqlite")
+def test_a_handler_that_would_never_run_is_an_error(shop: Shop) -> None:
     with pytest.raises(TypeError, match="handler: must be a function that takes"):
         shop.worker().run(lambda message: None)
     with transaction.atomic(shop.kind), pytest.raises(Exception, match="TransactionTestCase"):

@@ -5,6 +5,7 @@ The modules `queuebox.django`, `queuebox.sqlalchemy` and `queuebox.psycopg` conn
 
 from ._database import AsyncDatabase, Database
 from ._errors import DeadLetterError
+from ._json import JsonText
 from ._message import Message
 from ._options import Options
 from ._outbox import OutboxMessage
@@ -16,6 +17,7 @@ __all__ = [
     "Database",
     "DeadLetterError",
     "InboxWorker",
+    "JsonText",
     "Message",
     "Options",
     "OutboxMessage",

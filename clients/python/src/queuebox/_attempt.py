@@ -10,12 +10,13 @@ from logging import ERROR, WARNING
 from typing import Any
 
 from ._database import Row, Transaction
-from ._errors import AttemptError, DeadLetterError, LostError, StoppedError
+from ._errors import AttemptError, DeadLetterError, LostError, StoppedError, causes
 from ._inbox import Inbox
-from ._mark import EndedError, set_mark, was_ended
+from ._mark import EndedError, mysql_code, set_mark, was_ended
 from ._message import Message, decode
 
 Handler = Callable[[Message, Any], Awaitable[object]]
+UNKNOWN_THREAD = 1094
 ENDED = "ended the worker's transaction, so its writes may be saved; check them before you replay the message"
 
 
@@ -33,6 +34,7 @@ class Attempt:
         self._cancelled = threading.Event()
         self._cause: AttemptError | None = None
         self._is_completing = False
+        self._tx: Transaction[Any] | None = None
         self._watchers: list[asyncio.Task[None] | asyncio.TimerHandle] = []
         # The handler's connection. The lock keeps it out of the pool while its query is being cancelled.
         self._driver: Any = None
@@ -49,7 +51,11 @@ class Attempt:
             self._cause = failure = self._cause or StoppedError("the worker stops")
         for watcher in self._watchers:
             watcher.cancel()
-        if isinstance(failure, LostError):
+        if self._cause and self._tx and self._inbox.dialect == "mysql" and not self._inbox.threads:
+            await self._end_abandoned_query(self._tx.driver)
+        if failure is not None and self._tx and self._tx.is_committed:
+            self._inbox.report(ERROR, "message is processed, but a hook failed after the commit", self._row, failure)
+        elif isinstance(failure, LostError):
             self._inbox.report(WARNING, str(failure), self._row)
         elif isinstance(failure, StoppedError):
             await self._inbox.settle("release", self._row)
@@ -86,6 +92,7 @@ class Attempt:
     async def _transact(self, handler: Handler, message: Message) -> None:
         inbox = self._inbox
         async with inbox.adapter.begin() as tx:
+            self._tx = tx
             await inbox.isolate(tx)
             if inbox.dialect == "sqlite":
                 # A write in front keeps every other writer out, so no other worker can take over the message.
@@ -101,6 +108,7 @@ class Attempt:
             # From here on the transaction itself holds the row.
             self._is_completing = True
             await inbox.change(tx, "complete", self._row)
+        tx.is_committed = True
 
     async def _call(self, handler: Handler, message: Message, tx: Transaction[Any]) -> Exception | None:
         self._driver = tx.driver
@@ -162,6 +170,15 @@ class Attempt:
                     "check that the database responds, and that the pool has more connections than max_concurrency"
                 )
             )
+
+    async def _end_abandoned_query(self, driver: Any) -> None:
+        """An async driver for MySQL only closes its socket, which a query that waits for a lock doesn't notice."""
+        if getattr(driver, "closed", False):
+            try:
+                await self._inbox.transact(lambda tx: tx.execute(f"KILL {driver.thread_id():d}"))
+            except Exception as error:  # noqa: BLE001 - Each driver has errors of its own.
+                if not any(mysql_code(cause) == UNKNOWN_THREAD for cause in causes(error)):
+                    self._inbox.report(WARNING, "cannot cancel the query of a handler", self._row, error)
 
     async def _cancel_queries(self) -> None:
         """Python cannot end a thread, but the database can end each query that the thread waits for."""

@@ -5,7 +5,7 @@ end without an event loop.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -26,6 +26,8 @@ class Result(NamedTuple):
 class Transaction(ABC, Generic[Tx]):
     driver: Any
     """The connection of the driver itself."""
+    is_committed = False
+    """An adapter whose framework runs hooks after the commit sets it before them."""
 
     @abstractmethod
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
@@ -41,6 +43,7 @@ class Adapter(ABC, Generic[Tx]):
     can_listen: bool
     connections: int | None = None
     """The size of the pool, if it has a limit."""
+    default_schema: str | None = None
 
     @abstractmethod
     def begin(self) -> AbstractAsyncContextManager[Transaction[Tx]]:
@@ -49,6 +52,14 @@ class Adapter(ABC, Generic[Tx]):
     @abstractmethod
     def connect_outside_pool(self) -> AbstractAsyncContextManager[Any]:
         """Gives a connection of the driver itself, with autocommit, to listen on."""
+
+    def begin_for_caller(self) -> AbstractAsyncContextManager[Transaction[Tx]]:
+        """Like `begin`, in a thread of the application, whose connections it leaves as they are."""
+        return self.begin()
+
+    def to_blocking(self, handler: Callable[[Any, Tx], Any]) -> Callable[[Any, Tx], object]:
+        """Lets a thread run an async handler, if the framework keeps that in the transaction."""
+        raise TypeError("handler: must not be async: use a plain function, or AsyncInboxWorker")
 
     def check_caller(self) -> None:
         """Fails if a worker cannot be run from the current thread."""

@@ -10,6 +10,7 @@ from ._database import Row
 from ._errors import StoppedError
 from ._inbox import Inbox
 from ._listener import listen
+from ._tracing import untraced
 
 
 class Dispatcher:
@@ -21,10 +22,12 @@ class Dispatcher:
         self._processed = self._failed_claims = 0
         self._first_failure: BaseException | None = None
         self.wake = asyncio.Event()
+        self.problem: str | None = None
 
     async def run(self) -> int:
         listens = self._options.listen and self._inbox.adapter.can_listen and not self._only_due
-        listener = asyncio.create_task(listen(self._inbox, self._on_notification)) if listens else None
+        with untraced():
+            listener = asyncio.create_task(listen(self._inbox, self._on_notification)) if listens else None
         try:
             await self._dispatch()
         finally:
@@ -56,12 +59,13 @@ class Dispatcher:
                 rows, claimed = [], time.monotonic()
                 try:
                     rows = await self._inbox.claim(self._limit - running)
-                    self._limit, self._failed_claims = options.max_concurrency, 0
+                    self._limit, self._failed_claims, self.problem = options.max_concurrency, 0, None
                 except Exception as error:
                     if self._only_due:
                         raise
                     pause = min(options.poll_interval * 2 ** min(self._failed_claims, 5), 30)
                     self._failed_claims += 1
+                    self.problem = f"cannot read the inbox: {self._inbox.describe(error)}"
                     self._inbox.report(ERROR, "cannot read the inbox", None, error)
                 for row in rows:
                     await self._start(row, claimed, is_alone=len(rows) == 1 and not self._running)

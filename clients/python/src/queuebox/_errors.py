@@ -5,6 +5,8 @@ import re
 import traceback
 from collections.abc import Callable, Iterator
 
+from ._constraints import database_details
+
 log = logging.getLogger("queuebox")
 
 
@@ -43,9 +45,12 @@ def type_and_place(error: BaseException) -> str:
         for frame, line in traceback.walk_tb(error.__traceback__)
     ]
     packages = [module.partition(".")[0] for module, _, _ in places]
-    own = next((name for name in packages if name not in ("queuebox", "contextlib")), None)
+    own = next((name for name in packages if name not in ("queuebox", "contextlib", "asgiref", "concurrent")), None)
     found = [place for place, package in zip(places, packages, strict=True) if package == own]
-    return type(error).__qualname__ + (" at {}.{}:{}".format(*found[-1]) if found else "")
+    text = type(error).__qualname__ + (" at {}.{}:{}".format(*found[-1]) if found else "")
+    # An ORM's wrapper may repeat the code without the constraint.
+    details = [detail for cause in causes(error) if (detail := database_details(cause))]
+    return f"{text} ({max(details, key=len)})" if details else text
 
 
 def describe(error: BaseException, describe_error: Callable[[BaseException], str] | None) -> str:

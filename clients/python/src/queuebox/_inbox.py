@@ -11,6 +11,7 @@ from ._errors import LostError, describe, log
 from ._options import Options
 from ._sql import statements
 from ._threads import Threads
+from ._tracing import untraced
 
 T = TypeVar("T")
 
@@ -44,7 +45,8 @@ class Inbox:
                     raise TimeoutError(late)
                 return result
 
-        running = self.start(run())
+        with untraced():
+            running = self.start(run())
         try:
             await asyncio.wait([running], timeout=self.options.lease)
             if not running.done():

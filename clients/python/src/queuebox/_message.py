@@ -47,16 +47,18 @@ class Message:
         return None if encoded is None else base64.b64decode(encoded, validate=True)
 
 
+def to_utc(stored: datetime | str) -> datetime:
+    time = datetime.fromisoformat(stored) if isinstance(stored, str) else stored
+    return time.astimezone(UTC) if time.tzinfo else time.replace(tzinfo=UTC)
+
+
 def decode(row: Row, cancelled: threading.Event) -> Message:
-    created = row["created_at"]
-    if isinstance(created, str):
-        created = datetime.fromisoformat(created)
     return Message(
         id=str(row["id"]),
         source=row["source"],
         idempotency_key=row["idempotency_key"],
         payload_text=row["payload"],
-        created_at=created.astimezone(UTC) if created.tzinfo else created.replace(tzinfo=UTC),
+        created_at=to_utc(row["created_at"]),
         aggregate_id=row["aggregate_id"],
         event_type=row["event_type"],
         headers={

@@ -1,14 +1,15 @@
 """A message for the outbox, and its INSERT."""
 
-import json
 import secrets
 import time
+import warnings
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass
 from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
+from ._json import is_json, to_json
 from ._sql import quote, table
 
 
@@ -19,10 +20,10 @@ class OutboxMessage:
     topic: str
     """Says what happened, in up to 255 characters. Routes match it."""
     payload: object = None
-    """Anything that `json.dumps` takes, or bytes, which are sent unchanged and need a `content_type`."""
+    """A value to write as JSON, a `JsonText`, or bytes, which are sent unchanged and need a `content_type`."""
     _: KW_ONLY
-    key: str | None = None
-    """Messages with the same key are delivered in order."""
+    key: str | int | UUID | None = None
+    """Messages with the same key are delivered in order. A number or a UUID becomes a string."""
     headers: Mapping[str, str] | None = None
     content_type: str | None = None
     tombstone: bool = False
@@ -33,6 +34,7 @@ class OutboxMessage:
     id: UUID | None = None
     """Receivers get it as X-Message-Id. The default is a new one."""
     trace_parent: str | None = None
+    """The W3C trace context. The default is the current span of OpenTelemetry."""
     schema: str | None = None
     """The schema of the outbox, on MySQL its database."""
 
@@ -47,33 +49,36 @@ class OutboxMessage:
             raise ValueError("scheduled_at: must have a time zone")
         if self.max_attempts is not None and self.max_attempts < 1:
             raise ValueError(f"max_attempts: invalid value {self.max_attempts}: must be at least 1")
+        if isinstance(self.key, int | UUID):
+            object.__setattr__(self, "key", str(self.key))
+        if isinstance(self.payload, str) and self.payload.startswith(("{", "[")) and is_json(self.payload):
+            warnings.warn("payload: this JSON is published as one string: wrap it in JsonText", RuntimeWarning, 3)
 
 
-def insert(dialect: str, message: OutboxMessage) -> tuple[UUID, str, dict[str, Any]]:
+def insert(
+    dialect: str, message: OutboxMessage, schema: str | None, current_trace: str | None
+) -> tuple[UUID, str, dict[str, Any]]:
     """Returns the message's id, and a statement with its parameters."""
     # An application may only insert, so it cannot ask the database for the id.
     message_id = UUID(str(message.id)) if message.id else new_id()
-    is_json = not message.tombstone and not message.content_type
+    has_json = not message.tombstone and not message.content_type
     given = {
         "id": str(message_id),
         "topic": message.topic,
-        "payload": to_json(message.payload) if is_json else "null",
-        "payload_bytes": None if is_json else message.payload or b"",
+        "payload": to_json(message.payload) if has_json else "null",
+        "payload_bytes": None if has_json else message.payload or b"",
         "content_type": message.content_type or None,
         "key": message.key or None,
         "headers": to_json(dict(message.headers)) if message.headers else None,
         "scheduled_at": message.scheduled_at and to_time(dialect, message.scheduled_at),
         "max_attempts": message.max_attempts,
-        "trace_parent": message.trace_parent,
+        "trace_parent": current_trace if message.trace_parent is None else message.trace_parent,
     }
     values = {column: value for column, value in given.items() if value is not None}
     columns = ", ".join(quote(dialect, column) for column in values)
     places = ", ".join(f":{column}" for column in values)
-    return message_id, f"INSERT INTO {table(dialect, message.schema, 'outbox')} ({columns}) VALUES ({places})", values
-
-
-def to_json(value: object) -> str:
-    return json.dumps(value, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
+    outbox = table(dialect, schema, "outbox")
+    return message_id, f"INSERT INTO {outbox} ({columns}) VALUES ({places})", values
 
 
 def to_time(dialect: str, value: datetime) -> datetime | str:

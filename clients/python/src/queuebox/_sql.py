@@ -24,13 +24,18 @@ def table(dialect: str, schema: str | None, name: str) -> str:
     return f"{quote(dialect, schema)}.{name}"
 
 
-@lru_cache
-def statements(dialect: str, schema: str | None, name: str) -> list[str]:
-    """Returns the statements of a file. On MySQL a claim has several."""
+def read(subdirectory: str, name: str) -> str:
+    """Returns a file of clients/sql without its comments."""
     directory = files("queuebox") / "sql"
     if not directory.is_dir():
         directory = Path(__file__).parents[3] / "sql"  # The package runs from a checkout.
-    text = re.sub(r"(?m)^ *--.*\n", "", (directory / dialect / f"{name}.sql").read_text("utf-8"))
+    return re.sub(r"(?m)^ *--.*\n", "", (directory / subdirectory / f"{name}.sql").read_text("utf-8"))
+
+
+@lru_cache
+def statements(dialect: str, schema: str | None, name: str) -> list[str]:
+    """Returns the statements of a file. On MySQL a claim has several."""
+    text = read(dialect, name)
     if dialect == "postgresql":
         # A driver that parses JSON rounds its numbers, and fails a whole claim for one payload that is nested too deep.
         as_text = "CAST(i.payload AS text) AS payload, CAST(i.headers AS text) AS headers"
@@ -41,4 +46,4 @@ def statements(dialect: str, schema: str | None, name: str) -> list[str]:
 @lru_cache
 def pyformat(sql: str) -> str:
     """Writes `:name` parameters as psycopg and Django expect them."""
-    return re.sub(r"(?<!:):([a-z_]+)", r"%(\1)s", sql.replace("%", "%%"))
+    return re.sub(r"(?<![:\w]):([a-z_]+)", r"%(\1)s", sql.replace("%", "%%"))

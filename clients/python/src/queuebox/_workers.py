@@ -4,6 +4,7 @@ import asyncio
 import inspect
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
+from dataclasses import replace
 from typing import Any, Generic
 
 from ._attempt import Handler
@@ -40,8 +41,14 @@ class InboxWorker(Generic[Tx]):
         """Ends the current or else the next `run`, without waiting. Other threads and signal handlers may call it."""
         self._runner.stop()
 
+    def problem(self) -> str | None:
+        """Says why the worker gets no messages, for a health check: it is not running, or cannot read the inbox."""
+        return self._runner.problem()
+
     def _run(self, handler: Callable[[Message, Tx], object], *, only_due: bool) -> int:
         check_handler(handler)
+        if inspect.iscoroutinefunction(handler):
+            handler = self._runner.adapter.to_blocking(handler)
 
         async def call(message: Message, tx: Tx) -> None:
             result = handler(message, tx)
@@ -73,10 +80,12 @@ class AsyncInboxWorker(Generic[Tx]):
         """Ends the current or else the next `run`, without waiting. Other threads and signal handlers may call it."""
         self._runner.stop()
 
+    def problem(self) -> str | None:
+        """Says why the worker gets no messages, for a health check: it is not running, or cannot read the inbox."""
+        return self._runner.problem()
+
 
 def check_handler(handler: Callable[..., object]) -> None:
-    if inspect.iscoroutinefunction(handler):
-        raise TypeError("handler: must not be async: use a plain function, or AsyncInboxWorker")
     try:
         inspect.signature(handler, follow_wrapped=False).bind(None, None)
     except TypeError:
@@ -92,7 +101,8 @@ class Runner:
                 raise ValueError("max_concurrency: must be 1 on SQLite, which has one writer at a time")
         elif adapter.connections and options.max_concurrency >= adapter.connections:
             raise ValueError(f"max_concurrency: must be less than the {adapter.connections} connections of the pool")
-        self.adapter, self._options = adapter, options
+        self.adapter, self._options = adapter, replace(options, schema=options.schema or adapter.default_schema)
+        self._dispatcher: Dispatcher | None = None
         self._is_stopped = False
         self._wake: Callable[[], object] | None = None
 
@@ -100,7 +110,7 @@ class Runner:
         if self._wake:
             raise RuntimeError("the worker is already running")
         inbox, loop = Inbox(self.adapter, self._options, threads), asyncio.get_running_loop()
-        dispatcher = Dispatcher(inbox, handler, lambda: self._is_stopped, only_due=only_due)
+        self._dispatcher = dispatcher = Dispatcher(inbox, handler, lambda: self._is_stopped, only_due=only_due)
         self._wake = lambda: loop.call_soon_threadsafe(dispatcher.wake.set)
         running = asyncio.create_task(dispatcher.run())
         try:
@@ -111,7 +121,10 @@ class Runner:
             await running
             raise
         finally:
-            self._wake, self._is_stopped = None, False
+            self._wake, self._dispatcher, self._is_stopped = None, None, False
+
+    def problem(self) -> str | None:
+        return dispatcher.problem if (dispatcher := self._dispatcher) else "the worker is not running"
 
     def stop(self) -> None:
         self._is_stopped = True

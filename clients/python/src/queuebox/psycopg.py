@@ -15,6 +15,7 @@ from ._database import Adapter, AsyncDatabase, Database, Result, Row, Transactio
 from ._errors import AttemptError
 from ._outbox import OutboxMessage, insert
 from ._sql import pyformat
+from ._trace_column import TraceColumn
 
 if TYPE_CHECKING:
     from psycopg_pool import AsyncConnectionPool, ConnectionPool
@@ -40,22 +41,29 @@ def publish(tx: Connection[Any], message: OutboxMessage) -> UUID:
     """Writes a message to the outbox in your transaction, and returns its id."""
     if not isinstance(tx, Connection):
         raise TypeError("tx: must be a Connection; for an AsyncConnection, await publish_async")
-    message_id, sql, values = _insert(tx, message)
+    _require_transaction(tx)
+    trace = TraceColumn(tx, "postgresql", message.schema)
+    if check := trace.check():
+        trace.record(Cursor(tx, row_factory=dict_row).execute(check).fetchone())
+    message_id, sql, values = insert("postgresql", message, message.schema, trace.value())
     Cursor(tx).execute(pyformat(sql), values)
     return message_id
 
 
 async def publish_async(tx: AsyncConnection[Any], message: OutboxMessage) -> UUID:
     """Writes a message to the outbox in your transaction, and returns its id."""
-    message_id, sql, values = _insert(tx, message)
+    _require_transaction(tx)
+    trace = TraceColumn(tx, "postgresql", message.schema)
+    if check := trace.check():
+        trace.record(await (await AsyncCursor(tx, row_factory=dict_row).execute(check)).fetchone())
+    message_id, sql, values = insert("postgresql", message, message.schema, trace.value())
     await AsyncCursor(tx).execute(pyformat(sql), values)
     return message_id
 
 
-def _insert(tx: Connection[Any] | AsyncConnection[Any], message: OutboxMessage) -> tuple[UUID, str, Row]:
+def _require_transaction(tx: Connection[Any] | AsyncConnection[Any]) -> None:
     if tx.autocommit and tx.info.transaction_status == TransactionStatus.IDLE:
         raise RuntimeError("publish needs a transaction: call it inside transaction()")
-    return insert("postgresql", message)
 
 
 class _Transaction(Transaction[Connection[Any]]):

@@ -12,8 +12,10 @@ from sqlalchemy import Connection, Engine, QueuePool, text
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from ._database import Adapter, AsyncDatabase, Database, Result, Row, Transaction
+from ._errors import AttemptError
 from ._outbox import OutboxMessage, insert
 from ._sql import dialect_of
+from ._trace_column import TraceColumn
 
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, async_sessionmaker
@@ -46,7 +48,11 @@ def publish(tx: Session | scoped_session[Any] | Connection, message: OutboxMessa
         raise TypeError("tx: must be a Session or a Connection; for their async forms, await publish_async")
     if _commits_each_statement(tx):
         raise RuntimeError("publish needs a transaction: use an isolation level other than AUTOCOMMIT")
-    message_id, sql, values = insert(dialect_of(tx.dialect.name), message)
+    dialect = dialect_of(tx.dialect.name)
+    trace = TraceColumn(tx.engine, dialect, message.schema)
+    if check := trace.check():
+        trace.record(tx.execute(_text(check)).first())
+    message_id, sql, values = insert(dialect, message, message.schema, trace.value())
     tx.execute(_text(sql), values)
     return message_id
 
@@ -86,6 +92,19 @@ def _execute(connection: Connection, sql: str, parameters: Row | None) -> Result
     return Result([row._asdict() for row in result], 0) if result.returns_rows else Result([], result.rowcount)
 
 
+def _pin(session: Session, connection: Connection) -> None:
+    """Keeps a session class with its own `get_bind`, as for read replicas, in the worker's transaction."""
+    choose = session.get_bind
+
+    def get_bind(*arguments: Any, **named: Any) -> Connection:
+        if choose(*arguments, **named) not in (connection, connection.engine):
+            raise AttemptError("would use another connection: let get_bind of the session return the worker's engine")
+        return connection
+
+    if type(session).get_bind is not Session.get_bind:
+        vars(session)["get_bind"] = get_bind
+
+
 class _Transaction(Transaction[Any]):
     """A session is closed after its connection. Its own rollback would hide the handler's error, or a deadlock."""
 
@@ -98,6 +117,7 @@ class _Transaction(Transaction[Any]):
     @asynccontextmanager
     async def for_handler(self) -> AsyncIterator[Any]:
         session = self._sessions(bind=self._connection, join_transaction_mode="create_savepoint")
+        _pin(session, self._connection)
         yield self._afterwards.enter_context(session)
         session.commit()
 
@@ -110,6 +130,7 @@ class _AsyncTransaction(_Transaction):
     @asynccontextmanager
     async def for_handler(self) -> AsyncIterator[Any]:
         session = self._sessions(bind=self._connection, join_transaction_mode="create_savepoint")
+        _pin(session.sync_session, self._connection.sync_connection)
         yield await self._afterwards.enter_async_context(session)
         await session.commit()
 

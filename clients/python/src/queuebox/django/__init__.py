@@ -2,11 +2,14 @@
 
 import threading
 import time
-from collections.abc import AsyncIterator
+import warnings
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from typing import Any, cast
 from uuid import UUID
 
+from asgiref.sync import sync_to_async
+from django.conf import settings as project_settings
 from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
@@ -14,8 +17,10 @@ from .._database import Adapter, Database, Result, Row, Transaction
 from .._errors import AttemptError
 from .._outbox import OutboxMessage, insert
 from .._sql import dialect_of, pyformat
+from .._trace_column import TraceColumn
+from ._async import handler_connection, to_blocking, watch_new_connections
 
-__all__ = ["from_django", "publish"]
+__all__ = ["apublish", "from_django", "publish"]
 
 
 def from_django(using: str = "default") -> Database[BaseDatabaseWrapper]:
@@ -28,10 +33,27 @@ def publish(message: OutboxMessage, *, using: str = "default") -> UUID:
     connection = connections[using]
     if connection.get_autocommit():
         raise transaction.TransactionManagementError("publish needs a transaction: call it inside atomic()")
-    message_id, sql, values = insert(dialect_of(connection.vendor), message)
+    blocks = cast(Any, connection).atomic_blocks
+    if blocks and all(block._from_testcase for block in blocks):
+        warnings.warn("publish has only the test's transaction, and fails without it: add atomic()", RuntimeWarning, 2)
+    dialect, schema = dialect_of(connection.vendor), _default_schema() if message.schema is None else message.schema
+    trace = TraceColumn(connection, dialect, schema)
     with connection.cursor() as cursor:
+        if check := trace.check():
+            cursor.execute(check)
+            trace.record(cursor.fetchone())
+        message_id, sql, values = insert(dialect, message, schema, trace.value())
         cursor.execute(pyformat(sql), values)
     return message_id
+
+
+async def apublish(message: OutboxMessage, *, using: str = "default") -> UUID:
+    """Like `publish`, for an async handler."""
+    return await sync_to_async(publish)(message, using=using)
+
+
+def _default_schema() -> str | None:
+    return getattr(project_settings, "QUEUEBOX_SCHEMA", None)
 
 
 class _Transaction(Transaction[BaseDatabaseWrapper]):
@@ -48,7 +70,12 @@ class _Transaction(Transaction[BaseDatabaseWrapper]):
 
     @asynccontextmanager
     async def for_handler(self) -> AsyncIterator[BaseDatabaseWrapper]:
-        yield self._connection
+        self._connection.on_commit(lambda: setattr(self, "is_committed", True))
+        token = handler_connection.set(self._connection)
+        try:
+            yield self._connection
+        finally:
+            handler_connection.reset(token)
         if self._connection.get_rollback():
             raise AttemptError("left the transaction marked for rollback: catch database errors around an atomic()")
 
@@ -65,6 +92,8 @@ class _Adapter(Adapter[BaseDatabaseWrapper]):
         self.can_listen = self._driver.__name__ == "psycopg"
         self._pool = getattr(connections[using], "pool", None)
         self.connections = self._pool.max_size if self._pool else None
+        self.default_schema = _default_schema()
+        watch_new_connections()
 
     @asynccontextmanager
     async def begin(self) -> AsyncIterator[_Transaction]:
@@ -88,6 +117,14 @@ class _Adapter(Adapter[BaseDatabaseWrapper]):
     async def connect_outside_pool(self) -> AsyncIterator[Any]:
         with self._driver.connect(**connections[self._using].get_connection_params(), autocommit=True) as connection:
             yield connection
+
+    @asynccontextmanager
+    async def begin_for_caller(self) -> AsyncIterator[_Transaction]:
+        with transaction.atomic(self._using):
+            yield _Transaction(connections[self._using])
+
+    def to_blocking(self, handler: Callable[[Any, Any], Any]) -> Callable[[Any, Any], object]:
+        return to_blocking(handler)
 
     def check_caller(self) -> None:
         if connections[self._using].in_atomic_block:

@@ -1,13 +1,9 @@
 import signal
 from typing import Any
 
-from django.conf import settings
-from django.core.management.base import BaseCommand, CommandError, CommandParser
-from django.utils.module_loading import import_string
+from django.core.management.base import BaseCommand, CommandParser
 
-from queuebox import InboxWorker, Options
-from queuebox._workers import check_handler
-from queuebox.django import from_django
+from queuebox.django._settings import configured_worker
 
 
 class Command(BaseCommand):
@@ -21,18 +17,7 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **arguments: Any) -> None:
         source = arguments["source"]
-        try:
-            options = dict(getattr(settings, "QUEUEBOX_WORKERS", {}).get(source, {}))
-            if "handler" not in options:
-                raise ValueError("handler: required")
-            for name in ("handler", "describe_error", "tracer"):
-                if isinstance(options.get(name), str):
-                    options[name] = import_string(options[name])
-            handler, database = options.pop("handler"), from_django(options.pop("database", "default"))
-            check_handler(handler)
-            worker = InboxWorker(database, Options(source, **options))
-        except (ImportError, TypeError, ValueError) as error:
-            raise CommandError(f"QUEUEBOX_WORKERS[{source!r}]: {error}") from error
+        worker, handler = configured_worker(source)
         if arguments["due"]:
             self.stdout.write(f"messages processed: {worker.handle_due(handler)}")
             return

@@ -1,0 +1,119 @@
+"""Habits of a framework that could repeat an effect, or hide what has happened."""
+
+import asyncio
+from typing import Any
+
+import pytest
+import stacks
+from conftest import Shop, django_shipments, done, only
+from django.db import transaction
+from sqlalchemy import create_engine
+from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+from sqlalchemy.orm import Session, sessionmaker
+from test_handlers import eventually
+
+from queuebox import Message
+from queuebox.sqlalchemy import from_async_sessionmaker, from_sessionmaker
+
+
+@only("sqlalchemy postgresql")
+def test_a_routing_session_joins_the_transaction_or_fails_before_it_writes(shop: Shop) -> None:
+    url = stacks.url(shop.name, shop.kind, shop.address)
+    own, other = [(create_async_engine if shop.is_async else create_engine)(url) for _ in range(2)]
+
+    class Router(Session):
+        def get_bind(self, *_: Any, **__: Any) -> Any:
+            return getattr(self.info["engine"], "sync_engine", self.info["engine"])
+
+    async def ship(message: Message, session: Any) -> None:
+        session.info["engine"] = other if message.payload == 1 else own
+        await shop.ship(session, message.payload)
+        await done(session.commit())
+        if message.payload == 2:
+            raise KeyError
+
+    if shop.is_async:
+        database = from_async_sessionmaker(async_sessionmaker(own, sync_session_class=Router))
+    else:
+        database = from_sessionmaker(sessionmaker(own, class_=Router))
+    shop.stack = shop.stack._replace(database=database, close=own.dispose)
+    shop.receive("1", "2", "3")
+    with pytest.raises(Exception, match="get_bind"):
+        shop.handle_due(ship, max_attempts=1)
+    assert shop.sql("SELECT * FROM shipments") == [(3,)]
+
+
+@only("django")
+def test_an_async_handler_of_django_writes_in_the_transaction(shop: Shop) -> None:
+    async def ship(message: Message, tx: Any) -> None:
+        await django_shipments().using(shop.kind).acreate(order_id=message.payload)
+        if message.payload == 2:
+            raise KeyError
+
+    shop.receive("1", "2")
+    with pytest.raises(KeyError):
+        shop.worker(max_attempts=1).handle_due(ship)
+    assert shop.sql("SELECT * FROM shipments") == [(1,)]
+    assert "KeyError at test_mistakes.ship:" in shop.sql("SELECT last_error FROM inbox WHERE state = 'dead'")[0][0]
+
+
+@only("django sqlite")
+def test_an_async_handler_of_django_is_cancelled(shop: Shop) -> None:
+    async def hang(message: Message, tx: Any) -> None:
+        await asyncio.Event().wait()
+
+    shop.receive("1")
+    with pytest.raises(Exception, match="time limit"):
+        shop.worker(max_attempts=1, handler_timeout=0.05).handle_due(hang)
+
+
+@only("django postgresql")
+def test_an_event_loop_inside_a_handler_of_django_cannot_write(shop: Shop) -> None:
+    def ship(message: Message, tx: Any) -> None:
+        asyncio.run(django_shipments().using(shop.kind).acreate(order_id=1))
+
+    shop.receive("1")
+    with pytest.raises(Exception, match="another connection"):
+        shop.worker(max_attempts=1).handle_due(ship)
+    assert shop.sql("SELECT * FROM shipments") == []
+
+
+@only("django")
+def test_a_hook_that_fails_after_the_commit_is_no_failed_message(shop: Shop, caplog: pytest.LogCaptureFixture) -> None:
+    shop.receive("1")
+    with pytest.raises(ZeroDivisionError):
+        shop.worker(max_attempts=1).handle_due(lambda *_: transaction.on_commit(lambda: 1 / 0, using=shop.kind))
+    assert [line.split(":")[0] for line in caplog.messages] == [
+        "message is processed, but a hook failed after the commit"
+    ]
+    assert shop.sql("SELECT state FROM inbox") == [("processed",)]
+
+
+def test_a_violated_constraint_is_named_without_the_value(shop: Shop) -> None:
+    shop.receive("987654", "987654")
+    with pytest.raises(Exception, match="(?i)unique|duplicate"):
+        shop.handle_due(lambda message, tx: shop.ship(tx, message.payload), max_attempts=1)
+    [(error,)] = shop.sql("SELECT last_error FROM inbox WHERE state = 'dead'")
+    ends = {"postgresql": "(SQLSTATE 23505, constraint shipments_pkey)", "mysql": "PRIMARY)", "sqlite": "order_id)"}
+    assert error.endswith(ends[shop.kind]) and "987654" not in error
+
+
+@only("postgresql", "mysql")
+def test_the_time_limit_ends_a_flush_in_the_server(shop: Shop) -> None:
+    async def ship(message: Message, tx: Any) -> None:
+        if shop.kind == "mysql":
+            await done(shop.stack.execute(tx, "SET innodb_lock_wait_timeout = 600"))
+        await shop.ship(tx, 1)
+
+    waiting = {
+        "postgresql": "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'",
+        "mysql": "SELECT 1 FROM information_schema.processlist WHERE db = DATABASE() AND info LIKE 'INSERT%'",
+    }[shop.kind]
+    shop.receive("1")
+    engine = create_engine(stacks.url("sqlalchemy", shop.kind, shop.address))
+    with engine.connect() as blocker:
+        blocker.exec_driver_sql("INSERT INTO shipments VALUES (1)")
+        with pytest.raises(Exception, match="time limit"):
+            shop.handle_due(ship, handler_timeout=0.2, max_attempts=1)
+        eventually(lambda: not shop.sql(waiting))
+    engine.dispose()
