@@ -4,6 +4,16 @@
   <artifactId>queuebox-inbox</artifactId>
   <description>Handle QueueBox inbox messages exactly once, and publish through its transactional outbox</description>
 
+  <dependencies>
+    <!-- It is used only if the application has it. -->
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <version>1.55.0</version>
+      <scope>provided</scope>
+    </dependency>
+  </dependencies>
+
   <build>
     <resources>
       <resource>

@@ -18,6 +18,12 @@
       <version>${spring-boot.version}</version>
       <scope>provided</scope>
     </dependency>
+    <dependency>
+      <groupId>io.micrometer</groupId>
+      <artifactId>micrometer-core</artifactId>
+      <version>1.16.5</version>
+      <scope>provided</scope>
+    </dependency>
     <!-- The compiler warns without the annotations of Health. -->
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>

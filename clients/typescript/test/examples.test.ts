@@ -21,16 +21,16 @@ const installFromGit = `git init -q git && mkdir git/clients && cp -r "$ROOT"/cl
 
 const examples = {
   psycopg: { page: "clients/python/README.md", rest: "python", prepare: installFromGit, run: `${python} worker.py`, publishes: false },
-  fastapi: { page: "clients/python/README.md", rest: "python", prepare: `${python} -m pytest`, run: `${python} serve.py`, publishes: false },
+  fastapi: { page: "clients/python/README.md", rest: "python", prepare: `${python} -m pytest --keep-duplicates test_app.py test_app.py >log; cat log; grep "^=* 2 passed" log`, run: `${python} serve.py`, publishes: false },
   django: {
     page: "docs/guide/django.md",
     rest: "django",
-    prepare: `${python} manage.py test --noinput shop.tests.ShipTest`,
+    prepare: `for run in 1 2; do ${python} manage.py test --keepdb shop.tests.ShipTest || exit; done`,
     run: `${python} manage.py queuebox_worker orders`,
     publishes: true,
   },
-  jdbc: { page: "clients/java/README.md", rest: "java", prepare: `${javac} Worker.java`, run: `${java} Worker`, publishes: false },
-  spring: { page: "docs/guide/spring.md", rest: "java", prepare: `${javac} *.java`, run: `${java} shop.Shop`, publishes: true },
+  jdbc: { page: "clients/java/README.md", rest: "java", prepare: `${javac} Worker*.java RunTwice.java && ${java} RunTwice WorkerTest`, run: `${java} Worker`, publishes: false },
+  spring: { page: "docs/guide/spring.md", rest: "java", prepare: `${javac} *.java && ${java} RunTwice shop.ShipOrderTest`, run: `${java} shop.Shop`, publishes: true },
 };
 
 suite("examples", { concurrency: 2 }, () => {
@@ -52,7 +52,7 @@ suite("examples", { concurrency: 2 }, () => {
 
       // After the handler's writes, the end of the message waits until the table `effects` has a row.
       await database.sql(`
-        TRUNCATE inbox, shipments;
+        TRUNCATE inbox, outbox, shipments;
         CREATE FUNCTION wait() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
           WHILE NOT EXISTS (SELECT FROM effects) LOOP PERFORM pg_sleep(0.1); END LOOP;
           RETURN NEW;

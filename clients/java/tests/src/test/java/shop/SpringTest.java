@@ -138,7 +138,7 @@ class SpringTest {
         }
     }
 
-    private static ConfigurableApplicationContext start(DataSource pool, String arguments, Class<?>... beans) {
+    static ConfigurableApplicationContext start(DataSource pool, String arguments, Class<?>... beans) {
         var application = new SpringApplication(beans);
         application.addInitializers(context -> context.getBeanFactory().registerSingleton("dataSource", pool));
         return application.run(arguments.split(" "));

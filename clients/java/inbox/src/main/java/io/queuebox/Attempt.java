@@ -38,15 +38,21 @@ final class Attempt {
             leaseBeganAt(row.claimedNanos());
         }
         Throwable failure = null;
+        boolean isCommitted = false;
         Consumer<String> endSpan = null;
         try {
             endSpan = options.tracer() == null ? null : options.tracer().startAttempt(row);
             options.transactions().run(row, (message, tx) -> transact(handler, tx));
+        } catch (AfterCommitException error) {
+            failure = error.getCause();
+            isCommitted = true;
         } catch (Exception | Error error) {
             failure = cancellation == null ? error : cancellation;
         }
         endCancellation();
-        if (AttemptException.is(failure, Kind.LOST)) {
+        if (isCommitted) {
+            failures.log(Level.ERROR, "message is processed, but a hook failed after the commit", row, failure);
+        } else if (AttemptException.is(failure, Kind.LOST)) {
             failures.log(Level.WARNING, failure.getMessage(), row, null);
         } else if (AttemptException.is(failure, Kind.STOPPED)) {
             inbox.settle("release", row, Map.of());
@@ -72,8 +78,8 @@ final class Attempt {
             handlerThread.interrupt();
             try {
                 // An interrupt does not end a query.
-                handlerConnection.abort(Runnable::run);
-            } catch (SQLException error) {
+                Abort.run(inbox, handlerConnection);
+            } catch (Exception error) {
                 failures.log(Level.WARNING, "cannot abort the connection of a cancelled handler", row, error);
             }
         }
@@ -89,6 +95,7 @@ final class Attempt {
         try {
             allowCancellation(tx);
             handler.handle(row, tx);
+            options.transactions().flush();
         } catch (Exception | Error failure) {
             checkTransaction(mark, failure);
             throw failure;

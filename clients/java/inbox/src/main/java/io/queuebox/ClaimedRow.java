@@ -3,7 +3,6 @@ package io.queuebox;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.time.Instant;
-import java.time.LocalDateTime;
 import java.time.OffsetDateTime;
 import java.util.Base64;
 import java.util.Map;
@@ -16,11 +15,7 @@ record ClaimedRow(String rowId, String source, String idempotencyKey, String agg
         long claimedNanos) implements InboxMessage {
 
     static ClaimedRow read(Dialect dialect, ResultSet row, long claimedNanos) throws SQLException {
-        String created = switch (dialect) {
-            case POSTGRESQL -> String.valueOf(row.getObject("created_at", OffsetDateTime.class));
-            case SQLITE -> row.getString("created_at");
-            default -> row.getObject("created_at", LocalDateTime.class) + "Z";
-        };
+        String created = dialect.readTime(row, "created_at");
         return new ClaimedRow(row.getString("id"), row.getString("source"), row.getString("idempotency_key"),
                 row.getString("aggregate_id"), row.getString("event_type"), row.getString("payload"), row.getString("headers"),
                 row.getString("correlation_id"), row.getString("trace_parent"), created, row.getInt("attempt"), row.getInt("crashes"),

@@ -29,7 +29,7 @@ record Failures(String source, Function<Throwable, String> describeError) {
                 .filter(frame -> frame.getClassName().startsWith(handlerPackage + ".") || !frame.getClassName().contains("."))
                 .findFirst()
                 .or(() -> frames.stream().findFirst());
-        return error.getClass().getName() + place.map(frame -> " at " + frame).orElse("");
+        return error.getClass().getName() + place.map(frame -> " at " + frame).orElse("") + Constraints.describe(error);
     }
 
     /** Returns one line that every database can store. */

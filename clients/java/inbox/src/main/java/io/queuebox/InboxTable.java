@@ -48,7 +48,7 @@ final class InboxTable {
     }
 
     void identify(Connection connection) throws SQLException {
-        var found = dialect == null ? Dialect.of(connection) : dialect;
+        var found = dialect == null ? Dialect.of(connection).requireInbox() : dialect;
         if (found == Dialect.SQLITE && options.maxConcurrency() > 1) {
             throw new IllegalArgumentException("maxConcurrency: must be 1 on SQLite, which has one writer at a time");
         }
@@ -129,7 +129,11 @@ final class InboxTable {
     }
 
     /** Runs work with auto-commit, and waits for each response no longer than a lease. */
-    private <T> T connect(Work<T> work) throws Exception {
+    <T> T connect(Work<T> work) throws Exception {
+        return Tracing.untraced(() -> withConnection(work));
+    }
+
+    private <T> T withConnection(Work<T> work) throws Exception {
         try (var connection = options.dataSource().getConnection()) {
             identify(connection);
             int timeout = connection.getNetworkTimeout();

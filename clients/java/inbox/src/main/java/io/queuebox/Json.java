@@ -1,5 +1,7 @@
 package io.queuebox;
 
+import java.math.BigDecimal;
+import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.regex.Matcher;
@@ -31,6 +33,37 @@ final class Json {
                 start = token.end();
             }
             depth += first == '{' || first == '[' ? 1 : first == '}' || first == ']' ? -1 : 0;
+        }
+        return members;
+    }
+
+    /** Returns a value that is equal for the same JSON, however a database has spaced, ordered and escaped it. */
+    static Object comparable(String text) {
+        String json = text.strip();
+        if (!json.startsWith("{") && !json.startsWith("[")) {
+            try {
+                return json.length() > 1 && json.startsWith("\"") ? quote(value(json)) : new BigDecimal(json).stripTrailingZeros();
+            } catch (IllegalArgumentException literal) {
+                return json;
+            }
+        }
+        var parts = new ArrayList<Object>();
+        int depth = 0;
+        int start = 1;
+        for (var token = TOKEN.matcher(json); token.find();) {
+            char first = json.charAt(token.start());
+            if (depth == 1 && ",:]}".indexOf(first) >= 0) {
+                parts.add(comparable(json.substring(start, token.start())));
+                start = token.end();
+            }
+            depth += first == '{' || first == '[' ? 1 : first == '}' || first == ']' ? -1 : 0;
+        }
+        if (json.startsWith("[")) {
+            return parts;
+        }
+        var members = new LinkedHashMap<Object, Object>();
+        for (int index = 1; index < parts.size(); index += 2) {
+            members.put(parts.get(index - 1), parts.get(index));
         }
         return members;
     }

@@ -13,11 +13,11 @@ record Listener(Options options, Failures failures, Runnable wake) implements Ru
         boolean hasNoPool = source.getClass().getName().equals("org.postgresql.ds.PGSimpleDataSource");
         while (true) {
             try (var connection = hasNoPool ? source.getConnection() : Hikari.connectOutside(source)) {
-                if (connection == null || !receive(connection)) {
+                if (connection == null || !Tracing.untraced(() -> receive(connection))) {
                     failures.log(Level.INFO, "cannot listen for messages with this pool or pooler, polling goes on", null, null);
                     return;
                 }
-            } catch (SQLException | ReflectiveOperationException | RuntimeException error) {
+            } catch (Exception error) {
                 failures.log(Level.INFO, "cannot listen for messages, polling goes on", null, error);
             }
             try {

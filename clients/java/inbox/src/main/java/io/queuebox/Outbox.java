@@ -2,13 +2,11 @@ package io.queuebox;
 
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.sql.Types;
 import java.time.Instant;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.util.LinkedHashMap;
 import java.util.UUID;
-import java.util.stream.Collectors;
 
 /** Publishes messages. QueueBox delivers them after your commit. */
 public final class Outbox {
@@ -37,23 +35,13 @@ public final class Outbox {
         // An application may only insert, so it cannot ask the database for the id.
         var id = (UUID) columns.computeIfAbsent("id", name -> newId());
         columns.put("id", id.toString());
-        String zone = dialect == Dialect.POSTGRESQL || dialect == Dialect.SQLITE ? "Z" : "";
+        String zone = dialect == Dialect.MYSQL || dialect == Dialect.SQLSERVER ? "" : "Z";
         columns.computeIfPresent("scheduled_at", (name, time) -> TIME.format((Instant) time) + zone);
-        String names = columns.keySet().stream().map(dialect::quote).collect(Collectors.joining(", "));
-        String places = "?" + ", ?".repeat(columns.size() - 1);
-        String sql = "INSERT INTO %s (%s) VALUES (%s)".formatted(dialect.table(schema, "outbox"), names, places);
-        try (var insert = tx.prepareStatement(sql)) {
-            int index = 1;
-            for (Object value : columns.values()) {
-                if (dialect == Dialect.POSTGRESQL && value instanceof String) {
-                    // The server converts a parameter without a type to that of its column.
-                    insert.setObject(index++, value, Types.OTHER);
-                } else {
-                    insert.setObject(index++, value);
-                }
-            }
-            insert.executeUpdate();
+        String trace = message.traceParent() == null ? Tracing.currentTraceParent() : null;
+        if (trace != null && TraceColumn.isWritable(tx, dialect, schema)) {
+            columns.put("trace_parent", trace);
         }
+        Sql.insert(tx, dialect, dialect.table(schema, "outbox"), columns);
         return id;
     }
 

@@ -1,8 +1,10 @@
 package io.queuebox;
 
 import java.time.Instant;
+import java.util.HexFormat;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.TreeMap;
 import java.util.UUID;
 
 /** A message to publish. It is immutable: each {@code with} method returns a copy, and takes null for the default. */
@@ -33,6 +35,14 @@ public final class OutboxMessage {
         return with("key", "".equals(key) ? null : key);
     }
 
+    /** Takes a number, a UUID or a string. An overload for each would make {@code withKey(null)} ambiguous. */
+    public OutboxMessage withKey(Object key) {
+        if (key != null && !(key instanceof Number || key instanceof UUID || key instanceof CharSequence)) {
+            throw new IllegalArgumentException("key: must be a string, a number or a UUID, not a " + key.getClass().getName());
+        }
+        return withKey(key == null ? null : key.toString());
+    }
+
     public OutboxMessage withHeaders(Map<String, String> headers) {
         return with("headers", headers == null ? null : Json.write(headers));
     }
@@ -52,12 +62,79 @@ public final class OutboxMessage {
         return with("id", id);
     }
 
-    /** Sets the W3C trace context. */
+    /** Sets the W3C trace context. The default is the current span of OpenTelemetry. */
     public OutboxMessage withTraceParent(String traceParent) {
         return with("trace_parent", traceParent);
     }
 
-    private OutboxMessage with(String column, Object value) {
+    public String topic() {
+        return (String) columns.get("topic");
+    }
+
+    public String payload() {
+        return (String) columns.get("payload");
+    }
+
+    public String contentType() {
+        return (String) columns.get("content_type");
+    }
+
+    public String key() {
+        return (String) columns.get("key");
+    }
+
+    public Instant scheduledAt() {
+        return (Instant) columns.get("scheduled_at");
+    }
+
+    public Integer maxAttempts() {
+        return (Integer) columns.get("max_attempts");
+    }
+
+    public UUID id() {
+        return (UUID) columns.get("id");
+    }
+
+    public String traceParent() {
+        return (String) columns.get("trace_parent");
+    }
+
+    /** Returns null for a message with JSON, and no bytes for a tombstone. */
+    public byte[] payloadBytes() {
+        return columns.get("payload_bytes") instanceof byte[] bytes ? bytes.clone() : null;
+    }
+
+    public Map<String, String> headers() {
+        return Json.read((String) columns.getOrDefault("headers", "{}"));
+    }
+
+    /** Compares all fields, and payloads as JSON: spaces and the order of members don't count. */
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof OutboxMessage message
+                && fields(Json.comparable(payload())).equals(message.fields(Json.comparable(message.payload())));
+    }
+
+    @Override
+    public int hashCode() {
+        return fields(Json.comparable(payload())).hashCode();
+    }
+
+    /** Shows all fields, also payload and headers. */
+    @Override
+    public String toString() {
+        return "OutboxMessage" + fields(payload());
+    }
+
+    private Map<String, Object> fields(Object payload) {
+        var fields = new TreeMap<>(columns);
+        fields.put("payload", payload);
+        fields.put("headers", headers());
+        fields.computeIfPresent("payload_bytes", (name, bytes) -> HexFormat.of().formatHex((byte[]) bytes));
+        return fields;
+    }
+
+    OutboxMessage with(String column, Object value) {
         var copy = new LinkedHashMap<>(columns);
         copy.compute(column, (name, old) -> value);
         return new OutboxMessage(copy);

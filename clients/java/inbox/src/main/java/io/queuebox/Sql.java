@@ -6,12 +6,14 @@ import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
+import java.sql.Types;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 
 /** One of the statements that all client libraries share, with the names of its parameters in their order. */
 record Sql(String text, List<String> names) {
@@ -19,18 +21,39 @@ record Sql(String text, List<String> names) {
 
     /** Returns the statements of a file. On MySQL a claim has several. */
     static List<Sql> read(Dialect dialect, String schema, String name) {
-        String whole;
-        try (var file = Sql.class.getResourceAsStream("sql/" + dialect.name().toLowerCase(Locale.ROOT) + "/" + name + ".sql")) {
-            whole = new String(file.readAllBytes(), StandardCharsets.UTF_8).replace("\r", "");
-        } catch (IOException error) {
-            throw new UncheckedIOException(error);
-        }
-        whole = whole.replaceAll("(?m)^ *--.*\n", "").replaceAll("\\binbox\\b", dialect.table(schema, "inbox"));
+        String whole = file(dialect.name().toLowerCase(Locale.ROOT), name).replaceAll("\\binbox\\b", dialect.table(schema, "inbox"));
         if (dialect == Dialect.SQLSERVER) {
             // Its claim is one command. The driver's count is missing under NOCOUNT, and includes the rows of triggers.
             return List.of(parse(name.equals("claim") ? whole : whole + ";\nSELECT @@ROWCOUNT"));
         }
         return Arrays.stream(whole.split(";\n")).map(Sql::parse).toList();
+    }
+
+    /** Returns a file of clients/sql without its comments. */
+    static String file(String directory, String name) {
+        try (var file = Sql.class.getResourceAsStream("sql/" + directory + "/" + name + ".sql")) {
+            return new String(file.readAllBytes(), StandardCharsets.UTF_8).replace("\r", "").replaceAll("(?m)^ *--.*\n", "");
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
+    }
+
+    static void insert(Connection tx, Dialect dialect, String table, Map<String, Object> columns) throws SQLException {
+        String names = columns.keySet().stream().map(dialect::column).collect(Collectors.joining(", "));
+        String places = "?" + ", ?".repeat(columns.size() - 1);
+        String sql = "INSERT INTO %s (%s) VALUES (%s)".formatted(table, names, places);
+        try (var insert = tx.prepareStatement(sql)) {
+            int index = 1;
+            for (Object value : columns.values()) {
+                if (dialect == Dialect.POSTGRESQL && value instanceof String) {
+                    // The server converts a parameter without a type to that of its column.
+                    insert.setObject(index++, value, Types.OTHER);
+                } else {
+                    insert.setObject(index++, value);
+                }
+            }
+            insert.executeUpdate();
+        }
     }
 
     /** Runs a text without parameters, and returns its first value, if it has one. */

@@ -6,7 +6,10 @@ import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
-/** Lets a bean that is an {@code InboxHandler} handle the messages of a source, in Spring's transaction. */
+/**
+ * Lets a bean that is an {@code InboxHandler} handle the messages of a source, in Spring's transaction. Put it on the class, on its
+ * method {@code handle}, or on the {@code @Bean} method. On any other method of a bean, it fails the start.
+ */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)
 @Target({ElementType.TYPE, ElementType.METHOD})

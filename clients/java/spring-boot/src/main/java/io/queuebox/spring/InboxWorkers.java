@@ -12,25 +12,28 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /** The bean that has a worker for each {@link InboxSource}. They start and stop with the application. */
 public final class InboxWorkers implements SmartLifecycle {
+    final Map<String, TimedTransactions> timed = new LinkedHashMap<>();
     private final Map<String, InboxWorker> workers = new LinkedHashMap<>();
     private final boolean autoStartup;
     private volatile boolean isRunning;
 
     InboxWorkers(ApplicationContext context, SpringTransactions transactions, QueueBoxProperties properties) {
-        autoStartup = properties.autoStartup();
-        for (String bean : context.getBeanNamesForAnnotation(InboxSource.class)) {
-            String source = context.findAnnotationOnBean(bean, InboxSource.class).value();
-            add(context, context.getEnvironment().resolveRequiredPlaceholders(source), bean, transactions, properties);
+        boolean isTest = context.getBeanNamesForType(QueueBoxTester.class, false, false).length > 0;
+        autoStartup = properties.autoStartup() && !isTest;
+        for (var handler : HandlerBean.findAll(context)) {
+            add(context, context.getEnvironment().resolveRequiredPlaceholders(handler.source()), handler.name(), transactions, properties);
         }
         for (String source : properties.workers().keySet()) {
-            if (!workers.containsKey(source)) {
+            // A test of a slice has the properties without the handlers.
+            if (!workers.containsKey(source) && !isTest) {
                 throw new IllegalArgumentException("queuebox.workers." + source + ": no bean has @InboxSource(\"" + source + "\")");
             }
         }
     }
 
     private void add(ApplicationContext context, String source, String bean, SpringTransactions runner, QueueBoxProperties properties) {
-        var builder = InboxWorker.builder(runner.dataSource(), source).schema(properties.schema()).transactions(runner);
+        timed.put(source, new TimedTransactions(runner));
+        var builder = InboxWorker.builder(runner.dataSource(), source).schema(properties.schema()).transactions(timed.get(source));
         Optional.ofNullable(properties.workers().get(source)).ifPresent(worker -> worker.applyTo(builder));
         context.getBeanProvider(InboxWorkerCustomizer.class).orderedStream().forEach(each -> each.customize(source, builder));
         try {

@@ -15,8 +15,11 @@ public final class OutboxTemplate {
     private final TransactionTemplate current;
     private final JdbcTemplate jdbc;
     private final Outbox outbox;
+    private final Payloads payloads;
 
-    OutboxTemplate(SpringTransactions transactions, String schema) {
+    OutboxTemplate(SpringTransactions transactions, String schema, Payloads payloads) {
+        CommitMark.install(transactions.manager());
+        this.payloads = payloads;
         this.transactions = transactions;
         current = new TransactionTemplate(transactions.manager());
         current.setPropagationBehavior(TransactionDefinition.PROPAGATION_MANDATORY);
@@ -24,10 +27,21 @@ public final class OutboxTemplate {
         outbox = new Outbox(schema);
     }
 
+    /** Returns a message whose payload your application's mapper of Jackson has written. For JSON text, use {@code OutboxMessage.json}. */
+    public OutboxMessage message(String topic, Object payload) {
+        return OutboxMessage.json(topic, payloads.write(payload));
+    }
+
+    /** Publishes {@link #message} with a key, which is a string, a number, a UUID or null. */
+    public UUID publish(String topic, Object key, Object payload) {
+        return publish(message(topic, payload).withKey(key));
+    }
+
     /** Writes a message to the outbox, and returns its id. Outside of a transaction, this is an error. */
     public UUID publish(OutboxMessage message) {
-        if (!transactions.isActive()) {
-            throw new IllegalTransactionStateException("publish needs a transaction: call it in a handler or a @Transactional method");
+        if (!transactions.isActive() || CommitMark.isSet()) {
+            throw new IllegalTransactionStateException("publish needs a transaction: call it in a handler or a @Transactional method, "
+                    + "and not after the commit; a @TransactionalEventListener needs phase = BEFORE_COMMIT");
         }
         return current.execute(status -> {
             // Messages of a key are in order only if JPA has first locked the row that they are about.

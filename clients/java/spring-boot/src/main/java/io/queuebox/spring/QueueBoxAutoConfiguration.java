@@ -16,13 +16,23 @@ import org.springframework.transaction.PlatformTransactionManager;
 @EnableConfigurationProperties(QueueBoxProperties.class)
 public final class QueueBoxAutoConfiguration {
     @Bean
-    OutboxTemplate queueboxOutbox(PlatformTransactionManager transactionManager, QueueBoxProperties properties) {
-        return new OutboxTemplate(SpringTransactions.of(transactionManager), properties.schema());
+    OutboxTemplate queueboxOutbox(ApplicationContext context, PlatformTransactionManager transactionManager,
+            QueueBoxProperties properties) {
+        return new OutboxTemplate(SpringTransactions.of(transactionManager), properties.schema(), new Payloads(context));
     }
 
     @Bean
     InboxWorkers queueboxWorkers(ApplicationContext context, PlatformTransactionManager transactionManager, QueueBoxProperties properties) {
         return new InboxWorkers(context, SpringTransactions.of(transactionManager), properties);
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(name = "io.micrometer.core.instrument.MeterRegistry")
+    static class Meters {
+        @Bean
+        InboxMeters queueboxMeters(InboxWorkers workers) {
+            return new InboxMeters(workers);
+        }
     }
 
     @Configuration(proxyBeanMethods = false)

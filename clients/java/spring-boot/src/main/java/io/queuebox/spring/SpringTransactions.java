@@ -1,14 +1,19 @@
 package io.queuebox.spring;
 
+import io.queuebox.AfterCommitException;
 import io.queuebox.InboxHandler;
 import io.queuebox.InboxMessage;
 import io.queuebox.TransactionRunner;
+import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /** Runs handlers in transactions of Spring, on the connection that JPA and {@code JdbcTemplate} use too. */
 record SpringTransactions(PlatformTransactionManager manager, DataSource dataSource) implements TransactionRunner {
@@ -42,6 +47,29 @@ record SpringTransactions(PlatformTransactionManager manager, DataSource dataSou
             }
             throw failure;
         }
-        manager.commit(status);
+        commit(status);
+    }
+
+    @Override
+    public void flush() {
+        new TransactionTemplate(manager).executeWithoutResult(TransactionStatus::flush);
+    }
+
+    private void commit(TransactionStatus status) {
+        var isCommitted = new AtomicBoolean();
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void afterCompletion(int outcome) {
+                isCommitted.set(outcome == STATUS_COMMITTED);
+            }
+        });
+        try {
+            manager.commit(status);
+        } catch (RuntimeException | Error failure) {
+            if (isCommitted.get()) {
+                throw new AfterCommitException(failure);
+            }
+            throw failure;
+        }
     }
 }

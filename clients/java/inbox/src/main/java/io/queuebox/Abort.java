@@ -1,0 +1,53 @@
+package io.queuebox;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+
+/** Ends a handler's connection and its query. A server that waits for a lock doesn't notice a closed socket, and keeps the session. */
+final class Abort {
+    private static final int UNKNOWN_THREAD = 1094;
+
+    private Abort() {
+    }
+
+    static void run(InboxTable inbox, Connection tx) throws Exception {
+        Object postgresql;
+        Object mysqlId;
+        try {
+            postgresql = askDriver(tx, "org.postgresql.core.BaseConnection", "getQueryExecutor");
+            // MariaDB's driver kills the query by itself.
+            mysqlId = askDriver(tx, "com.mysql.cj.MysqlConnection", "getId");
+            // A pooler forwards this only while its client is connected.
+            sendCancel(postgresql);
+        } finally {
+            tx.abort(Runnable::run);
+        }
+        // The handler may have begun another query in between.
+        sendCancel(postgresql);
+        try {
+            if (mysqlId != null) {
+                inbox.connect(other -> Sql.run(other, "KILL " + mysqlId));
+            }
+        } catch (SQLException error) {
+            if (error.getErrorCode() != UNKNOWN_THREAD) {
+                throw error;
+            }
+        }
+    }
+
+    private static void sendCancel(Object executor) throws ReflectiveOperationException {
+        if (executor != null) {
+            executor.getClass().getMethod("sendQueryCancel").invoke(executor);
+        }
+    }
+
+    /** Returns null for a connection of another driver. JDBC can only cancel a statement, and the handler has those. */
+    private static Object askDriver(Connection tx, String name, String method) throws SQLException, ReflectiveOperationException {
+        try {
+            var type = Class.forName(name, false, tx.unwrap(Connection.class).getClass().getClassLoader());
+            return tx.isWrapperFor(type) ? type.getMethod(method).invoke(tx.unwrap(type)) : null;
+        } catch (ClassNotFoundException absent) {
+            return null;
+        }
+    }
+}
