@@ -237,10 +237,11 @@ func (w *InboxWorker) attempt(ctx context.Context, row *claimedRow, handler anyH
 	}
 	ctx, end := w.trace(ctx, message)
 	defer func() { end(err) }()
-	tx, err := w.db.begin(ctx)
+	tx, release, err := w.beginAttempt(ctx)
 	if err != nil {
 		return err
 	}
+	defer release()
 	defer tx.rollback(ctx)
 	if w.options.Dialect == SQLite {
 		// A write in front keeps every other writer out from here on, so nobody can take over the message.

@@ -152,4 +152,15 @@ func TestContract17TheExampleOfTheREADMERunsWithThePackedModule(t *testing.T) {
 		t.Error(err)
 	}
 	equal(t, "shipments", d.text("SELECT order_id FROM shipments"), "7")
+
+	_, example, _ = strings.Cut(read("../README.md"), "// main_test.go\n")
+	example, _, _ = strings.Cut(example, "```")
+	put(project, "main_test.go", example)
+	d.exec("DROP TABLE inbox, outbox")
+	test := exec.Command("go", "test", "-mod=mod", "-modcacherw", "-vet=off", "-count=2")
+	test.Dir, test.Env = project, append(build.Env, "PGDATABASE="+strings.TrimPrefix(d.address, "dbname="))
+	if output, err := test.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	equal(t, "shipments", d.text("SELECT order_id FROM shipments"), "7,7,7")
 }
