@@ -29,6 +29,12 @@ internal static class PackageTests
             }
             Equal(["7", "8"], await database.ShipmentsAsync());
             Equal(["order.shipped"], await database.TextsAsync("SELECT topic FROM outbox"));
+            for (var run = 0; run < 2; run++)
+            {
+                await database.RunAsync("DELETE FROM shipments");
+                await DotnetAsync(project, "out/Example.dll", "test", Drivers.ConnectionString(database.Dialect, database.Address));
+                Equal(["9"], await database.ShipmentsAsync());
+            }
         }
         finally
         {
@@ -42,6 +48,12 @@ internal static class PackageTests
         var program = Example("# QueueBox for C#").Replace(
             "var builder =",
             $$"""
+            if (args is ["test", var address])
+            {
+            Environment.SetEnvironmentVariable("DATABASE", address);
+            {{Example("## Test a handler")}}
+            return;
+            }
             if (args is ["plain"])
             {
             {{Example("## Without a host")}}
