@@ -117,6 +117,10 @@ impl<D: InboxDatabase> InboxWorker<D> {
         if D::HAS_ONE_WRITER && !self.change_in(&mut transaction, row, &Change::Renew(self.lease)).await? {
             return Err(Failure::Lost);
         }
+        let kill = match self.handler_timeout {
+            Some(_) => self.in_time(self.database.prepare_kill(&mut transaction)).await?,
+            None => None,
+        };
         let (tx, lent) = Lent::new(transaction).await;
         // On a task of its own, a handler that computes for long does not keep this one from renewing the lease.
         let mut task = tokio::spawn(async move { handler(message, tx).await }.in_current_span());
@@ -142,6 +146,13 @@ impl<D: InboxDatabase> InboxWorker<D> {
                 task.abort();
                 // It ends at its next `.await`.
                 let _ = task.await;
+                // `lent` still keeps the connection out of the pool, so this hits no other work.
+                if let Some(kill) = kill
+                    && let Err(error) = self.in_time(self.database.execute(kill)).await
+                {
+                    let error = redact_error(&*error);
+                    tracing::warn!(source = self.source, id = row.id, error, "cannot cancel the query of a handler");
+                }
                 failure
             }
         };

@@ -65,6 +65,15 @@ pub trait InboxDatabase: Send + Sync + 'static {
         async { Ok(()) }
     }
 
+    /// Returns a statement with which another connection ends the session of this transaction, and so its query. The worker asks
+    /// before a handler with a time limit. With the default, a cancelled handler's query goes on in the server.
+    fn prepare_kill(
+        &self,
+        _transaction: &mut Self::Transaction,
+    ) -> impl Future<Output = Result<Option<Statement>, BoxError>> + Send {
+        async { Ok(None) }
+    }
+
     /// Commits.
     fn commit(&self, transaction: Self::Transaction) -> impl Future<Output = Result<(), BoxError>> + Send;
 

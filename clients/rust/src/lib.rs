@@ -10,6 +10,7 @@ mod redact;
 #[cfg(any(feature = "sqlx-postgres", feature = "sqlx-mysql", feature = "sqlx-sqlite"))]
 mod sqlx;
 mod statements;
+mod testing;
 mod time;
 mod transaction;
 mod worker;
@@ -26,6 +27,7 @@ pub use self::{
     message::Message,
     outbox::{OutboxMessage, publish},
     statements::Dialect,
+    testing::{PublishedMessage, ReceivedMessage, TestDatabase, TestTables},
     transaction::Tx,
     worker::InboxWorker,
 };

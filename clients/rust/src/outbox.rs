@@ -14,7 +14,7 @@ use crate::{
 /// # use queuebox_inbox::OutboxMessage;
 /// let message = OutboxMessage::new("order.created", serde_json::json!({"order": 7})).key("customer-7");
 /// ```
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use = "`publish` writes it"]
 pub struct OutboxMessage<P> {
     topic: String,

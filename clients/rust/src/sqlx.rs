@@ -3,7 +3,7 @@
 use sqlx::{AssertSqlSafe, Row};
 
 use crate::{
-    BoxError, Dialect, Tx,
+    BoxError, Dialect, TestDatabase, Tx,
     database::{ClaimedMessage, InboxDatabase, OutboxConnection, Statement, Value},
     redact::describe_error,
 };
@@ -35,7 +35,21 @@ fn is_mysql_conflict(error: &BoxError) -> bool {
 async fn listen(pool: &sqlx::PgPool, source: &str, wake: &(dyn Fn() + Sync)) -> Result<(), BoxError> {
     use sqlx::postgres::{PgListener, PgPoolOptions};
 
-    let own = PgPoolOptions::new().max_connections(1).connect_lazy_with((*pool.connect_options()).clone());
+    const PROTOCOL_VIOLATION: &str = "08P01";
+    const IS_DIRECT: &str = "SELECT 1 FROM pg_settings WHERE name = 'cursor_tuple_fraction' AND source = 'client'";
+
+    // Behind a pooler, the notifications would pile up in other clients. sqlx hides the process id that a pooler makes up, so this
+    // sends a harmless setting at the start. A pooler refuses it, drops it, or sets it later.
+    let options = (*pool.connect_options()).clone().options([("cursor_tuple_fraction", "0.1")]);
+    let own = PgPoolOptions::new().max_connections(1).connect_lazy_with(options);
+    let is_direct = match sqlx::Executor::fetch_optional(&own, IS_DIRECT).await {
+        Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(PROTOCOL_VIOLATION) => false,
+        found => found?.is_some(),
+    };
+    if !is_direct {
+        tracing::info!(source, "cannot listen for messages behind a pooler, polling goes on");
+        return Ok(());
+    }
     let mut listener = PgListener::connect_with(&own).await?;
     listener.listen("queuebox_inbox").await?;
     wake();
@@ -150,12 +164,37 @@ macro_rules! database {
                 $listen(self, source, wake).await
             })?
 
+            async fn prepare_kill(&self, tx: &mut Self::Transaction) -> Result<Option<Statement>, BoxError> {
+                let sql = match Self::DIALECT {
+                    Dialect::PostgreSql => {
+                        // After a query for the process id, a handler could not choose its isolation level.
+                        let named = format!("application_name = 'queuebox handler {}'", uuid::Uuid::now_v7());
+                        sqlx::Executor::execute(&mut **tx, AssertSqlSafe(format!("SET LOCAL {named}"))).await?;
+                        format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {named}")
+                    }
+                    Dialect::MySql => {
+                        let row = sqlx::Executor::fetch_one(&mut **tx, "SELECT CAST(CONNECTION_ID() AS SIGNED)").await?;
+                        format!("KILL {}", row.try_get::<i64, _>(0)?)
+                    }
+                    Dialect::Sqlite => return Ok(None),
+                };
+                Ok(Some(Statement { sql, values: Vec::new() }))
+            }
+
             async fn commit(&self, tx: Self::Transaction) -> Result<(), BoxError> {
                 Ok(tx.commit().await?)
             }
 
             async fn rollback(&self, tx: Self::Transaction) -> Result<(), BoxError> {
                 Ok(tx.rollback().await?)
+            }
+        }
+
+        #[cfg(feature = $feature)]
+        impl TestDatabase for sqlx::Pool<sqlx::$database> {
+            async fn query_texts(&self, statement: Statement) -> Result<Vec<String>, BoxError> {
+                let rows = query!(sqlx::$database, statement).fetch_all(self).await?;
+                rows.iter().map(|row| Ok(row.try_get(0)?)).collect()
             }
         }
 

@@ -6,5 +6,7 @@
 mod database;
 mod every_database;
 mod package;
+mod pooler;
 mod postgresql;
+mod test_tables;
 mod watched;
