@@ -1,5 +1,5 @@
-/** The files of clients/sql. */
-export type Statement = "claim" | "renew" | "complete" | "retry" | "hold" | "dead" | "block" | "release";
+/** The files of clients/sql. Programs index their own tables with this type, so it must not grow. */
+export type Statement = "claim" | "renew" | "complete" | "retry" | "hold" | "dead" | "release";
 export type Parameters = Record<string, string | number>;
 
 /** A database with an inbox. `fromPg` and the other `from…` functions make one. */
@@ -12,7 +12,10 @@ export interface InboxDatabase<Tx> {
   listen?(source: string, wake: () => void, stop: AbortSignal): Promise<void>;
   /** Runs `claim` and returns its rows. */
   claim(parameters: Parameters, timeoutMs: number): Promise<Record<string, unknown>[]>;
-  /** Runs another statement in a transaction of its own and returns the number of changed rows. */
+  /**
+   * Runs another statement in a transaction of its own and returns the number of changed rows. With the option
+   * `waitForDeadLetters`, it also gets the statement `block`.
+   */
   execute(statement: Statement, parameters: Parameters, timeoutMs: number): Promise<number>;
   /**
    * Runs `work` in a transaction, which is rolled back when `work` fails or `signal` is aborted. `complete` runs in that same

@@ -1,4 +1,5 @@
 // The inbox through a package that begins and ends transactions itself.
+import { cancellingQueries } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
 import { guard } from "./guard.js";
 import type { Listen } from "./listen.js";
@@ -54,7 +55,8 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
         signal.throwIfAborted();
         const session = driver.session(tx);
         const complete = (parameters: Parameters): Promise<number> => session.execute(...bind(statements.complete, parameters));
-        await guard(session, signal, (checked) => work(tx, checked), complete);
+        const runInPool = (sql: string): Promise<number> => inTime(driver.pool.execute(sql, []), timeoutMs);
+        await cancellingQueries(session, signal, runInPool, () => guard(session, signal, (checked) => work(tx, checked), complete));
       };
       try {
         await driver.transaction((tx) => {

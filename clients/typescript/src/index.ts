@@ -1,6 +1,7 @@
 export { type BinaryPayload, bytesOf } from "./bytes.js";
 export type { InboxDatabase } from "./database.js";
 export { fromDrizzle } from "./drizzle.js";
+export { JsonText } from "./json.js";
 export { fromKnex } from "./knex.js";
 export { fromMssql } from "./mssql.js";
 export { fromMysql, type MysqlConnection } from "./mysql.js";
@@ -9,5 +10,6 @@ export { fromPg, type PgClient } from "./pg.js";
 export { fromPostgres } from "./postgres.js";
 export { fromPrisma } from "./prisma.js";
 export { fromSqlite, type SqliteDatabase } from "./sqlite.js";
+export { type PublishedMessage, type ReceivedMessage, TestTables } from "./testing.js";
 export type { InboxTracer } from "./trace.js";
 export { DeadLetterError, type InboxHandler, type InboxMessage, type InboxOptions, InboxWorker } from "./worker.js";

@@ -1,3 +1,4 @@
+import { endInServer } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
 import { guard } from "./guard.js";
 import { rawSession } from "./session.js";
@@ -38,6 +39,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
     signal?: AbortSignal,
   ): Promise<Result> => {
     const connection = await pool.getConnection();
+    const kill = `KILL ${connection.connection?.threadId}`;
     let isOpen = true;
     const close = (isBroken: boolean) => {
       // `destroy` of the connection would wait for the query that is running. The pool replaces it when its socket is gone.
@@ -45,7 +47,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
       else if (isOpen) connection.release();
       isOpen = false;
     };
-    // Ends the query that is running, and the server rolls back.
+    // The handler can write nothing more.
     const cancel = () => close(true);
     signal?.addEventListener("abort", cancel);
     const run = (sql: string) => connection.query({ sql, timeout: timeoutMs });
@@ -60,6 +62,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
       return result;
     } catch (error) {
       if (isOpen) await run("ROLLBACK").then(() => close(false), cancel);
+      else await endInServer(signal, () => transaction((other) => other.query({ sql: kill, timeout: timeoutMs }), timeoutMs));
       throw error;
     } finally {
       signal?.removeEventListener("abort", cancel);

@@ -1,13 +1,15 @@
 import { randomUUID } from "node:crypto";
 
 import { type DrizzleDatabase, drizzleDialect, drizzlePoolSize, drizzleSession } from "./drizzle.js";
+import { toJson } from "./json.js";
 import { type KnexClient, knexSession } from "./knex.js";
 import { type MssqlTransaction, mssqlSession } from "./mssql.js";
 import type { MysqlConnection } from "./mysql.js";
+import { storableTraceParent } from "./opentelemetry.js";
 import type { PgClient } from "./pg.js";
 import { type PostgresSql, postgresSession } from "./postgres.js";
 import { type PrismaClient, prismaSession } from "./prisma.js";
-import { type Dialect, numberParameters, property, type Session, type Value } from "./session.js";
+import { type Dialect, numberParameters, property, rawSession, type Session, type Value } from "./session.js";
 import { type SqliteDatabase, sqliteSession } from "./sqlite.js";
 import { tableName } from "./statements.js";
 
@@ -15,7 +17,7 @@ import { tableName } from "./statements.js";
 export interface OutboxMessage {
   /** What happened, up to 255 characters. Routes match it. */
   topic: string;
-  /** Anything that can be written as JSON. */
+  /** Anything that can be written as JSON, or a `JsonText`. */
   payload: unknown;
   /** Messages with the same key are delivered in order. */
   key?: string;
@@ -26,7 +28,7 @@ export interface OutboxMessage {
   maxAttempts?: number;
   /** A UUID that receivers get as `X-Message-Id`. Default a new one. */
   id?: string;
-  /** W3C trace context. */
+  /** W3C trace context. Default: the current span of OpenTelemetry. */
   traceParent?: string;
   /** The schema of the outbox; on MySQL its database. Default: that of the connection. */
   schema?: string;
@@ -44,7 +46,8 @@ export interface OutboxTombstone extends Omit<OutboxMessage, "payload"> {
   tombstone: true;
 }
 
-type AnyMessage = OutboxMessage | BinaryOutboxMessage | OutboxTombstone;
+type WithAnyKey<Message> = Omit<Message, "key"> & { key?: string | number | bigint };
+type AnyMessage = WithAnyKey<OutboxMessage> | WithAnyKey<BinaryOutboxMessage> | WithAnyKey<OutboxTombstone>;
 
 /** An open transaction of `pg`, postgres.js, `mysql2/promise`, `node:sqlite`, `mssql`, Prisma, Drizzle or Knex. */
 export type OutboxTransaction =
@@ -59,9 +62,12 @@ export type OutboxTransaction =
 
 /** Writes a message to the outbox in your open transaction and returns its id. QueueBox delivers it after you have committed. */
 export async function publish(tx: OutboxTransaction, message: AnyMessage): Promise<string> {
-  const { dialect, execute, needsCasts } = writerOf(tx);
+  const writer = writerOf(tx);
+  const { dialect, execute, needsCasts } = writer;
   if (!message.topic) throw new TypeError("topic: required");
   const content = contentOf(message);
+  const pending = storableTraceParent(tx, writer, message.schema);
+  const current = pending && (await pending);
   // An application may only insert, so it cannot ask the database for the id.
   const id = message.id ?? newId();
   // SQLite compares times as text, with six decimals.
@@ -71,11 +77,11 @@ export async function publish(tx: OutboxTransaction, message: AnyMessage): Promi
     id,
     topic: message.topic,
     ...content,
-    key: message.key,
+    key: typeof message.key === "number" || typeof message.key === "bigint" ? String(message.key) : message.key,
     headers: message.headers && JSON.stringify(message.headers),
     scheduled_at: hasZone ? time : time?.replace("T", " ").replace("Z", ""),
     max_attempts: message.maxAttempts,
-    trace_parent: message.traceParent,
+    trace_parent: message.traceParent ?? current,
   }).filter((column): column is [string, Value] => column[1] !== undefined);
   const places = columns.map(([name]) => {
     if (name === "payload_bytes") return FROM_HEX[dialect];
@@ -90,13 +96,9 @@ export async function publish(tx: OutboxTransaction, message: AnyMessage): Promi
 
 /** The columns of the payload. Only messages that need the newer ones name them. */
 function contentOf(message: AnyMessage): Record<string, string | undefined> {
-  const given: Partial<OutboxMessage & BinaryOutboxMessage & OutboxTombstone> = message;
+  const given: Partial<WithAnyKey<OutboxMessage & BinaryOutboxMessage & OutboxTombstone>> = message;
   const { payload, payloadBytes, contentType, tombstone } = given;
-  if (payloadBytes === undefined && !tombstone) {
-    const text = JSON.stringify(payload);
-    if (text === undefined) throw new TypeError("payload: required, and must be writable as JSON");
-    return { payload: text };
-  }
+  if (payloadBytes === undefined && !tombstone) return { payload: toJson(payload) };
   if (payload !== undefined || (tombstone && payloadBytes !== undefined)) {
     throw new TypeError("payload: set only one of payload, payloadBytes and tombstone");
   }
@@ -117,17 +119,16 @@ const FROM_HEX: Record<Dialect, string> = {
 /** The types on PostgreSQL. A driver that knows that a parameter is JSON would encode its text once more. */
 const TYPES: Record<string, string> = { id: "uuid", payload: "jsonb", headers: "jsonb", scheduled_at: "timestamptz" };
 
-interface Writer {
-  dialect: Dialect;
+export interface Writer extends Pick<Session, "dialect" | "query"> {
   execute(sql: string, values: Value[]): Promise<unknown>;
   needsCasts?: boolean;
 }
 
 /** Tells the packages apart. Those that also have a `query` or an `execute` come first. */
-function writerOf(tx: OutboxTransaction): Writer {
+export function writerOf(tx: OutboxTransaction, { takesPool = false }: { takesPool?: boolean } = {}): Writer {
   const has = (name: string) => typeof property(tx, name) === "function";
   const unless = (isPool: boolean, writer: Writer): Writer => {
-    if (isPool) throw new TypeError("tx: a pool has no transaction: pass the connection that began yours");
+    if (isPool && !takesPool) throw new TypeError("tx: a pool has no transaction: pass the connection that began yours");
     return writer;
   };
   const casting = (session: Session): Writer => ({ ...session, needsCasts: session.dialect === "postgresql" });
@@ -143,7 +144,7 @@ function writerOf(tx: OutboxTransaction): Writer {
   if (has("query")) {
     const dialect = has("execute") ? "mysql" : "postgresql";
     const execute = (sql: string, values: Value[]) => (tx as PgClient).query(numberParameters(dialect, sql), values);
-    return unless("idleCount" in tx || "getConnection" in tx, { dialect, execute });
+    return unless("idleCount" in tx || "getConnection" in tx, { ...rawSession(dialect, execute), execute });
   }
   throw new TypeError("tx: must be a transaction of pg, postgres.js, mysql2/promise, node:sqlite, mssql, Prisma, Drizzle or Knex");
 }

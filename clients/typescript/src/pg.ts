@@ -1,3 +1,4 @@
+import { endInServer, limitedHandlers, nameTransaction } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
 import { guard } from "./guard.js";
 import { listenBeside } from "./listen.js";
@@ -46,13 +47,14 @@ function inbox<Tx>(pool: PgPool, schema?: string): InboxDatabase<Tx> {
         if (isOpen) client.release(isBroken);
         isOpen = false;
       };
-      // Ends the query that is running, and the server rolls back.
+      // The handler can write nothing more.
       const cancel = () => close(true);
       signal.addEventListener("abort", cancel);
       const run = (text: string) => client.query({ text, query_timeout: timeoutMs });
+      const name = limitedHandlers.has(signal) ? nameTransaction() : undefined;
       try {
         signal.throwIfAborted();
-        await run("BEGIN");
+        await run(name ? `BEGIN; ${name.set}` : "BEGIN");
         const complete = async (parameters: Parameters): Promise<number> =>
           (await client.query(query(statements.complete, parameters, timeoutMs))).rowCount;
         await guard(rawSession("postgresql", run), signal, (checked) => untilTimeout(work(client, checked), signal), complete);
@@ -60,6 +62,7 @@ function inbox<Tx>(pool: PgPool, schema?: string): InboxDatabase<Tx> {
         close(false);
       } catch (error) {
         if (isOpen) await run("ROLLBACK").then(() => close(false), cancel);
+        if (name) await endInServer(signal, () => pool.query({ text: name.terminate, query_timeout: timeoutMs }));
         throw error;
       } finally {
         signal.removeEventListener("abort", cancel);

@@ -5,7 +5,7 @@ import type { Dialect, Value } from "./session.js";
 import sqlite from "./sqlite.sql.js";
 import sqlserver from "./sqlserver.sql.js";
 
-export type Statements = Record<Statement, string>;
+export type Statements = Record<Statement | "block", string>;
 
 const published: Record<Dialect, Statements> = { postgresql, mysql, sqlite, sqlserver };
 

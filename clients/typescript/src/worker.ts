@@ -1,8 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { limitedHandlers } from "./cancel.js";
 import type { InboxDatabase, Parameters, Statement } from "./database.js";
 import { TransactionEndedError } from "./guard.js";
 import { keepListening } from "./listen.js";
+import { untraced } from "./opentelemetry.js";
 import { Pace } from "./pace.js";
 import { describeError, redact } from "./redact.js";
 import { TimeoutError } from "./timeout.js";
@@ -138,7 +140,7 @@ export class InboxWorker<Tx> {
     stop?.addEventListener("abort", onStop);
     const untilStop = stop ?? new AbortController().signal;
     const listen = () => this.#database.listen?.(this.#options.source, () => failures === 0 && wake.abort(), untilStop);
-    const listening = this.#options.listen && !due && keepListening(listen, untilStop);
+    const listening = this.#options.listen && !due && untraced(() => keepListening(listen, untilStop));
 
     while (!stop?.aborted) {
       wake = new AbortController();
@@ -199,7 +201,7 @@ export class InboxWorker<Tx> {
     const { source, leaseMs } = this.#options;
     const candidates = Math.min(Math.max(3 * count, 50), 500);
     const parameters = { source, batch: count, lease_ms: leaseMs, cand_limit: candidates };
-    const rows = await this.#database.claim(parameters, leaseMs);
+    const rows = await untraced(() => this.#database.claim(parameters, leaseMs));
     return rows.map((row) => ({ ...row, attempt: Number(row.attempt), crashes: Number(row.crashes) }) as Row);
   }
 
@@ -213,6 +215,9 @@ export class InboxWorker<Tx> {
     const { signal } = cancel;
     const stopRenewing = this.#renew(row, cancel, claimedAt);
     const { handlerTimeoutMs, leaseMs, tracer } = this.#options;
+    if (handlerTimeoutMs) {
+      limitedHandlers.set(signal, (error) => this.#log(`message ${row.id}: cannot cancel its query: ${describeError(error)}`));
+    }
     const timeOut = (limitMs: number): void => {
       // The lease runs out, so that a handler which ignores its signal cannot keep the message from other workers.
       stopRenewing();
@@ -268,7 +273,7 @@ export class InboxWorker<Tx> {
     try {
       const fence = { id: row.id, token: row.claim_token };
       const blocks = statement === "dead" && this.#options.waitForDeadLetters;
-      await this.#database.execute(blocks ? "block" : statement, { ...fence, ...parameters }, this.#options.leaseMs);
+      await this.#database.execute(blocks ? ("block" as Statement) : statement, { ...fence, ...parameters }, this.#options.leaseMs);
     } catch (error) {
       this.#log(`message ${row.id}: cannot write its state, it is free again when its lease ends: ${describeError(error)}`);
     }

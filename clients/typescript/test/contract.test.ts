@@ -271,6 +271,32 @@ suite("contract", { concurrency: 6 }, () => {
     assert.deepEqual(await effects(database), []);
   });
 
+  testEach("23 handlers that reach their time limit behind a lock leave no session waiting", servers, async ({ database, start }) => {
+    const isMysql = database.kind === "mysql";
+    await database.sql("CREATE TABLE stock (item INT PRIMARY KEY)");
+    const reserve = "INSERT INTO stock VALUES (1)";
+    const steps = [...(isMysql ? [sql("SET innodb_lock_wait_timeout = 600")] : []), sql(reserve)];
+    await insert(database, [{ steps }, { steps }]);
+    const waiting = isMysql
+      ? `SELECT 1 FROM information_schema.processlist WHERE db = DATABASE() AND info = '${reserve}'`
+      : "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'";
+    const whileLocked = async (tx: { query(sql: string): Promise<unknown> }): Promise<void> => {
+      await tx.query(reserve);
+      start({ handlerTimeoutMs: 1000, maxAttempts: 1 });
+      await settled(database, "dead");
+      await eventually("no session waits", async () => (await database.sql(waiting)).length === 0);
+    };
+    await database.inbox().transaction(whileLocked, new AbortController().signal, 600_000);
+    for (const [error] of await inbox(database, "last_error")) assert.match(String(error), /exceeded its time limit/);
+  });
+
+  testEach("29 a constraint that is violated at the commit is named", ["postgresql"], async ({ database, start }) => {
+    await database.sql("CREATE TABLE stock (item INT CONSTRAINT item_once UNIQUE DEFERRABLE INITIALLY DEFERRED)");
+    await insert(database, [{ steps: [sql("INSERT INTO stock VALUES (1), (1)")] }]);
+    await start({ handleDue: true, maxAttempts: 1 }).exited();
+    assert.match(String(await inbox(database, "state, last_error")), /^dead,.*item_once/);
+  });
+
   testEach("23 a handler that ignores its time limit loses its message", ["postgresql"], async ({ database, start }) => {
     await insert(database, [{ steps: [{ do: "hang" }] }]);
     const stuck = start({ handlerTimeoutMs: 200, leaseMs: 3000, maxConcurrency: 1 });

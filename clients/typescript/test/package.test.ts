@@ -30,6 +30,11 @@ test("17 the examples run with the packed package and the documented permissions
   const strict = ["--noEmit", "--strict", "--module", "nodenext", "--target", "es2023", "--types", "node"];
   run(join(root, "node_modules/.bin/tsc"), ...strict, ...Object.keys(examples));
 
+  writeFileSync(join(project, "ship.test.ts"), readFileSync(join(root, "README.md"), "utf8").split("// ship.test.ts\n")[1].split("```")[0]);
+  const empty = await databases.postgresql();
+  await empty.sql("DROP TABLE inbox, outbox");
+  for (let n = 0; n < 2; n++) run("env", `PGDATABASE=${empty.address}`, process.execPath, "ship.test.ts");
+
   for (const file of Object.keys(examples)) {
     const database = await databases.postgresql();
     const role = `${database.address}_app`;
