@@ -44,7 +44,8 @@ func (w *InboxWorker) beginAttempt(ctx context.Context) (_ transaction, release 
 	return sqlTransaction{sqlSession{tx}, tx}, func() {
 		defer cancel()
 		defer conn.Close()
-		if !spare() {
+		// A handler can see the end of ctx and return before the kill has started, which spare would then prevent.
+		if ctx.Err() != nil || !spare() {
 			// This keeps the connection from returning to the pool, where the kill would hit its next user.
 			_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 			<-killed
