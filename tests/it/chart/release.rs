@@ -64,6 +64,8 @@ fn release_notes_are_those_of_the_version() {
         "# Changelog\n\n## Unreleased\n\nlater\n\n## {VERSION} - 2026-01-01\n\n### Added\n\n- this\n\n## 0.0.9\n\nearlier\n"
     ));
     assert_eq!(release(copy.path(), &["notes", VERSION]).unwrap().trim(), "### Added\n\n- this");
+    changelog(&format!("## [{VERSION}] - 2026-01-01\n\nfinal\n\n## {VERSION}-rc.1\n\ncandidate\n"));
+    assert_eq!(release(copy.path(), &["notes", VERSION]).unwrap().trim(), "final");
     changelog("# Changelog\n\n## Unreleased\n\nlater\n");
     assert!(release(copy.path(), &["notes", VERSION]).unwrap_err().contains("has no section"));
     assert!(release(copy.path(), &["notes", "9.9.9"]).unwrap_err().contains("has another version"));
@@ -110,7 +112,7 @@ fn workflow_calls_what_there_is() {
         assert!(needs.iter().all(|needed| jobs.contains_key(*needed)), "{name}: {needs:?}");
     }
     let text = workflow.to_string();
-    for command in ["repository", "source", "notes", "archive", "chart", "sbom"] {
+    for command in ["repository", "notes", "program", "all"] {
         assert!(text.contains(&format!(".ci/release {command}")), "{command}");
     }
 }
