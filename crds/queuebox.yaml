@@ -3819,7 +3819,7 @@ spec:
                 type: object
                 properties:
                   failures:
-                    description: Failures in a row after which the destination is paused. Default 10.
+                    description: First attempts that must fail in a row to pause the destination. Default 10.
                     type: integer
                     maximum: 1000000
                     minimum: 1
@@ -3831,7 +3831,7 @@ spec:
                     - "Off"
                     type: string
                   openFor:
-                    description: Length of the pause. Then one message is tried. Default 10s.
+                    description: Time between two probes. If it is not set, that time doubles from 1s to 10s.
                     maxLength: 32
                     type: string
                     pattern: >-
@@ -4832,7 +4832,7 @@ spec:
                   adaptive:
                     description: >-
                       Sends less than these limits while the receiver responds with 429 or 503, or
-                      too slowly. Default true.
+                      times out. Default true.
                     type: boolean
                   burst:
                     description: "Deliveries that can start at once after a pause. Default: requestsPerSecond."

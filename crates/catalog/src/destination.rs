@@ -37,9 +37,11 @@ pub(crate) fn build(
             HeaderPrecedence::Message => Vec::new(),
             HeaderPrecedence::Destination => destination.headers.iter().map(|(name, _)| name.clone()).collect(),
         },
-        breaker: destination
-            .breaker
-            .map(|breaker| BreakerConfig { failures: breaker.failures, open_for: breaker.open_for }),
+        breaker: destination.breaker.map(|breaker| BreakerConfig {
+            failures: breaker.failures,
+            first_probe_after: breaker.first_probe_after,
+            open_for: breaker.open_for,
+        }),
         transform: optional_transform(destination.transform.as_ref(), KIND, &destination.name)?.map(Arc::new),
         cloud_events: cloud_events::for_engine(destination, relay),
     })

@@ -13,6 +13,6 @@ pub use addresses::{Unreachable, connect_to_any};
 pub use health::Health;
 pub use inbox::{admit_through_outage, not_stored, until_writable};
 pub use message_id::{MessageId, MessageIds};
-pub use outages::Outages;
+pub use outages::locate_outage;
 pub use session::{Caller, NoSession, Reconnecting, Session};
 pub use source::{End, Receive, STOP_GRACE, run_source};

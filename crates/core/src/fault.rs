@@ -25,6 +25,38 @@ pub enum Class {
     NotConnected,
 }
 
+/// What a failed delivery says about the receiver. The connector chooses it, and flow control acts on it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Signal {
+    /// The failure concerns only this message, or the receiver never saw it.
+    None,
+    /// The receiver rejected the request with this status. That is usually the fault of the message.
+    Rejected(u16),
+    /// The receiver failed.
+    Failed,
+    /// A connection or a batch failed, and with it all messages that it carried.
+    FailedTogether,
+    /// QueueBox or a gateway stopped waiting for the response.
+    TimedOut,
+    /// The receiver asks for fewer requests, as with status 429.
+    RateLimited,
+    /// The receiver is overloaded or down, as with status 503.
+    Unavailable,
+}
+
+impl Signal {
+    /// The signal of an HTTP status other than 2xx. Status 524 is the time-out of Cloudflare's gateway.
+    pub fn of_status(status: u16) -> Self {
+        match status {
+            408 | 504 | 524 => Self::TimedOut,
+            429 => Self::RateLimited,
+            503 => Self::Unavailable,
+            500..600 => Self::Failed,
+            _ => Self::Rejected(status),
+        }
+    }
+}
+
 /// A failure of a port: its class, a stable code, and a sentence that says what happened and what would fix it.
 ///
 /// `detail` never holds a secret: connectors redact responses before they build a fault.
@@ -38,12 +70,13 @@ pub struct Fault {
     pub detail: String,
     /// The pause that the server asked for, already validated (contract 7.6).
     pub retry_after: Option<Duration>,
-    /// Counts as a failure for the breaker of a destination (contract 7.6): lost and refused connections, time-outs,
-    /// nacks, 429 and 5xx.
-    pub trips_breaker: bool,
+    /// What flow control learns from it.
+    pub signal: Signal,
     /// The queue, stream or partition of the message can store nothing now, while others may work. The message is tried
     /// again later and never becomes a dead letter for it. No attempt is counted, except for its very first one.
     pub is_outage: bool,
+    /// The part of the broker that has the outage, as [`crate::ports::Destination::part_of`] names it.
+    pub part: Option<Box<str>>,
 }
 
 impl Fault {
@@ -54,8 +87,9 @@ impl Fault {
             code: code.into(),
             detail: detail.into(),
             retry_after: None,
-            trips_breaker: false,
+            signal: Signal::None,
             is_outage: false,
+            part: None,
         }
     }
 
@@ -89,11 +123,22 @@ impl Fault {
         Self::new(Class::NotConnected, code, detail)
     }
 
-    /// The same fault, counted by the breaker.
+    /// The same fault, counted by the breaker. An unknown outcome is taken for the failure of a shared connection.
     #[must_use]
-    pub fn tripping(mut self) -> Self {
-        self.trips_breaker = true;
-        self
+    pub fn tripping(self) -> Self {
+        let signal = if self.class == Class::Ambiguous { Signal::FailedTogether } else { Signal::Failed };
+        self.with_signal(signal)
+    }
+
+    /// The same fault with this signal for flow control.
+    #[must_use]
+    pub fn with_signal(self, signal: Signal) -> Self {
+        Self { signal, ..self }
+    }
+
+    /// Whether a single fault of this kind suggests that the receiver is in trouble.
+    pub fn trips_breaker(&self) -> bool {
+        !matches!(self.signal, Signal::None | Signal::Rejected(_))
     }
 
     /// The same fault with the pause that the server asked for.

@@ -28,7 +28,7 @@ pub mod settings;
 pub mod signature;
 pub mod template;
 
-pub use fault::{Class, Fault};
+pub use fault::{Class, Fault, Signal};
 pub use lane::{Lane, LaneSet};
 pub use secret::{Secret, SecretError, TlsFiles};
 pub use uuid::Uuid;

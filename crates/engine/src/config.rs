@@ -195,12 +195,14 @@ pub struct Rate {
 pub struct BreakerConfig {
     /// Failures in a row that open it.
     pub failures: u32,
-    /// How long it stays open before a row probes.
+    /// The pause before the first probe. Each further pause is twice as long.
+    pub first_probe_after: Duration,
+    /// The longest pause between two probes.
     pub open_for: Duration,
 }
 
 impl Default for BreakerConfig {
     fn default() -> Self {
-        Self { failures: 10, open_for: Duration::from_secs(10) }
+        Self { failures: 10, first_probe_after: Duration::from_secs(1), open_for: Duration::from_secs(10) }
     }
 }

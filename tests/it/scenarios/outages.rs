@@ -7,7 +7,7 @@ use serde_json::json;
 use super::causes::said;
 use crate::{
     brokers::{Broker, BrokerKind},
-    support::{Kind, OutboxRow, World, number, on_every_database},
+    support::{Kind, OutboxRow, World, on_every_database},
 };
 
 async fn a_full_stream_holds_only_its_own_messages(kind: Kind) {
@@ -23,12 +23,13 @@ async fn a_full_stream_holds_only_its_own_messages(kind: Kind) {
     let worker = world.start().await;
     let row = |topic: &str, n: i64| OutboxRow::new(topic, n).key(&format!("k{n}")).max_attempts(1);
     world.db.insert_all((0..30).map(|n| row(&full.name, n))).await;
-    let postponed = "SELECT count(*) AS n FROM outbox WHERE state = 'pending' AND attempt = 1";
-    world.db.wait_row(postponed, |row| number(row, "n") == 29).await;
+    world.db.wait_states("outbox", &[("sent", 1), ("pending", 29)]).await;
     said(&world, &worker, "explain", &["Destination out unavailable", "maximum messages"]).await;
 
     let failures = [("destination", "out"), ("outcome", "failure")];
-    worker.wait_metric("queuebox_outbox_destination_messages_total", &failures, |n| n > 60.0).await;
+    // Probes go on although the breaker of the destination would stay open for an hour.
+    let so_far = worker.metric("queuebox_outbox_destination_messages_total", &failures).await.unwrap();
+    worker.wait_metric("queuebox_outbox_destination_messages_total", &failures, |n| n >= so_far + 2.0).await;
     // The first 30 of these have the same keys, so all but one of them must wait.
     world.db.insert_all((0..40).map(|n| row(&other.name, n))).await;
     world.db.wait_states("outbox", &[("sent", 12), ("pending", 58)]).await;

@@ -1,5 +1,7 @@
 //! A receiver that fails for one tenant, or is small. The simulation judges how long messages wait.
 
+use std::time::{Duration, Instant};
+
 use queuebox_testkit::{Answer, ProxyMode, eventually, eventually_ok};
 use serde_json::json;
 
@@ -23,7 +25,7 @@ fn fail_for_one_tenant(world: &World) {
     world.receiver.answer_with(|request| Answer::status(if request.json()["tenant"] == BROKEN { 500 } else { 204 }));
 }
 
-/// With one trial a second from the oldest on, the healthy messages would not arrive in time.
+/// With one probe a second from the oldest on, the healthy messages would not arrive in time.
 async fn failing_tenant_does_not_stop_the_others(kind: Kind) {
     let world =
         World::on(kind).await.destination("receiver", json!({ "breaker": { "mode": "Auto", "openFor": "1s" } }));
@@ -69,20 +71,30 @@ async fn failing_group_is_held_alone_and_named_only_behind_the_login(kind: Kind)
 }
 
 #[tokio::test]
-async fn status_429_slows_a_destination_and_leaves_its_breaker_closed() {
+async fn rate_limit_slows_a_destination_and_leaves_its_breaker_closed() {
     let world = World::on(Kind::Sqlite).await.destination("receiver", json!({ "breaker": null }));
-    world.receiver.answer_always(Answer::status(429));
+    let accepted = parking_lot::Mutex::new(Vec::<Instant>::new());
+    world.receiver.answer_with(move |_| {
+        let mut accepted = accepted.lock();
+        accepted.retain(|at| at.elapsed() < Duration::from_secs(1));
+        if accepted.len() >= 10 {
+            return Answer::status(429);
+        }
+        accepted.push(Instant::now());
+        Answer::ok()
+    });
     let worker = world.start().await;
-    world.db.insert_all(orders("healthy", 300)).await;
+    world.db.insert_all(orders("healthy", 2_000)).await;
     said(&world, &worker, "explain", &["Destination receiver slowed down", "responded with 429", "of 64 messages"])
         .await;
     worker.wait_metric("queuebox_destination_slowed", &[("reason", "http_429")], |slowed| slowed == 1.0).await;
-    let destination = eventually("the window has shrunk", PATIENCE, || async {
+    let destination = eventually("requests are paced", PATIENCE, || async {
         let destination = worker.get("/status").await.json()["destinations"][0].take();
-        (destination["window"]["size"].as_u64()? < 64).then_some(destination)
+        (destination["window"]["requestsPerSecond"].as_f64()? < 40.0 && destination["breaker"] == "Closed")
+            .then_some(destination)
     })
     .await;
-    assert_eq!([&destination["breaker"], &destination["window"]["slowedBy"]], ["Closed", "http_429"]);
+    assert_eq!(destination["window"]["slowedBy"], "http_429");
     world.finish().await;
 }
 

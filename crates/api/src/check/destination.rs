@@ -135,6 +135,7 @@ impl Draft {
             on_dead_letter: spec.on_dead_letter.unwrap_or_default(),
             breaker: (breaker.mode.unwrap_or_default() == BreakerMode::Auto).then(|| Breaker {
                 failures: breaker.failures.unwrap_or(10),
+                first_probe_after: breaker.open_for.map_or(Duration::from_secs(1), |it| it.0),
                 open_for: breaker.open_for.map_or(Duration::from_secs(10), |it| it.0),
             }),
             connector,

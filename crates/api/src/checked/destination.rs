@@ -75,4 +75,6 @@ pub struct Breaker {
     pub failures: u32,
     /// Held for this long.
     pub open_for: Duration,
+    /// The pause before the first probe. It is shorter than `open_for` only if the manifest does not set that.
+    pub first_probe_after: Duration,
 }

@@ -100,7 +100,7 @@ pub struct LimitsSpec {
     /// Deliveries that can start at once after a pause. Default: requestsPerSecond.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub burst: Option<u32>,
-    /// Sends less than these limits while the receiver responds with 429 or 503, or too slowly. Default true.
+    /// Sends less than these limits while the receiver responds with 429 or 503, or times out. Default true.
     pub adaptive: Option<bool>,
 }
 
@@ -132,10 +132,10 @@ pub enum BreakerMode {
 pub struct BreakerSpec {
     /// Auto or Disabled. Default Auto.
     pub mode: Option<BreakerMode>,
-    /// Failures in a row after which the destination is paused. Default 10.
+    /// First attempts that must fail in a row to pause the destination. Default 10.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub failures: Option<u32>,
-    /// Length of the pause. Then one message is tried. Default 10s.
+    /// Time between two probes. If it is not set, that time doubles from 1s to 10s.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub open_for: Option<DurationText>,
 }

@@ -122,7 +122,10 @@ impl Error {
         };
         let mut fault = Fault::new(class, code, redact(&format!("{target} {what}: {}", self.reason)));
         fault.is_outage = self.kind == Kind::Unknown;
-        if matches!(class, Class::Transient | Class::Ambiguous) { fault.tripping() } else { fault }
+        if matches!(class, Class::Transient | Class::Ambiguous) {
+            fault.signal = queuebox_core::Signal::FailedTogether;
+        }
+        fault
     }
 }
 

@@ -141,7 +141,9 @@ pub fn classify(fault: &KafkaFault) -> Fault {
         F::Closed => (Class::NotConnected, "closed"),
     };
     let mut answer = Fault::new(class, code, redact(&fault.to_string()));
-    answer.trips_breaker = matches!(fault, F::Rejected { .. } | F::TimedOut { .. } | F::Lost { .. });
+    if matches!(fault, F::Rejected { .. } | F::TimedOut { .. } | F::Lost { .. }) {
+        answer.signal = queuebox_core::Signal::FailedTogether;
+    }
     answer
 }
 
@@ -295,7 +297,7 @@ mod tests {
     fn a_refusal_for_size_names_size_and_limit() {
         let fault = classify(&KafkaFault::TooLarge { topic: "orders".into(), size: 30_000, limit: Some(20_000) });
         assert!(fault.detail.contains("30000") && fault.detail.contains("20000"), "{fault}");
-        assert!(!fault.trips_breaker);
+        assert!(!fault.trips_breaker());
     }
 
     #[test]

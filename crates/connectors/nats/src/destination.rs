@@ -11,7 +11,7 @@ use async_nats::{
     },
 };
 use async_trait::async_trait;
-use queuebox_connect::{Caller, MessageIds, Outages, Reconnecting, Session};
+use queuebox_connect::{Caller, MessageIds, Reconnecting, Session, locate_outage};
 use queuebox_core::{
     Fault, headers,
     message::Format,
@@ -37,7 +37,6 @@ pub struct NatsDestination {
     config: Arc<DestinationConfig>,
     links: Reconnecting<Link, Error>,
     message_ids: MessageIds,
-    outages: Outages,
 }
 
 impl Session for Link {
@@ -49,12 +48,7 @@ impl Session for Link {
 impl NatsDestination {
     /// Creates a destination that connects when it is first needed.
     pub fn new(config: DestinationConfig) -> Self {
-        Self {
-            config: Arc::new(config),
-            links: Reconnecting::default(),
-            message_ids: MessageIds::default(),
-            outages: Outages::default(),
-        }
+        Self { config: Arc::new(config), links: Reconnecting::default(), message_ids: MessageIds::default() }
     }
 
     async fn deliver(&self, delivery: &Delivery, message_id: Option<&str>) -> Result<(), Error> {
@@ -135,13 +129,15 @@ impl Destination for NatsDestination {
         "nats"
     }
 
+    fn part_of(&self, delivery: &Delivery) -> Option<String> {
+        Some(self.config.subject.render(&TemplateContext::from(delivery)).unwrap_or_default())
+    }
+
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         delivery.demand_json_if(|| self.config.subject.needs_payload())?;
-        let subject = || self.config.subject.render(&TemplateContext::from(&delivery)).unwrap_or_default();
-        let _trial = self.outages.admit(subject).await?;
         let id = self.config.jetstream.then(|| self.message_ids.next(&delivery));
         let result = self.deliver(&delivery, id.as_ref().map(|id| id.text.as_str())).await;
-        let result = self.outages.record(subject, &delivery, result.map_err(|error| classify(&error)));
+        let result = result.map_err(|error| locate_outage(self, &delivery, classify(&error)));
         if let Some(id) = id {
             self.message_ids.learn(&delivery, id, result.as_ref().err());
         }
@@ -339,13 +335,7 @@ impl Message {
             ErrorCode::STREAM_HEADER_EXCEEDS_MAXIMUM => {
                 self.too_large("a stream accepts at most 64 KiB of headers".to_owned())
             }
-            _ => {
-                let reason = refusal.to_string();
-                // Limits of one subject or message have the same code as a full stream.
-                let is_own = ["per subject", "too large", "to large"].iter().any(|words| reason.contains(words));
-                let is_outage = matches!(refusal.code(), 429 | 500..) && !is_own;
-                Error::Nacked { subject: self.subject, is_outage, reason }
-            }
+            _ => Error::Nacked { subject: self.subject, is_outage: is_outage(refusal), reason: refusal.to_string() },
         }
     }
 
@@ -359,6 +349,21 @@ impl Message {
 
     fn lost(self, reason: &str) -> Error {
         Error::Lost { subject: self.subject, reason: reason.to_owned() }
+    }
+}
+
+/// True if the stream would refuse other messages too, so that this refusal is no fault of the message.
+fn is_outage(refusal: &jetstream::Error) -> bool {
+    match refusal.error_code() {
+        // The server reports these as bad requests (400): the account is full, the account has no storage for streams
+        // with this number of replicas, or the stream is read-only.
+        ErrorCode::ACCOUNT_RESOURCES_EXCEEDED | ErrorCode::NO_LIMITS | ErrorCode::STREAM_SEALED => true,
+        // The limits of one subject or message have the same number as a full stream.
+        ErrorCode::STREAM_STORE_FAILED => {
+            let reason = refusal.to_string();
+            !["per subject", "too large", "to large"].iter().any(|words| reason.contains(words))
+        }
+        _ => matches!(refusal.code(), 429 | 500..),
     }
 }
 

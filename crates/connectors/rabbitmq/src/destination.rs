@@ -18,7 +18,7 @@ use lapin::{
     options::{ConfirmSelectOptions, ExchangeDeclareOptions},
     types::{AMQPValue, FieldTable, ShortString},
 };
-use queuebox_connect::{Caller, Outages, Reconnecting};
+use queuebox_connect::{Caller, Reconnecting, locate_outage};
 use queuebox_core::{
     Class, Fault, headers,
     message::Format,
@@ -47,7 +47,6 @@ const DECLARED_MAX: usize = 10_000;
 pub struct RabbitDestination {
     config: Arc<DestinationConfig>,
     sessions: Reconnecting<Session, Error>,
-    outages: Outages,
     /// Largest payload in bytes, as the broker reported it. `usize::MAX` until then.
     size_max: Arc<AtomicUsize>,
 }
@@ -56,7 +55,7 @@ impl RabbitDestination {
     /// Creates a destination that connects when it is first needed.
     pub fn new(config: DestinationConfig) -> Self {
         let size_max = Arc::new(AtomicUsize::new(usize::MAX));
-        Self { config: Arc::new(config), sessions: Reconnecting::default(), outages: Outages::default(), size_max }
+        Self { config: Arc::new(config), sessions: Reconnecting::default(), size_max }
     }
 
     async fn deliver(&self, delivery: &Delivery) -> Result<(), Error> {
@@ -199,14 +198,14 @@ impl Destination for RabbitDestination {
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         let routing_key = delivery.routing_key.as_deref().unwrap_or(&self.config.routing_key);
         delivery.demand_json_if(|| self.config.exchange.needs_payload() || routing_key.needs_payload())?;
-        // A publisher cannot see queues, so the exchange and the routing key stand for them.
-        let route = || {
-            let context = TemplateContext::from(&delivery);
-            format!("{:?} {}", self.config.exchange.render(&context), routing_key.render(&context))
-        };
-        let _trial = self.outages.admit(route).await?;
-        let result = self.deliver(&delivery).await;
-        self.outages.record(route, &delivery, result.map_err(|error| classify(&error)))
+        self.deliver(&delivery).await.map_err(|error| locate_outage(self, &delivery, classify(&error)))
+    }
+
+    /// A publisher cannot see queues, so the exchange and the routing key stand for them.
+    fn part_of(&self, delivery: &Delivery) -> Option<String> {
+        let routing_key = delivery.routing_key.as_deref().unwrap_or(&self.config.routing_key);
+        let context = TemplateContext::from(delivery);
+        Some(format!("{:?} {}", self.config.exchange.render(&context), routing_key.render(&context)))
     }
 
     /// One round trip to the broker: declares the exchange, or opens a channel where its name differs from row to row.

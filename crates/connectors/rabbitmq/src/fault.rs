@@ -242,7 +242,7 @@ mod tests {
         let readme = include_str!("../README.md");
         for (error, class, code, trips) in rows {
             let fault = classify(&error);
-            assert_eq!((fault.class, fault.code.as_ref(), fault.trips_breaker), (class, code, trips), "{error:?}");
+            assert_eq!((fault.class, fault.code.as_ref(), fault.trips_breaker()), (class, code, trips), "{error:?}");
             let row = format!("| `{code}` | {class:?} | {} |", if trips { "yes" } else { "no" });
             assert!(readme.contains(&row), "the README lacks: {row}");
         }

@@ -72,6 +72,12 @@ pub trait Destination: Send + Sync + 'static {
     /// Publishes one message.
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault>;
 
+    /// Names the queue, stream or partition that a message goes to, if such parts can fail on their own. The engine asks
+    /// only while a part has an outage.
+    fn part_of(&self, _delivery: &Delivery) -> Option<String> {
+        None
+    }
+
     /// Is the server reachable, with everything that the manifest names (exchange, topic, stream)? Connects if need be. HTTP answers
     /// `Ok` without asking anybody.
     async fn probe(&self) -> Result<(), Fault>;

@@ -172,6 +172,24 @@ impl Publisher {
     }
 }
 
+/// Asks the connector to which queue, stream or partition a row goes. Transforms do not run for that.
+pub fn part_of(destination: &DestinationConfig, row: &OutboxRow, route: &Route) -> Option<String> {
+    destination.port.part_of(&Delivery {
+        id: copies::message_id(row.id, row.parent_id),
+        topic: row.topic.clone(),
+        key: row.key.clone(),
+        aggregate_type: row.aggregate_type.clone(),
+        payload: if let Payload::Loaded(bytes) = &row.payload { bytes.clone() } else { bytes::Bytes::new() },
+        format: row.format.clone(),
+        data: None,
+        headers: headers::parse(&row.headers).ok()?,
+        attempt: row.attempt,
+        scheduled_at: row.scheduled_at,
+        routing_key: route.routing_key.clone(),
+        time_left: PUBLISH_MAX,
+    })
+}
+
 /// A bug in a connector or a transform. The message may have arrived before it.
 fn panicked() -> Fault {
     Fault::ambiguous("panic", "QueueBox panicked during this delivery; please report it with the log of the worker")

@@ -5,6 +5,7 @@ mod lanes;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Bound,
     sync::{Arc, Mutex, MutexGuard},
 };
 
@@ -63,6 +64,14 @@ pub struct Tables {
     /// In the order in which they were received.
     pub inbox: Vec<inbox::InboxRow>,
     places: BTreeMap<Uuid, Position>,
+    /// The index of keys. Like the next one, it may name rows that are gone.
+    by_key: foldhash::HashMap<String, BTreeSet<Position>>,
+    /// The index of unfinished rows that were scheduled, retried or replayed.
+    by_due_time: BTreeMap<DuePlace, Position>,
+    /// Rows that may have changed, and are put into `by_due_time` before the next read.
+    changed: Vec<Position>,
+    /// Outcomes that were written.
+    pub writes: usize,
     /// For the bugs that remember a position: the last row that a scan or the queue of a key showed.
     seen: BTreeMap<String, Position>,
     workers: BTreeMap<String, Worker>,
@@ -195,13 +204,12 @@ impl Database {
         if self.fence(&tables, fence).is_err() {
             return;
         }
-        for lane in lanes.iter() {
+        let own = tables.lanes_of("outbox").iter().filter(|(_, (owner, _))| owner.as_ref() == Some(&fence.worker));
+        for lane in lanes.minus(own.map(|(lane, _)| *lane).collect()).iter() {
             let owner = tables.lanes_of("outbox").get(&lane).and_then(|(owner, _)| owner.clone());
-            if owner.as_ref() != Some(&fence.worker) {
-                let breach = format!("TWO OWNERS: {} reads lane {lane}, which belongs to {owner:?}", fence.worker);
-                if !tables.breaches.contains(&breach) {
-                    tables.breaches.push(breach);
-                }
+            let breach = format!("TWO OWNERS: {} reads lane {lane}, which belongs to {owner:?}", fence.worker);
+            if !tables.breaches.contains(&breach) {
+                tables.breaches.push(breach);
             }
         }
     }
@@ -215,6 +223,7 @@ impl Database {
         }
         let mut polled = Polled::default();
         let mut settled = Vec::new();
+        tables.writes += settles.len();
         for settle in settles {
             settled.push(settle.position.id);
             if !self.settle(&mut tables, fence, settle, now) {
@@ -276,16 +285,12 @@ impl Database {
             row.state == State::Pending && read.lanes.contains(self.lane(row)) && !settled.contains(&row.id)
         };
         self.queue_reads.fetch_add(read.queues.len(), std::sync::atomic::Ordering::SeqCst);
-        let mut by_key: BTreeMap<&str, Vec<&Row>> = read.queues.iter().map(|queue| (&*queue.key, Vec::new())).collect();
-        for row in tables.rows.values().take_while(|_| !read.queues.is_empty()) {
-            if let Some(rows) = row.key.as_deref().and_then(|key| by_key.get_mut(key)) {
-                rows.push(row);
-            }
-        }
+        tables.update_due_index();
         for (place, queue) in read.queues.iter().enumerate() {
             let floor = read.queues_from.get(place).copied().unwrap_or(i64::MIN);
-            let (below, of_key) =
-                by_key[&*queue.key].split_at(by_key[&*queue.key].partition_point(|row| row.sequence < floor));
+            let of_key = tables.by_key.get(&*queue.key).into_iter().flatten();
+            let of_key: Vec<&Row> = of_key.filter_map(|position| tables.rows.get(position)).collect();
+            let (below, of_key) = of_key.split_at(of_key.partition_point(|row| row.sequence < floor));
             let overtakes = below.iter().any(|row| is_free(row) && is_in_queue(row, queue, now));
             tables.passed += of_key.iter().take_while(|row| row.state == State::Sent).count();
             let seen = tables.seen.get(&*queue.key).filter(|_| self.sabotage == Sabotage::QueueReadFromItsPlace);
@@ -293,7 +298,7 @@ impl Database {
             let rows = rows.filter(|row| seen.is_none_or(|seen| row.position() > *seen));
             let rows = rows.filter(|row| read.queues_until.is_none_or(|until| row.sequence <= until));
             let rows: Vec<_> = rows.take(read.queue_limit as usize).map(|row| self.out(row, now)).collect();
-            if let Some(last) = rows.last() {
+            if let Some(last) = rows.last().filter(|_| self.sabotage == Sabotage::QueueReadFromItsPlace) {
                 tables.seen.insert(queue.key.to_string(), last.position());
             }
             tables.overtaking.retain(|id| rows.iter().all(|row| row.id != *id));
@@ -323,13 +328,15 @@ impl Database {
             && self.sabotage != Sabotage::OnlyNewRows
             && (self.sabotage != Sabotage::DueRowsHiddenFromReads || read.queues.is_empty())
         {
-            let place = |row: &Row| DuePlace { scheduled_at: row.scheduled_at, id: row.id };
-            let scheduled = tables.rows.values().filter(|row| row.scheduled_at > row.created_at).filter(is_free);
-            let (mut due, later): (Vec<&Row>, Vec<&Row>) = scheduled.partition(|row| row.scheduled_at <= now);
-            polled.next_due_in_us = later.iter().map(|row| row.scheduled_at - now).min();
-            due.retain(|row| scan.after.is_none_or(|after| place(row) > after));
-            due.sort_by_key(|row| place(row));
-            polled.due = due.into_iter().take(scan.limit as usize).map(|row| self.found(row, now)).collect();
+            let after = |place: Option<DuePlace>| {
+                let index =
+                    tables.by_due_time.range((place.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+                index.filter_map(|(_, position)| tables.rows.get(position)).filter(is_free)
+            };
+            let present = DuePlace { scheduled_at: now, id: Uuid::max() };
+            polled.next_due_in_us = after(Some(present)).next().map(|row| row.scheduled_at - now);
+            let due = after(scan.after).take_while(|row| row.scheduled_at <= now);
+            polled.due = due.take(scan.limit as usize).map(|row| self.found(row, now)).collect();
         }
         if let Some(scan) = &read.scan {
             let after = match self.sabotage {
@@ -438,6 +445,8 @@ impl Database {
                 if row.token.is_some_and(|token| living.contains(&token)) {
                     tables.breaches.push(format!("{} was taken from a worker that lives", row.id));
                 }
+                tables.by_due_time.remove(&row.due_place());
+                tables.changed.push(row.position());
                 row.crashes += 1;
                 row.token = None;
                 row.lease = None;
@@ -490,6 +499,10 @@ impl Database {
 }
 
 impl Row {
+    fn due_place(&self) -> DuePlace {
+        DuePlace { scheduled_at: self.scheduled_at, id: self.id }
+    }
+
     pub fn position(&self) -> Position {
         Position { sequence: self.sequence, id: self.id }
     }
@@ -499,12 +512,26 @@ impl Tables {
     fn add(&mut self, row: Row) {
         self.uncommitted.remove(&row.sequence);
         self.places.insert(row.id, row.position());
+        if let Some(key) = &row.key {
+            self.by_key.entry(key.clone()).or_default().insert(row.position());
+        }
+        self.changed.push(row.position());
         self.rows.insert(row.position(), row);
     }
 
+    fn update_due_index(&mut self) {
+        for row in self.changed.drain(..).filter_map(|position| self.rows.get(&position)) {
+            if row.scheduled_at > row.created_at && matches!(row.state, State::Pending | State::Processing) {
+                self.by_due_time.insert(row.due_place(), row.position());
+            }
+        }
+    }
+
     pub fn find(&mut self, id: Uuid) -> Option<&mut Row> {
-        let place = self.places.get(&id)?;
-        self.rows.get_mut(place)
+        let row = self.rows.get_mut(self.places.get(&id)?)?;
+        self.by_due_time.remove(&row.due_place());
+        self.changed.push(row.position());
+        Some(row)
     }
 
     fn get(&self, id: Uuid) -> Option<&Row> {

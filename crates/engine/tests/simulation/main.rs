@@ -76,7 +76,7 @@ const SNAPSHOT: Kind = Kind::new(
     },
 );
 
-const KINDS: [Kind; 25] = [
+const KINDS: [Kind; 26] = [
     Kind::new("calm", Weather::CALM),
     Kind::new("fan-out", Weather::CALM).with_fan_out(),
     Kind::new("failing", Weather { publish_fails: 0.15, outages: 3, ..Weather::CALM }),
@@ -97,6 +97,7 @@ const KINDS: [Kind; 25] = [
     Kind::new("hold-key", HOLDING),
     Kind::new("hold-key-fan-out", HOLDING).with_fan_out(),
     SNAPSHOT,
+    Kind::new("snapshot-hold-key", Weather { dead_letters: 0.1, replays: 0, ..SNAPSHOT.weather }),
     Kind::new("snapshot-fan-out", Weather { dead_letters: 0.02, ..SNAPSHOT.weather }).with_fan_out(),
     INBOX,
     Kind::new("inbox-rough", Weather { received: 80, ..ROUGH }).with_fan_out(),
@@ -170,14 +171,30 @@ fn run_kind(kind: Kind, seeds: impl Iterator<Item = u64>) -> (u64, usize, usize)
     (count, committed, arrivals)
 }
 
+/// `./dev test` runs this many seeds of each kind.
+const FIRST_SEEDS: u64 = 8;
+
 #[test]
 fn no_world_loses_reorders_or_invents_a_message() {
-    let each = worlds().div_ceil(KINDS.len() as u64);
+    run_all_kinds(0, FIRST_SEEDS);
+}
+
+mod thorough {
+    use super::{FIRST_SEEDS, KINDS, run_all_kinds, worlds};
+
+    #[test]
+    fn no_further_world_loses_reorders_or_invents_a_message() {
+        run_all_kinds(FIRST_SEEDS, worlds().div_ceil(KINDS.len() as u64).max(FIRST_SEEDS + 1));
+    }
+}
+
+fn run_all_kinds(first_seed: u64, end: u64) {
     let threads: Vec<_> = (0..2)
         .map(|half| {
             std::thread::spawn(move || {
                 for kind in KINDS {
-                    let (count, committed, arrivals) = run_kind(kind, (0..each).filter(|seed| seed % 2 == half));
+                    let (count, committed, arrivals) =
+                        run_kind(kind, (first_seed..end).filter(|seed| seed % 2 == half));
                     println!("{}: {count} worlds, {committed} messages committed, {arrivals} arrivals", kind.name);
                 }
             })

@@ -67,6 +67,8 @@ pub struct Line {
     pub watched: Arc<Mutex<usize>>,
     /// How long each of its scans takes.
     pub watching_takes: Duration,
+    /// The longest delay of a call, in each direction.
+    pub delay_max_us: u64,
     /// The most keys and single rows that one read has asked for.
     pub widest_read: Arc<Mutex<usize>>,
 }
@@ -96,6 +98,7 @@ impl Line {
             calls: Arc::default(),
             watched: Arc::default(),
             watching_takes: Duration::ZERO,
+            delay_max_us: 4_000,
             widest_read: Arc::default(),
         }
     }
@@ -107,7 +110,7 @@ impl Line {
     }
 
     async fn pause(&self) {
-        let us = self.rng.lock().unwrap().random_range(100..4_000);
+        let us = self.rng.lock().unwrap().random_range(100..self.delay_max_us);
         tokio::time::sleep(Duration::from_micros(us)).await;
         if self.dead.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;

@@ -178,7 +178,7 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
         transform: None,
         routing_key: None,
     };
-    let breaker = BreakerConfig { failures: 5, open_for: Duration::from_secs(1) };
+    let breaker = BreakerConfig { failures: 5, open_for: Duration::from_secs(1), ..BreakerConfig::default() };
     let changed_route = *world.changed_route.lock().unwrap();
     let mut routes = vec![route("a.*", changed_route.unwrap_or(&["east"])), route("b.*", &["south"])];
     if world.plan.fan_out {

@@ -15,6 +15,7 @@
 pub(crate) mod address;
 mod connect;
 mod error;
+mod expiry;
 mod pool;
 pub(crate) mod progress;
 pub(crate) mod proxy;

@@ -7,10 +7,12 @@ use std::sync::{
     atomic::{AtomicU64, Ordering::Relaxed},
 };
 
+use jiff::Timestamp;
 use parking_lot::Mutex;
 use queuebox_tls::{Pem, SystemRoots};
 use rustls::ClientConfig;
 
+use super::expiry;
 use crate::{Secret, SecretError, TlsFiles};
 
 /// Why the TLS configuration is invalid. Names the field, never its content.
@@ -20,6 +22,8 @@ pub(crate) enum TlsError {
     Secret(#[from] SecretError),
     #[error(transparent)]
     Pem(#[from] queuebox_tls::TlsError),
+    #[error("tls.certFrom: the client certificate expired at {0}; renew it")]
+    Expired(Timestamp),
 }
 
 /// Builds a [`ClientConfig`] when the PEM files have changed, and otherwise returns the last one.
@@ -49,7 +53,8 @@ impl Tls {
         Self { files, system_roots, built: Mutex::new(None), generation: AtomicU64::new(0) }
     }
 
-    /// Increases with each change of the files. Connections of an older generation are not used again.
+    /// Increases when the files change or the client certificate has expired. Connections of an older generation are
+    /// not used again.
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(Relaxed)
     }
@@ -57,6 +62,14 @@ impl Tls {
     /// The configuration for a new connection.
     pub(crate) fn config(&self) -> Result<Arc<ClientConfig>, TlsError> {
         let texts = self.read()?;
+        // Servers such as nginx complete the handshake with an expired certificate, and then respond with 400 to each
+        // request. That would use up the attempts of all messages, so kept connections are given up as well.
+        if let Some(end) = texts.cert.as_deref().and_then(expiry::not_after)
+            && end <= Timestamp::now()
+        {
+            self.generation.fetch_add(1, Relaxed);
+            return Err(TlsError::Expired(end));
+        }
         let mut built = self.built.lock();
         if let Some((known, config)) = built.as_ref()
             && *known == texts

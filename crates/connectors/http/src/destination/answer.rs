@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use http::{HeaderMap, StatusCode, header, response};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use queuebox_core::{Class, Fault, redact::redact_with, settings::StatusRule};
+use queuebox_core::{Class, Fault, Signal, redact::redact_with, settings::StatusRule};
 use url::Url;
 
 use super::status_name;
@@ -105,9 +105,11 @@ impl Rule<'_> {
             detail.push_str(": ");
             detail.push_str(&body);
         }
+        let signal = Signal::of_status(status.as_u16());
         if self.permanent.iter().any(|rule| rule.covers(status)) {
-            let fault = Fault::new(Class::Refused, code, detail);
-            return if trips_breaker(status) { fault.tripping() } else { fault };
+            // The manifest blames the message for this status, however many messages get it.
+            let signal = if matches!(signal, Signal::Rejected(_)) { Signal::None } else { signal };
+            return Fault::new(Class::Refused, code, detail).with_signal(signal);
         }
         let throttled = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
         let class = if throttled { Class::Throttled } else { Class::Transient };
@@ -115,7 +117,7 @@ impl Rule<'_> {
         if throttled {
             fault.retry_after = retry_after(&head.headers, jiff::Timestamp::now().into());
         }
-        if trips_breaker(status) { fault.tripping() } else { fault }
+        fault.with_signal(signal)
     }
 
     /// Target of a redirect, without user information, query and fragment, since these may contain secrets.
@@ -129,10 +131,6 @@ impl Rule<'_> {
         let _ = location.set_password(None);
         Some(location)
     }
-}
-
-fn trips_breaker(status: StatusCode) -> bool {
-    status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
 }
 
 /// The time that a valid `Retry-After` asks for, in seconds or as an HTTP date. Invalid and past values are

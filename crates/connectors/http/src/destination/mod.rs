@@ -22,7 +22,7 @@ use http_body_util::Full;
 use hyper::body::Body as _;
 pub use queuebox_core::settings::StatusRule;
 use queuebox_core::{
-    Class, Fault,
+    Class, Fault, Signal,
     ports::{Delivery, Destination},
     settings::HttpMethod,
 };
@@ -329,7 +329,8 @@ fn timed_out(progress: &Progress, budget: Duration) -> Fault {
 
 fn out_of_time(class: Class, phase: Phase, budget: Duration, what: &str) -> Fault {
     let detail = format!("{what} within {} ms; timed out while {phase}", budget.as_millis());
-    failure(class, "timeout", detail)
+    let signal = if class == Class::NotConnected { Signal::None } else { Signal::TimedOut };
+    Fault::new(class, "timeout", detail).with_signal(signal)
 }
 
 /// The breaker counts only what the receiver may have seen.

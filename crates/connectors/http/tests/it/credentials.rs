@@ -323,3 +323,23 @@ async fn certificates_are_read_anew() {
     publish(&destination).await.unwrap();
     assert_eq!(*receiver.shown.lock().unwrap(), [Some(der(&first.cert)), Some(der(&second.cert))]);
 }
+
+#[tokio::test]
+async fn expired_client_certificate_costs_no_attempt_until_it_is_renewed() {
+    let authority = Authority::new();
+    // Like nginx, this receiver completes the handshake whatever certificate the client has.
+    let receiver = TlsReceiver::start(&authority.issue("localhost"), None).await;
+    let (expired, renewed) = (authority.issue_until("queuebox", 2020), authority.issue("queuebox"));
+    let (cert, cert_value) = changing(&expired.cert);
+    let (key, key_value) = changing(&expired.key);
+    let tls = TlsFiles { ca: Some(Secret::fixed(authority.pem())), cert: Some(cert), key: Some(key) };
+    let destination = destination(&receiver.url(), |config| config.tls = tls);
+    for fault in [publish(&destination).await.unwrap_err(), destination.probe().await.unwrap_err()] {
+        assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "tls"), "{fault}");
+        assert!(fault.detail.contains("the client certificate expired at 2020-01-01T00:00:00Z"), "{fault}");
+    }
+
+    (*cert_value.lock().unwrap(), *key_value.lock().unwrap()) = (renewed.cert, renewed.key);
+    publish(&destination).await.unwrap();
+    assert_eq!(receiver.shown.lock().unwrap().len(), 1, "no request was sent with the expired certificate");
+}

@@ -39,8 +39,8 @@ async fn only_2xx_completes() {
     for status in [304, 400, 401, 404, 408, 425, 500, 502] {
         let receiver = Receiver::start(vec![answer(status, &[], "")]).await;
         let fault = publish(&destination(&receiver.url(), |_| {})).await.unwrap_err();
-        assert_eq!((fault.class, fault.code.into_owned()), (Class::Transient, format!("http_{status}")));
-        assert_eq!((receiver.seen().len(), fault.trips_breaker), (1, status >= 500), "{status}");
+        assert_eq!((fault.class, fault.code.to_string()), (Class::Transient, format!("http_{status}")));
+        assert_eq!((receiver.seen().len(), fault.trips_breaker()), (1, status >= 500 || status == 408), "{status}");
     }
 }
 
@@ -72,7 +72,7 @@ async fn retry_after() {
         let asked = async |headers: &[(&str, &str)]| {
             let receiver = Receiver::start(vec![answer(status, headers, "")]).await;
             let fault = publish(&destination(&receiver.url(), |_| {})).await.unwrap_err();
-            assert_eq!((fault.class, fault.trips_breaker), (Class::Throttled, true));
+            assert_eq!((fault.class, fault.trips_breaker()), (Class::Throttled, true));
             fault.retry_after
         };
         assert_eq!(asked(&[("Retry-After", "5")]).await, Some(Duration::from_secs(5)));
@@ -113,7 +113,7 @@ fn hasty(url: &str) -> HttpDestination {
 }
 
 fn assert_timed_out(fault: &Fault, class: Class, phase: &str) {
-    assert_eq!((fault.class, fault.trips_breaker), (class, class != Class::NotConnected), "{fault}");
+    assert_eq!((fault.class, fault.trips_breaker()), (class, class != Class::NotConnected), "{fault}");
     assert!(fault.detail.contains("within 300 ms") && fault.detail.ends_with(phase), "{fault}");
 }
 
@@ -208,7 +208,7 @@ async fn only_what_may_have_left_is_ambiguous() {
     drop(closed);
     let fault = publish(&destination(&format!("http://{address}/"), |_| {})).await.unwrap_err();
     assert_eq!(
-        (fault.class, fault.code.as_ref(), fault.trips_breaker),
+        (fault.class, fault.code.as_ref(), fault.trips_breaker()),
         (Class::NotConnected, "connect", false),
         "{fault}"
     );
@@ -216,7 +216,7 @@ async fn only_what_may_have_left_is_ambiguous() {
     let receiver = Receiver::start(vec![String::new()]).await;
     let fault = publish(&destination(&receiver.url(), |_| {})).await.unwrap_err();
     assert_eq!((fault.class, fault.code.as_ref()), (Class::Ambiguous, "connection_lost"), "{fault}");
-    assert!(fault.trips_breaker);
+    assert!(fault.trips_breaker());
     assert_eq!(receiver.seen().len(), 1, "an attempt is one request");
 
     let receiver = Receiver::start(vec!["this is no HTTP\r\n\r\n".to_owned()]).await;

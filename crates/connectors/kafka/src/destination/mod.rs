@@ -29,7 +29,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use parking_lot::RwLock;
-use queuebox_connect::Outages;
+use queuebox_connect::locate_outage;
 use queuebox_core::{
     Fault,
     ports::{Delivery, Destination},
@@ -64,7 +64,6 @@ pub struct KafkaDestination {
     asking: tokio::sync::Mutex<Option<(Instant, KafkaFault)>>,
     closed: std::sync::atomic::AtomicBool,
     partitions: Partitions,
-    outages: Outages,
 }
 
 impl KafkaDestination {
@@ -78,7 +77,6 @@ impl KafkaDestination {
             asking: tokio::sync::Mutex::new(None),
             closed: std::sync::atomic::AtomicBool::new(false),
             partitions: Partitions::default(),
-            outages: Outages::default(),
         }
     }
 
@@ -213,10 +211,12 @@ impl Destination for KafkaDestination {
         let key = delivery.routing_key.as_deref().unwrap_or(&self.config.key);
         delivery.demand_json_if(|| self.config.topic.needs_payload() || key.needs_payload())?;
         let record = Record::of(&self.config, self.declared.as_deref(), &delivery).map_err(|fault| classify(&fault))?;
-        let partition = || format!("{} {:?}", record.topic, self.partitions.of(&record).map(|it| it.id));
-        let _trial = self.outages.admit(partition).await?;
-        let result = self.deliver(&delivery, &record).await;
-        self.outages.record(partition, &delivery, result)
+        self.deliver(&delivery, &record).await.map_err(|fault| locate_outage(self, &delivery, fault))
+    }
+
+    fn part_of(&self, delivery: &Delivery) -> Option<String> {
+        let record = Record::of(&self.config, self.declared.as_deref(), delivery).ok()?;
+        Some(format!("{} {:?}", record.topic, self.partitions.of(&record).map(|it| it.id)))
     }
 
     async fn probe(&self) -> Result<(), Fault> {

@@ -42,7 +42,7 @@ async fn too_large_fails_alone() {
     let fault = one_key[1].as_ref().expect_err("30,000 bytes do not fit");
     assert_eq!(fault.class, Class::Refused, "{fault}");
     assert!(fault.detail.contains("30") && fault.detail.contains("20000"), "size and limit are named: {fault}");
-    assert!(!fault.trips_breaker);
+    assert!(!fault.trips_breaker());
     assert!(one_key[0].is_ok() && one_key[2].is_ok(), "{one_key:?}");
     assert_eq!(direct.read(&topic).await.len(), 52);
 }

@@ -162,7 +162,7 @@ async fn a_forbidden_subject_and_a_full_stream_fail_the_row_with_the_servers_wor
     let destination = to("full.x");
     destination.publish(support::row(0)).await.unwrap();
     let fault = destination.publish(support::row(1)).await.expect_err("full");
-    assert_eq!((fault.class, fault.code.as_ref(), fault.trips_breaker), (Class::Transient, "nack", true), "{fault}");
+    assert_eq!((fault.class, fault.code.as_ref(), fault.trips_breaker()), (Class::Transient, "nack", true), "{fault}");
     assert!(fault.is_outage && fault.detail.contains("maximum messages"), "{fault}");
 }
 

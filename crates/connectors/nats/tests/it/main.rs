@@ -10,4 +10,5 @@ mod idle_pull_subscription;
 mod login;
 mod max_payload;
 mod passwords;
+mod refusals;
 mod undecodable;

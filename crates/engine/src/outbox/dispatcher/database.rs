@@ -133,7 +133,7 @@ impl Dispatcher {
         match response {
             Response::Statement(statement, Ok(polled)) => {
                 if self.pace.failing.take().is_some() {
-                    self.scheduler.reconnected(now);
+                    self.scheduler.database_reconnected(now);
                 }
                 if !statement.ids.is_empty() {
                     self.pace.look_soon(now);

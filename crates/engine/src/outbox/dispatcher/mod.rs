@@ -36,7 +36,7 @@ use self::{
 use super::{
     condition,
     publish::Publisher,
-    scheduler::{Decision, DueRow, Evaluation, Failure, Loaded, Scheduler},
+    scheduler::{Action, Decision, DueRow, Evaluation, Failure, Loaded, Scheduler},
     trail::Trail,
 };
 use crate::{config::RelayConfig, metrics::Metrics, spans::Tracer, tail::Tail, worker::LocalLease};
@@ -162,11 +162,11 @@ impl Dispatcher {
         loop {
             let now = Instant::now();
             self.advance(now);
-            let lanes = &self.scheduler.lanes;
-            let is_drained = lanes.draining.is_empty() && self.call.is_none();
+            let lanes = self.scheduler.lanes();
+            let is_drained = lanes.draining().is_empty() && self.call.is_none();
             if let Some((_, done)) = self.stopping.take_if(|(deadline, _)| is_drained || now >= *deadline) {
                 self.publishes.abort_all();
-                let _ = done.send(lanes.in_recovery.union(lanes.draining));
+                let _ = done.send(lanes.in_recovery().union(lanes.draining()));
                 return self.show_state(now);
             }
             let wake_at = self.wake_at(now);
@@ -179,9 +179,7 @@ impl Dispatcher {
                 response = response(&mut self.call) => self.on_response(response, Instant::now()),
                 response = response(&mut self.parallel_call) => self.on_response(response, Instant::now()),
                 Some(Ok((destination, result))) = self.probes.join_next() => {
-                    let was_up = self.is_up(destination);
-                    self.scheduler.destinations[destination].flow.probed(result, Instant::now());
-                    self.report_availability(destination, was_up, Instant::now());
+                    self.scheduler.connected(destination, result, Instant::now());
                 }
                 Some(Ok(published)) = self.publishes.join_next() => {
                     let now = Instant::now();
@@ -210,36 +208,41 @@ impl Dispatcher {
 
     /// Does everything that needs no waiting.
     fn advance(&mut self, now: Instant) {
-        let drained = self.scheduler.take_drained();
-        if !drained.is_empty() {
-            let _ = self.parts.reports.send(Report::Drained(drained));
-        }
-        self.scheduler.adapt_capacity(now);
-        self.scheduler.write_gathered_decisions(now);
         let may_start = self.may_start(now);
-        if may_start {
-            self.scheduler.start(now);
-        }
+        self.scheduler.advance(may_start, now);
         self.call_database(may_start, now);
-        for Loaded { row, destination, route, .. } in self.scheduler.to_publish.drain(..) {
-            let publisher = self.publishers[destination].clone();
-            self.publishes.spawn(async move { (row.id, row.max_attempts, publisher.publish(row, route).await) });
-        }
-        for (evaluation, subject) in self.scheduler.conditions.to_evaluate.drain(..) {
-            let routes = self.scheduler.routes.candidates(&subject.topic);
-            self.evaluations.spawn(async move { (evaluation, condition::first_match(&routes, &subject).await) });
-        }
-        for (index, destination) in self.scheduler.destinations.iter_mut().enumerate() {
-            let Some(pause) = destination.flow.next_probe(&mut self.scheduler.rng) else { continue };
-            let publisher = self.publishers[index].clone();
-            self.probes.spawn(async move {
-                tokio::time::sleep(pause).await;
-                (index, publisher.probe().await)
-            });
+        while let Some(action) = self.scheduler.next_action() {
+            self.perform(action, now);
         }
         let rests = self.pace.is_resting && self.is_alone;
         self.parts.rests_alone.send_if_modified(|known| std::mem::replace(known, rests) != rests);
-        self.report(now);
+        if now >= self.show_state_at {
+            self.show_state(now);
+        }
+    }
+
+    fn perform(&mut self, action: Action, now: Instant) {
+        match action {
+            Action::Publish(Loaded { row, destination, route, .. }) => {
+                let publisher = self.publishers[destination].clone();
+                self.publishes.spawn(async move { (row.id, row.max_attempts, publisher.publish(row, route).await) });
+            }
+            Action::Evaluate(evaluation, routes, subject) => {
+                self.evaluations.spawn(async move { (evaluation, condition::first_match(&routes, &subject).await) });
+            }
+            Action::Connect(destination) => {
+                let publisher = self.publishers[destination].clone();
+                self.probes.spawn(async move { (destination, publisher.probe().await) });
+            }
+            Action::Drained(lanes) => drop(self.parts.reports.send(Report::Drained(lanes))),
+            Action::Availability { destination, held_because } => {
+                self.report_availability(destination, held_because, now)
+            }
+            Action::Throttled { destination, until } => self.report_throttling(destination, until, now),
+            Action::Written(message) => self.report_written(&message),
+            Action::Lost(message) => self.report_lost(&message),
+            Action::Refused(refusal) => self.report_refused(refusal),
+        }
     }
 
     fn may_start(&self, now: Instant) -> bool {
@@ -262,7 +265,7 @@ impl Dispatcher {
                 self.pace.look_now(now);
             }
             Command::Drain(lanes) => {
-                let in_recovery = self.scheduler.lanes.in_recovery.intersect(lanes);
+                let in_recovery = self.scheduler.lanes().in_recovery().intersect(lanes);
                 self.scheduler.drain(lanes.minus(in_recovery), now);
                 if !in_recovery.is_empty() {
                     let _ = self.parts.reports.send(Report::InRecovery(in_recovery));
@@ -284,33 +287,26 @@ impl Dispatcher {
             }
             Command::Stop { deadline, done } => {
                 self.stopping = Some((deadline, done));
-                self.scheduler.drain(self.scheduler.lanes.active, now);
+                self.scheduler.drain(self.scheduler.lanes().active(), now);
             }
         }
     }
 
     fn on_published(&mut self, (id, max_attempts, result): Published, now: Instant) {
-        let Some(message) = self.scheduler.started.get(&id) else { return };
+        let Some(message) = self.scheduler.message(id) else { return };
         self.report_publish(message, result.is_ok(), now);
-        let (destination, was_up) = (message.destination, self.is_up(message.destination));
-        let was_throttled = self.throttled_until(destination, now).is_some();
         self.scheduler.published(id, max_attempts, result, now);
-        if !was_throttled {
-            self.report_throttling(destination, now);
-        }
-        self.report_availability(destination, was_up, now);
     }
 
     fn on_pauses(&mut self, pauses: &[Pause], now: Instant) {
-        for destination in &mut self.scheduler.destinations {
-            let own =
-                pauses.iter().filter(|pause| self.parts.config.current_name(&pause.destination) == &*destination.name);
+        for (index, name) in self.parts.config.destinations.keys().enumerate() {
+            let own = pauses.iter().filter(|pause| self.parts.config.current_name(&pause.destination) == name);
             let known = own.max_by_key(|pause| (pause.is_paused, pause.changed_at_us));
-            if let Some(pause) = known.filter(|pause| pause.is_paused != destination.flow.pause.is_some()) {
+            let was_paused = self.scheduler.set_pause(index, known.filter(|pause| pause.is_paused).cloned());
+            if let Some(pause) = known.filter(|pause| pause.is_paused != was_paused) {
                 let what = if pause.is_paused { "paused" } else { "resumed" };
                 tracing::info!(destination = pause.destination, changed_by = pause.changed_by, "destination {what}");
             }
-            destination.flow.pause = known.filter(|pause| pause.is_paused).cloned();
         }
         self.pace.look_now(now);
         self.show_state(now);
@@ -322,7 +318,7 @@ impl Dispatcher {
         self.pace = Pace::new(self.parts.config.outbox.poll_interval, now);
         self.evaluations = JoinSet::new();
         self.unwritten.extend(self.scheduler.unwritten_deliveries());
-        for message in self.scheduler.reset(now) {
+        for message in self.scheduler.lease_lost(now) {
             self.parts.metrics.claims_lost.with_label_values(&["outbox"]).inc();
             let (id, when) = (message.row.position.id, if message.may_have_arrived { "after" } else { "during" });
             tracing::warn!(message_id = %id, "the lease was lost {when} the publish; the message may be delivered twice");

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use super::Dispatcher;
 use crate::{
     outbox::{
-        routing::Way,
-        scheduler::{DestinationState, Message, Note, Refusal, Slowdown, Stage, Startable},
+        routing::{Routes, Way},
+        scheduler::{DestinationState, Message, Refusal, Slowdown, Stage, Startable},
     },
     tail::{self, Status},
 };
@@ -41,29 +41,20 @@ pub struct DispatcherState {
 }
 
 impl Dispatcher {
-    pub(super) fn report(&mut self, now: Instant) {
-        for note in std::mem::take(&mut self.scheduler.notes) {
-            match note {
-                Note::Written(message) => self.report_written(&message),
-                Note::Lost(Message { row, may_have_arrived: arrived, .. }) => {
-                    self.parts.metrics.claims_lost.with_label_values(&["outbox"]).inc();
-                    let when = if arrived { "after it was published; it may be delivered twice" } else { "meanwhile" };
-                    tracing::warn!(message_id = %row.position.id, "another process changed the message {when}");
-                }
-                Note::Refused(Refusal { id, action, fault, pause, .. }) => {
-                    self.parts.metrics.process_errors.inc();
-                    tracing::warn!(
-                        message_id = %id,
-                        code = %fault.code,
-                        retry_in_ms = pause.as_millis(),
-                        "the database rejects the row of this message: cannot {action}: {fault}"
-                    );
-                }
-            }
-        }
-        if now >= self.show_state_at {
-            self.show_state(now);
-        }
+    pub(super) fn report_lost(&self, Message { row, may_have_arrived, .. }: &Message) {
+        self.parts.metrics.claims_lost.with_label_values(&["outbox"]).inc();
+        let when = if *may_have_arrived { "after it was published; it may be delivered twice" } else { "meanwhile" };
+        tracing::warn!(message_id = %row.position.id, "another process changed the message {when}");
+    }
+
+    pub(super) fn report_refused(&self, Refusal { id, action, fault, pause, .. }: Refusal) {
+        self.parts.metrics.process_errors.inc();
+        tracing::warn!(
+            message_id = %id,
+            code = %fault.code,
+            retry_in_ms = pause.as_millis(),
+            "the database rejects the row of this message: cannot {action}: {fault}"
+        );
     }
 
     /// Empty for the router.
@@ -71,29 +62,17 @@ impl Dispatcher {
         self.publishers.get(destination).map_or("", |publisher| &publisher.name)
     }
 
-    pub(super) fn is_up(&self, destination: usize) -> bool {
-        self.scheduler.destinations[destination].flow.is_up()
-    }
-
-    pub(super) fn throttled_until(&self, destination: usize, now: Instant) -> Option<Instant> {
-        self.scheduler.destinations[destination].flow.throttled_until(now)
-    }
-
-    pub(super) fn report_throttling(&mut self, index: usize, now: Instant) {
-        let Some(until) = self.throttled_until(index, now) else { return };
+    pub(super) fn report_throttling(&mut self, index: usize, until: Instant, now: Instant) {
         let (destination, pause_ms) = (self.name(index), (until - now).as_millis());
         tracing::info!(destination, pause_ms, "holding all messages of the destination for Retry-After");
         self.show_state(now);
     }
 
-    pub(super) fn report_availability(&mut self, index: usize, was_up: bool, now: Instant) {
-        if self.is_up(index) == was_up {
-            return;
-        }
+    pub(super) fn report_availability(&mut self, index: usize, held_because: Option<String>, now: Instant) {
         let destination = self.name(index);
-        match &self.scheduler.destinations[index].flow.last_failure {
-            Some((reason, _)) if was_up => tracing::warn!(destination, "pausing destination: {reason}"),
-            _ => tracing::info!(destination, "resuming destination"),
+        match held_because {
+            Some(reason) => tracing::warn!(destination, "pausing destination: {reason}"),
+            None => tracing::info!(destination, "resuming destination"),
         }
         self.pace.look_now(now);
         self.show_state(now);
@@ -113,7 +92,7 @@ impl Dispatcher {
         }
     }
 
-    fn report_written(&mut self, message: &Message) {
+    pub(super) fn report_written(&mut self, message: &Message) {
         let (id, destination) = (message.row.position.id, self.name(message.destination));
         match &message.stage {
             Stage::Settle(Outcome::Retry { error, .. }) => {
@@ -129,7 +108,7 @@ impl Dispatcher {
                 self.count(message, Status::Dead, Some(error));
                 self.no_route.0 += u64::from(error.starts_with(DeadCode::NoRoute.as_str()));
             }
-            Stage::Settle(Outcome::Sent) if message.destination == self.scheduler.router() => {
+            Stage::Settle(Outcome::Sent) if message.destination == self.publishers.len() => {
                 tracing::debug!(message_id = %id, "dropped by its route");
                 self.count(message, Status::Dropped, None);
             }
@@ -161,8 +140,9 @@ impl Dispatcher {
 
     /// Messages that are dead because of crashes were never in memory here.
     pub(super) fn report_dead_letters(&mut self, rows: Vec<DeadLetter>) {
+        let mut routes = Routes::new(self.parts.config.clone());
         for row in rows {
-            let destination = match self.scheduler.routes.way(&row.topic, row.destination.as_deref(), true) {
+            let destination = match routes.way(&row.topic, row.destination.as_deref(), true) {
                 Way::One { destination, .. } => Some(self.name(destination).to_owned()),
                 _ => row.destination,
             };
@@ -207,13 +187,13 @@ impl Dispatcher {
         self.parts.state.send_replace(DispatcherState {
             has_outdated_routes: self.scheduler.is_held_by_outdated_routes(),
             destinations,
-            lanes: scheduler.lanes.active.len(),
+            lanes: scheduler.lanes().active().len(),
             startable,
             no_route_per_minute: *no_route - trail.earlier(),
             failing: failing.or_else(|| refused.clone().filter(|_| scheduler.refuses_many())),
             refused,
             unanswered: self.unanswered(now),
-            front: scheduler.front(),
+            front: scheduler.cursor(),
         });
     }
 }

@@ -1,6 +1,7 @@
 //! The breaker tells a receiver that is down from one that fails for a part of the messages.
 
-use queuebox_core::{Fault, message::State};
+use queuebox_core::{Fault, Signal, message::State};
+use queuebox_engine::config::BreakerConfig;
 use tokio::time::sleep;
 
 use super::{
@@ -33,7 +34,7 @@ async fn failing_tenant_holds_the_others_for_one_pause_of_the_breaker() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trial_takes_a_message_that_arrives_while_the_breaker_is_open() {
+async fn probe_takes_a_message_that_arrives_while_the_breaker_is_open() {
     for (keys, arrives_after) in [(5_000, 3), (5_000, 13), (30, 45)] {
         let relay = Relay::start(1, defaults, failing_for_broken(status(500))).await;
         let broken = |number: u32| row(&relay.database, "broken".to_owned(), Some((number % keys).to_string()));
@@ -60,8 +61,8 @@ async fn tenth_of_the_keys_that_fails_delays_no_other() {
 
 #[tokio::test(start_paused = true)]
 async fn receiver_that_is_down_gets_one_different_message_in_ten_seconds() {
-    for (change, tenants, messages) in
-        [(defaults as fn(&mut _), 1, 700), (defaults, 1, 9), (by_tenant, 3, 700), (by_tenant, 700, 700)]
+    for (change, tenants, messages, scopes) in
+        [(defaults as fn(&mut _), 1, 700, 1), (by_tenant, 3, 700, 3), (by_tenant, 700, 700, 1)]
     {
         for failure in [status(503), HANG] {
             let case = format!("{tenants} tenants, {messages} messages, {failure:?}");
@@ -69,11 +70,11 @@ async fn receiver_that_is_down_gets_one_different_message_in_ten_seconds() {
             relay.insert_each((0..messages).map(|number| (number % tenants).to_string()));
             sleep(150 * SECOND).await;
             let first = relay.receiver.take_requests().len();
-            assert!(first < 150, "{case}: {first}");
+            assert!(first < 130 + 20 * scopes, "{case}: {first}");
             sleep(100 * SECOND).await;
-            let trials = relay.receiver.take_requests();
-            assert!((8..=11).contains(&trials.len()), "{case}: {}", trials.len());
-            assert!(trials.windows(2).all(|pair| pair[0].id != pair[1].id), "{case}");
+            let probes = relay.receiver.take_requests();
+            assert!((8 * scopes..=11 * scopes).contains(&probes.len()), "{case}: {}", probes.len());
+            assert!(probes.windows(2).all(|pair| pair[0].id != pair[1].id), "{case}");
             assert!(relay.state().breaker > 0 && relay.state().held_because.is_some(), "{case}");
             relay.receiver.reply_always(OK);
             let took = relay.drain().await;
@@ -85,7 +86,7 @@ async fn receiver_that_is_down_gets_one_different_message_in_ten_seconds() {
 #[tokio::test(start_paused = true)]
 async fn receiver_that_fails_again_under_its_backlog_is_relieved_again() {
     let relay = Relay::start(1, defaults, |request| match request.at.as_secs() {
-        10..13 => (SECOND / 4, Ok(())),
+        7..10 => (SECOND / 4, Ok(())),
         _ => status(500),
     })
     .await;
@@ -98,13 +99,13 @@ async fn receiver_that_fails_again_under_its_backlog_is_relieved_again() {
 
 #[tokio::test(start_paused = true)]
 async fn one_lost_connection_is_one_failure() {
-    for (lost_for, breaker) in [(1, 0), (60, 2)] {
+    for (lost_for, opens) in [(1, false), (60, true)] {
         let lost = (SECOND, Err(Fault::ambiguous("connection_lost", "reset").tripping()));
         let relay =
             Relay::start(1, defaults, move |it| if it.at < lost_for * SECOND { lost.clone() } else { OK }).await;
         relay.insert("all", 200);
         sleep(4 * SECOND).await;
-        assert_eq!((relay.state().breaker, relay.count(State::Sent)), (breaker, if breaker == 0 { 200 } else { 0 }));
+        assert_eq!((relay.state().breaker > 0, relay.count(State::Sent)), (opens, if opens { 0 } else { 200 }));
     }
 }
 
@@ -119,4 +120,82 @@ async fn retry_does_not_wait_for_a_backlog_of_first_attempts() {
     relay.insert("backlog", 3_000);
     sleep(30 * SECOND).await;
     assert!(relay.receiver.longest_wait("retried") < 4 * SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn outage_with_too_few_messages_to_open_the_breaker_is_reported() {
+    let relay = Relay::start(1, defaults, |_| status(503)).await;
+    relay.insert("all", 9);
+    sleep(30 * SECOND).await;
+    assert!(relay.state().breaker == 1 && relay.state().held_because.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_does_not_wait_for_retries_that_always_fail() {
+    for code in [404, 429, 500, 503] {
+        let mut failures = 0..2;
+        let relay = Relay::start(1, defaults, move |request| match &*request.tenant {
+            "broken" => status(code),
+            "twice" if failures.next().is_some() => status(code),
+            _ => OK,
+        })
+        .await;
+        relay.insert_each(["broken", "healthy"].repeat(40).into_iter().map(str::to_owned));
+        sleep(8 * SECOND).await;
+        relay.insert("twice", 1);
+        sleep(20 * SECOND).await;
+        assert!(relay.receiver.longest_wait("twice") < 5 * SECOND, "{code}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_long_run_of_the_same_rejection_is_an_outage() {
+    for (statuses, opens) in [([404, 404], true), ([404, 422], false)] {
+        let mut statuses = statuses.into_iter().cycle();
+        let relay = Relay::start(1, defaults, move |_| status(statuses.next().unwrap())).await;
+        relay.insert("all", 300);
+        sleep(20 * SECOND).await;
+        assert_eq!((relay.state().breaker > 0, relay.receiver.take_requests().len() < 150), (opens, opens));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn permanent_rejections_are_never_an_outage() {
+    let relay = Relay::start(1, defaults, |_| (OK.0, Err(Fault::refused("http_404", "gone")))).await;
+    relay.insert("all", 300);
+    sleep(2 * SECOND).await;
+    assert_eq!((relay.state().breaker, relay.count(State::Dead)), (0, 300));
+}
+
+#[tokio::test(start_paused = true)]
+async fn part_of_a_broker_that_is_down_costs_no_writes_and_holds_no_other() {
+    const HOUR: std::time::Duration = std::time::Duration::from_secs(3_600);
+    for (workers, takes) in [(1, OK.0), (3, OK.0), (1, 20 * SECOND)] {
+        let full = Fault::transient("nack", "full").with_signal(Signal::Failed);
+        let full = (takes, Err(Fault { is_outage: true, part: Some("broken".into()), ..full }));
+        let relay = Relay::start(
+            workers,
+            |east| east.breaker = Some(BreakerConfig { failures: 10, first_probe_after: HOUR, open_for: HOUR }),
+            failing_for_broken(full),
+        )
+        .await;
+        relay.insert("broken", 2_000);
+        sleep(takes + SECOND).await;
+        relay.stream("healthy", 60).await;
+        let (writes, wait) = (relay.database.lock().writes, relay.receiver.longest_wait("healthy"));
+        assert!(writes < 300 + 64 + 10 * workers && wait < SECOND, "{workers} workers: {writes} writes, {wait:?}");
+        assert!(relay.state().flow.unavailable.is_some());
+        relay.receiver.reply_always(OK);
+        assert!(relay.drain().await < takes + 15 * SECOND);
+        assert!(relay.database.lock().rows.values().all(|row| row.state == State::Sent && row.attempt <= 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn run_of_rejections_counts_in_whatever_order_they_arrive() {
+    let mut takes = (1..=50).rev().cycle();
+    let relay = Relay::start(1, defaults, move |_| (SECOND / 100 * takes.next().unwrap(), status(400).1)).await;
+    relay.insert("all", 50);
+    sleep(45 * SECOND).await;
+    assert!(relay.database.lock().rows.values().all(|row| row.attempt <= 2));
 }

@@ -23,7 +23,7 @@ async fn quiet_tenant_does_not_wait_for_an_import() {
         relay.stream("quiet", 10).await;
         let (wait, sent) = (relay.receiver.longest_wait("quiet"), relay.count(State::Sent));
         assert!(wait < SECOND * 5 / 2, "{workers} workers, {keys} keys: {wait:?}");
-        assert!(sent > 1_100, "the import uses the rest of the window: {sent}");
+        assert!(sent > 950, "the import uses the places that are not reserved: {sent}");
         assert_eq!(relay.state().flow.groups[0].name, "import");
     }
 }
@@ -66,9 +66,8 @@ async fn failures_hold_only_their_group() {
     }
 }
 
-/// Limits that are reached at the same moment look like one for all, until the messages of another tenant get through.
 #[tokio::test(start_paused = true)]
-async fn rate_limits_of_single_tenants_slow_another_only_for_seconds() {
+async fn rate_limits_of_single_tenants_slow_no_other() {
     let mut limits = [(); 5].map(|()| rate_limited(10, OK, status(429)));
     let relay = Relay::start(1, by_tenant, move |it| it.tenant.parse().map_or(OK, |at: usize| limits[at](it))).await;
     relay.insert_each((0..5_000).map(|number| (number % 5).to_string()));
@@ -79,7 +78,7 @@ async fn rate_limits_of_single_tenants_slow_another_only_for_seconds() {
         sleep(5 * SECOND).await;
     }
     let wait = relay.receiver.longest_wait("unlimited");
-    assert!(wait < 10 * SECOND, "{wait:?}");
+    assert!(wait < 2 * SECOND, "{wait:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -116,4 +115,13 @@ async fn message_without_a_group_is_delivered() {
     relay.insert("all", 100);
     relay.drain().await;
     assert_eq!(relay.count(State::Sent), 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn group_that_recovers_does_not_wait_for_those_that_are_still_down() {
+    let is_back = |request: &super::Request| request.tenant == "8" && request.at > 40 * SECOND;
+    let relay = Relay::start(1, by_tenant, move |request| if is_back(request) { OK } else { status(500) }).await;
+    relay.insert_each((0..450).map(|number| (number % 9).to_string()));
+    sleep(52 * SECOND).await;
+    assert_eq!(relay.count(State::Sent), 50);
 }

@@ -2,6 +2,7 @@
 //! topic of a message is its tenant.
 
 mod failures;
+mod generated;
 mod groups;
 mod receivers;
 mod small;
@@ -10,6 +11,7 @@ use std::{sync::Arc, time::Duration};
 
 use queuebox_core::{
     message::State,
+    ports::Destination,
     retry::RetrySchedule,
     settings::RetryAfterScope,
     template::{Template, Vocabulary},
@@ -23,7 +25,7 @@ use tokio::time::{Instant, sleep};
 
 use self::receivers::{Receiver, Reply, Request, TIMEOUT};
 use crate::{
-    database::Database,
+    database::{Database, Row},
     faults::Weather,
     limits::row,
     worker::{database, line, start_with},
@@ -50,6 +52,40 @@ fn by_tenant(destination: &mut DestinationConfig) {
     (destination.group_by, destination.retry_after_scope) = (template("{{ topic }}"), RetryAfterScope::Destination);
 }
 
+/// Starts workers with default settings, and waits until they have shared the lanes.
+async fn start_workers(
+    database: &Arc<Database>,
+    (count, delay_max_us): (usize, u64),
+    receiver: Arc<dyn Destination>,
+    change: impl Fn(&mut DestinationConfig),
+) -> Vec<Worker> {
+    let start = |number| {
+        let mut line = line(database, Weather { lists_writers: true, ..Weather::CALM });
+        line.delay_max_us = delay_max_us;
+        start_with(line, Some(receiver.clone()), |relay: &mut RelayConfig| {
+            (relay.worker_name, relay.outbox) = (format!("worker-{number}"), OutboxConfig::default());
+            let east = relay.destinations.get_mut("east").unwrap();
+            (east.max_in_flight, east.timeout) = (64, TIMEOUT);
+            (east.schedule, east.breaker) = (RetrySchedule::default(), Some(BreakerConfig::default()));
+            change(east);
+        })
+    };
+    let workers: Vec<Worker> = (0..count).map(start).collect();
+    for _ in 0..30 {
+        sleep(SECOND).await;
+        if workers.iter().all(|worker| worker.state().dispatcher.lanes as usize >= 64 / count) {
+            return workers;
+        }
+    }
+    panic!("the workers have not shared the lanes");
+}
+
+/// A message with a key of its own.
+fn message(database: &Database, tenant: String) -> Row {
+    let row = row(database, tenant, None);
+    Row { key: Some(format!("{}-order", row.sequence)), ..row }
+}
+
 struct Relay {
     database: Arc<Database>,
     receiver: Arc<Receiver>,
@@ -69,18 +105,7 @@ impl Relay {
         reply: impl FnMut(&Request) -> Reply + Send + 'static,
     ) -> Self {
         let (database, receiver) = (database(), Arc::new(Receiver::new(reply)));
-        let start = |number| {
-            start_with(line(&database, Weather::CALM), Some(receiver.clone()), |relay: &mut RelayConfig| {
-                (relay.worker_name, relay.outbox) = (format!("worker-{number}"), OutboxConfig::default());
-                let east = relay.destinations.get_mut("east").unwrap();
-                (east.max_in_flight, east.timeout) = (64, TIMEOUT);
-                (east.schedule, east.breaker) = (RetrySchedule::default(), Some(BreakerConfig::default()));
-                change(east);
-            })
-        };
-        let workers: Vec<Worker> = (0..workers).map(start).collect();
-        sleep(30 * SECOND).await;
-        assert!(workers.iter().all(|worker| worker.state().dispatcher.lanes as usize >= 64 / workers.len()));
+        let workers = start_workers(&database, (workers, 4_000), receiver.clone(), change).await;
         Self { database, receiver, workers }
     }
 
@@ -90,8 +115,7 @@ impl Relay {
     }
 
     fn insert_each(&self, tenants: impl Iterator<Item = String>) {
-        let key = || Some(format!("{}-order", self.database.draw_sequence()));
-        let rows: Vec<_> = tenants.map(|tenant| row(&self.database, tenant, key())).collect();
+        let rows: Vec<_> = tenants.map(|tenant| message(&self.database, tenant)).collect();
         self.receiver.expect(&rows);
         self.database.commit(rows);
     }

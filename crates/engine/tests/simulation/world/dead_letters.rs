@@ -29,7 +29,10 @@ pub async fn repair(world: Arc<World>) {
         if discards {
             world.deleted.lock().unwrap().extend(tables.remove(id));
         } else if let Some(row) = tables.find(id) {
-            (row.state, row.attempt, row.crashes, row.scheduled_at, row.error) = (State::Pending, 0, 0, now, None);
+            // A manual `UPDATE` may leave the time as it is. No scan for due rows shows the row then.
+            let is_manual = world.plan.weather.old_snapshot && rng.random_bool(0.3);
+            row.scheduled_at = if is_manual { row.scheduled_at } else { now };
+            (row.state, row.attempt, row.crashes, row.error) = (State::Pending, 0, 0, None);
         }
         drop(tables);
         world.trace(|| format!("dead letter {} is {}", short(id), if discards { "discarded" } else { "replayed" }));

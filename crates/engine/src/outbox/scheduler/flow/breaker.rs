@@ -1,73 +1,97 @@
-//! The circuit breaker of a group, which counts failures in a row for each [`Kind`] of message.
-//!
-//! Failures of new messages open it: all messages are held, and those that wait become the *backlog*. Failures of
-//! retries or of that backlog say nothing about new messages, so they hold only their own kind. Any success releases
-//! all kinds.
+//! A circuit breaker. Failures in a row open it, an open breaker lets only probes through, and any success closes it.
 
-use queuebox_core::message::Position;
+use std::time::Duration;
+
 use tokio::time::Instant;
 
-use super::Kind;
 use crate::config::BreakerConfig;
-
-/// Trials in a row that go to messages which have just arrived. Those may all be of the part that fails.
-const NEWEST_IN_A_ROW: u32 = 2;
 
 #[derive(Default)]
 pub struct Breaker {
-    failures: [u32; Kind::ALL.len()],
-    held: [bool; Kind::ALL.len()],
-    /// The number of the latest request that succeeded. Failures of earlier ones are not those of an outage.
-    proved_by: u64,
-    /// The destination has counted this group as failed.
-    pub was_counted: bool,
-    /// No trial starts before this time.
-    pub trial_at: Option<Instant>,
-    last_trial: Kind,
-    newest_in_a_row: u32,
-    newest_at_last_trial: Option<Position>,
+    failures: u32,
+    /// The number of the latest request that succeeded. Requests are numbered in the order in which they start.
+    latest_success: Option<u64>,
+    probes: Option<Probes>,
+}
+
+/// The schedule of an open breaker. The pause doubles with each probe, so a short fault costs only a short wait.
+struct Probes {
+    next_at: Instant,
+    pause: Duration,
+    longest_pause: Duration,
 }
 
 impl Breaker {
     pub fn is_open(&self) -> bool {
-        self.holds(Kind::New)
+        self.probes.is_some()
     }
 
-    pub fn holds(&self, kind: Kind) -> bool {
-        self.held[kind as usize]
+    pub fn failures(&self) -> u32 {
+        self.failures
     }
 
-    pub fn close(&mut self, request: u64) {
-        *self = Self { proved_by: self.proved_by.max(request), ..Self::default() };
+    /// When the next probe may start, if the breaker is open.
+    pub fn next_probe_at(&self) -> Option<Instant> {
+        self.probes.as_ref().map(|probes| probes.next_at)
     }
 
-    pub fn failed(&mut self, kind: Kind, request: u64, config: BreakerConfig, now: Instant) {
-        if request < self.proved_by || self.holds(kind) {
-            return;
+    pub fn open(&mut self, config: BreakerConfig, now: Instant) {
+        let pause = config.first_probe_after;
+        self.probes.get_or_insert(Probes { next_at: now + pause, pause, longest_pause: config.open_for });
+    }
+
+    /// `success` is the number of the request that has succeeded, if that is why the breaker closes.
+    pub fn close(&mut self, success: Option<u64>) {
+        *self = Self { latest_success: self.latest_success.max(success), ..Self::default() };
+    }
+
+    /// Counts a failure, unless a later request has succeeded and so shown that there is no outage. Returns whether
+    /// this failure has opened the breaker.
+    pub fn count_failure(&mut self, request: u64, config: BreakerConfig, now: Instant) -> bool {
+        if Some(request) <= self.latest_success || self.is_open() {
+            return false;
         }
-        self.failures[kind as usize] += 1;
-        if self.failures[kind as usize] >= config.failures {
-            self.held = Kind::ALL.map(|other| self.holds(other) || other == kind || kind == Kind::New);
-            self.trial_at = Some(now + config.open_for);
+        self.failures += 1;
+        if self.failures >= config.failures {
+            self.open(config, now);
+        }
+        self.is_open()
+    }
+
+    pub fn schedule_next_probe(&mut self, now: Instant) {
+        if let Some(probes) = &mut self.probes {
+            probes.pause = probes.pause.saturating_mul(2).min(probes.longest_pause);
+            probes.next_at = now + probes.pause;
         }
     }
 
-    /// The order in which kinds are asked for the next trial. They take turns, but a message that has arrived since
-    /// the last trial goes first, because it is the least like those that failed.
-    pub fn trial_order(&self, newest: Option<Position>) -> impl Iterator<Item = Kind> + use<> {
-        let prefers_newest = newest > self.newest_at_last_trial && self.newest_in_a_row < NEWEST_IN_A_ROW;
-        let mut kinds = Kind::ALL;
-        kinds.rotate_left(self.last_trial as usize + 1);
-        kinds.sort_by_key(|kind| (*kind == Kind::Newest) != prefers_newest);
-        kinds.into_iter()
+    /// Allows another probe, because the one that `began` then never reached the receiver.
+    pub fn repeat_probe(&mut self, began: Instant) {
+        if let Some(probes) = &mut self.probes {
+            probes.next_at = began;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seconds_of_probes(config: BreakerConfig) -> [u64; 6] {
+        let (mut breaker, start) = (Breaker::default(), Instant::now());
+        breaker.open(config, start);
+        std::array::from_fn(|_| {
+            let at = breaker.next_probe_at().unwrap();
+            breaker.schedule_next_probe(at);
+            (at - start).as_secs()
+        })
     }
 
-    pub fn trial_started(&mut self, kind: Kind, newest: Option<Position>, next_at: Instant) {
-        self.trial_at = Some(next_at);
-        if kind == Kind::Newest {
-            (self.newest_in_a_row, self.newest_at_last_trial) = (self.newest_in_a_row.saturating_add(1), newest);
-        } else {
-            (self.newest_in_a_row, self.last_trial) = (0, kind);
-        }
+    #[test]
+    fn pauses_double_from_the_first_one_up_to_open_for() {
+        let config = BreakerConfig::default();
+        assert_eq!(seconds_of_probes(config), [1, 3, 7, 15, 25, 35]);
+        let even = BreakerConfig { first_probe_after: config.open_for, ..config };
+        assert_eq!(seconds_of_probes(even), [10, 20, 30, 40, 50, 60]);
     }
 }

@@ -1,145 +1,170 @@
-//! Flow control of one destination: whether a message may start, and which one (contract 7.5 to 7.7).
+//! Flow control of one destination: whether a message may start, and which one.
 //!
 //! > A failure holds back only the messages that it says something about.
 //!
 //! ```text
-//!  destination     pause, connection, rate, window
-//!   └─ group       breaker, window, Retry-After       one for each value of `groupBy`, or one for all messages
-//!       └─ share   ready batches, one scan position   new messages, the backlog of an outage, retries
+//!  destination     pause, connection, the limits of its manifest, a scope for all groups together
+//!   └─ group       a scope: one for each value of `groupBy`, and for each part of a broker that is down
+//!       └─ line    new messages, the backlog of an outage from either end, retries
 //! ```
 //!
-//! - Shares take [`turns`] in the window of the destination.
-//! - Each share has its own [`room`] in memory. When it is full or held, it remembers a position instead of rows, and
-//!   scans go on to find the rows of other shares.
-//! - [`feedback`] turns each result into a [`signal`] for the [`breaker`], the [`window`] and the [`pacer`] of its
-//!   [`group`]. The destination as a whole is held or slowed only if groups that were healthy fail too.
-//! - While a breaker holds messages, [`trials`] let one through from time to time.
+//! Each [`scope`] has a [`breaker`] for outages and a [`limiter`] for overload, and [`results`] decides which scopes learn
+//! from a response. The lines of all [groups](group) take [`turns`], and each has its own [`room`] in memory.
 //!
-//! All of this only chooses among the fronts of queues, so it cannot change the order of a key.
+//! Flow control only chooses among the fronts of key queues, so it cannot change the order of a key. The generated
+//! receivers in `tests/simulation/flow/generated` judge its rules. Run them before you add one.
 
 mod breaker;
-mod connection;
-mod feedback;
 mod group;
-mod pacer;
+mod limiter;
 mod report;
+mod results;
 mod room;
-mod signal;
-mod trials;
+mod scope;
 mod turns;
 mod unavailable;
-mod window;
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::collections::VecDeque;
 
-use queuebox_core::{Fault, ports::pauses::Pause, rate::TokenBucket, redact::redact};
-use rand::Rng;
+use queuebox_core::{ports::pauses::Pause, rate::TokenBucket};
 use tokio::time::Instant;
 
 use self::{
-    connection::Connection,
-    group::{Group, Share},
-    window::Window,
+    breaker::Breaker,
+    group::{Group, Line},
+    scope::Scope,
 };
 pub use self::{
-    group::Kind,
-    report::{FlowState, GroupState},
+    group::{GroupName, Kind},
+    report::{DestinationState, FlowState, GroupState, SharedLimit, Slowdown},
     room::Room,
     turns::Ticket,
-    window::Slowdown,
 };
 use super::Map;
 use crate::config::DestinationConfig;
 
 /// The group with the empty name. It has the messages whose group cannot be computed, and all without `groupBy`.
-pub const DEFAULT_GROUP: usize = 0;
+const DEFAULT_GROUP: usize = 0;
 
-/// Names a share for as long as its group has something in memory.
+/// Names a line for as long as its group has something in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ShareId {
-    pub group: usize,
+pub struct LineId {
+    group: usize,
     pub kind: Kind,
 }
 
-impl ShareId {
-    /// All messages of a destination that has no groups and no failures.
-    pub const MAIN: Self = Self { group: DEFAULT_GROUP, kind: Kind::New };
+impl LineId {
+    /// The line of all messages of a destination that has no groups and no failures.
+    const MAIN: Self = Self { group: DEFAULT_GROUP, kind: Kind::New };
 }
 
 pub struct Flow {
     config: DestinationConfig,
+    /// This worker's share of `maxInFlight` and of `requestsPerSecond`.
+    ceiling: usize,
+    rate: Option<TokenBucket>,
     /// The pause by a user.
-    pub pause: Option<Pause>,
-    connection: Connection,
-    pub unavailable: unavailable::Unavailable,
-    pub rate: Option<TokenBucket>,
-    window: Window,
+    pause: Option<Pause>,
+    /// It is open while the destination cannot be reached. Its probes are connections, not messages.
+    connection: Breaker,
+    is_connecting: bool,
+    /// All groups together. Without `groupBy` it only counts requests, and the default group does the rest.
+    scope: Scope,
+    /// The group that gets the next probe of that scope.
+    group_to_probe: Option<usize>,
     groups: Vec<Group>,
     /// The indexes of the groups that are in use, and the other ones.
-    by_name: Map<Arc<str>, usize>,
+    by_name: Map<GroupName, usize>,
     unused: Vec<usize>,
-    /// Shares with ready batches, in the order of their turns.
-    turns: VecDeque<ShareId>,
-    /// When the pace of a group lets one of them start.
+    /// How many of the groups are parts of a broker.
+    parts: usize,
+    /// How many groups had failed their last attempt before the last scan.
+    failing_groups: u32,
+    /// Lines with ready batches, in the order of their turns.
+    turns: VecDeque<LineId>,
+    /// When the pace of a group lets one of those lines start.
     paced_until: Option<Instant>,
     usage: room::Usage,
-    /// The number of the latest request that showed that the receiver works.
-    proved_by: u64,
-    outage: trials::Outage,
-    trial: trials::Trial,
-    /// The group that last failed after a success.
-    last_failed_group: Option<Arc<str>>,
-    /// Attempts that failed since the last success, and since when.
-    pub failing: Option<(u32, Instant)>,
-    /// Why the last publish or probe failed, and when.
-    pub last_failure: Option<(String, Instant)>,
-    /// What may be said of it without a login.
-    public_failure: String,
-    pub responded_at: Option<Instant>,
+    run: results::FailureRun,
+    history: report::History,
 }
 
 impl Flow {
     pub fn new(config: DestinationConfig, now: Instant) -> Self {
         Self {
-            pause: None,
-            connection: Connection::default(),
-            unavailable: Default::default(),
+            ceiling: 1,
             rate: config.rate.map(|it| TokenBucket::new(it.per_second.max(1).into(), it.burst.into(), now.into())),
-            window: Window::default(),
+            pause: None,
+            connection: Breaker::default(),
+            is_connecting: false,
+            scope: Scope::default(),
+            group_to_probe: None,
             groups: vec![Group::default()],
-            by_name: [(Arc::default(), DEFAULT_GROUP)].into_iter().collect(),
+            by_name: [(GroupName::default(), DEFAULT_GROUP)].into_iter().collect(),
             unused: Vec::new(),
+            parts: 0,
+            failing_groups: 0,
             turns: VecDeque::new(),
             paced_until: None,
             usage: Default::default(),
-            proved_by: 0,
-            outage: Default::default(),
-            trial: Default::default(),
-            last_failed_group: None,
-            failing: None,
-            last_failure: None,
-            public_failure: String::new(),
-            responded_at: None,
+            run: Default::default(),
+            history: Default::default(),
             config,
         }
     }
 
     /// Forgets all messages, and keeps what is known about the receiver.
     pub fn clear(&mut self) {
-        (self.turns, self.usage, self.trial) = Default::default();
-        self.window.clear();
+        (self.turns, self.usage) = Default::default();
+        self.scope.limiter.cancel_requests();
         for group in &mut self.groups {
-            (group.shares, group.newest) = Default::default();
-            group.window.clear();
+            (group.lines, group.newest) = Default::default();
+            group.scope.limiter.cancel_requests();
         }
     }
 
-    pub fn has_groups(&self) -> bool {
+    /// Gives this worker the share of the destination's limits that it has of the lanes.
+    pub fn set_share(&mut self, own_lanes: u32, all_lanes: u8, now: Instant) {
+        self.ceiling = (self.config.max_in_flight as usize * own_lanes as usize / usize::from(all_lanes)).max(1);
+        if let Some(rate) = &mut self.rate {
+            rate.set_share(f64::from(own_lanes.max(1)) / f64::from(all_lanes), now.into());
+        }
+    }
+
+    /// Returns whether the destination was paused by a user before.
+    pub fn set_pause(&mut self, pause: Option<Pause>) -> bool {
+        std::mem::replace(&mut self.pause, pause).is_some()
+    }
+
+    pub fn config(&self) -> &DestinationConfig {
+        &self.config
+    }
+
+    pub fn ceiling(&self) -> usize {
+        self.ceiling
+    }
+
+    pub fn in_flight(&self) -> usize {
+        self.scope.limiter.in_flight()
+    }
+
+    fn has_group_by(&self) -> bool {
         self.config.group_by.is_some()
     }
 
+    /// Whether a message must be read to learn its group.
+    pub fn has_groups(&self) -> bool {
+        self.has_group_by() || self.parts > 0
+    }
+
+    /// The group of a message whose part of the broker is down. `part` is only called while there is such a part.
+    pub fn part_that_is_down(&self, part: impl FnOnce() -> Option<String>) -> Option<GroupName> {
+        let name = GroupName::Part((self.parts > 0).then(part)??.into());
+        self.groups[*self.by_name.get(&name)?].scope.breaker.is_open().then_some(name)
+    }
+
     /// The index of a group, which gets its state if it has none.
-    pub fn group(&mut self, name: &str) -> usize {
+    fn group(&mut self, name: &GroupName) -> usize {
         if let Some(index) = self.by_name.get(name) {
             return *index;
         }
@@ -147,76 +172,49 @@ impl Flow {
             self.groups.push(Group::default());
             self.groups.len() - 1
         });
-        self.groups[index].name = name.into();
-        self.by_name.insert(self.groups[index].name.clone(), index);
+        self.groups[index].name = name.clone();
+        self.parts += usize::from(self.groups[index].is_part());
+        self.by_name.insert(name.clone(), index);
         index
     }
 
-    pub fn group_name(&self, group: usize) -> Arc<str> {
-        self.groups[group].name.clone()
+    pub fn group_name(&self, id: LineId) -> GroupName {
+        self.groups[id.group].name.clone()
     }
 
     fn used_groups(&self) -> impl Iterator<Item = (usize, &Group)> {
         self.by_name.values().map(|index| (*index, &self.groups[*index]))
     }
 
-    fn shares(&self) -> impl Iterator<Item = ShareId> {
-        self.by_name.values().flat_map(|group| Kind::ALL.map(|kind| ShareId { group: *group, kind }))
+    fn lines(&self) -> impl Iterator<Item = LineId> {
+        self.by_name.values().flat_map(|group| Kind::ALL.map(|kind| LineId { group: *group, kind }))
     }
 
-    pub fn share(&self, id: ShareId) -> &Share {
-        self.groups[id.group].share(id.kind)
+    fn line(&self, id: LineId) -> &Line {
+        self.groups[id.group].line(id.kind)
     }
 
-    pub fn share_mut(&mut self, id: ShareId) -> &mut Share {
-        &mut self.groups[id.group].shares[id.kind as usize]
+    fn line_mut(&mut self, id: LineId) -> &mut Line {
+        &mut self.groups[id.group].lines[id.kind as usize]
     }
 
-    fn doubts(&self, id: ShareId) -> bool {
-        self.groups[id.group].doubts(id.kind, self.has_groups())
-    }
-
-    /// No message of this share may start or stay in memory.
-    fn holds(&self, id: ShareId, now: Instant) -> bool {
-        self.groups[id.group].is_throttled(now) || (self.breaker_holds(id) && !self.is_trial(id))
-    }
-
-    pub fn is_paused(&self) -> bool {
+    fn is_paused(&self) -> bool {
         self.config.paused || self.pause.is_some()
     }
 
     /// The end of the pause that the receiver asked for, while it holds the whole destination.
     pub fn throttled_until(&self, now: Instant) -> Option<Instant> {
-        self.groups[DEFAULT_GROUP].throttled_until.filter(|until| now < *until && !self.has_groups())
+        self.groups[DEFAULT_GROUP].throttled_until.filter(|until| now < *until && !self.has_group_by())
     }
 
-    /// May the worker look for messages of this destination? An open breaker needs that to choose its trials.
-    pub fn is_open(&self, now: Instant) -> bool {
-        !self.is_paused() && self.connection.is_up() && self.throttled_until(now).is_none()
+    /// Whether the worker looks for messages of this destination. It does so under an open breaker too, to find probes.
+    pub fn takes_messages(&self, now: Instant) -> bool {
+        !self.is_paused() && !self.connection.is_open() && self.throttled_until(now).is_none()
     }
 
-    /// After what time to probe the connection, if a probe is needed. Answer with [`probed`](Self::probed).
-    pub fn next_probe(&mut self, rng: &mut impl Rng) -> Option<Duration> {
-        if self.is_paused() { None } else { self.connection.next_probe(rng) }
-    }
-
-    pub fn probed(&mut self, result: Result<(), Fault>, now: Instant) {
-        let was_up = self.connection.is_up();
-        self.connection.probed(result.is_ok());
-        match result {
-            _ if was_up => {}
-            Ok(()) => {
-                self.unavailable.reconnected(now);
-                // The failures before were those of the lost connection.
-                self.outage = Default::default();
-                self.groups.iter_mut().for_each(|group| group.breaker.close(0));
-            }
-            Err(fault) => self.note_failure(&fault, now),
-        }
-    }
-
-    fn note_failure(&mut self, fault: &Fault, now: Instant) {
-        self.last_failure = Some((redact(&fault.detail), now));
-        self.public_failure = fault.public_detail();
+    /// Returns whether the connection is to be probed now. [`connected`](Self::connected) takes the result.
+    pub fn begin_connecting(&mut self, now: Instant) -> bool {
+        let is_due = !self.is_paused() && self.connection.next_probe_at().is_some_and(|at| at <= now);
+        is_due && !std::mem::replace(&mut self.is_connecting, true)
     }
 }

@@ -1,13 +1,16 @@
-//! What users and metrics see of flow control.
+//! What users and metrics see of flow control. None of it decides which message starts.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, time::Duration};
 
-use queuebox_core::Fault;
+use queuebox_core::{Class, Fault, Uuid, ports::pauses::Pause, redact::redact};
+use rand::Rng;
 use tokio::time::Instant;
 
-use super::{DEFAULT_GROUP, Flow, Kind, Slowdown, group::Group};
+use super::{DEFAULT_GROUP, Flow, GroupName, Kind, group::Group, scope::Scope, unavailable::Unavailable};
 
-/// So many of the groups that fail most are named, and as many of those that have waited longest.
+/// How long a limit counts after it kept a message waiting. It is free for moments, such as between two reads.
+const LIMITED_FOR: Duration = Duration::from_secs(5);
+/// This many of the groups that fail most are named, and as many of those that have waited longest.
 const NAMED_GROUPS: usize = 10;
 
 /// How much a destination gets from one worker.
@@ -52,66 +55,280 @@ pub struct GroupState {
     pub waiting_since: Option<Instant>,
 }
 
+/// State of a destination as seen by one worker.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DestinationState {
+    /// Name.
+    pub name: String,
+    /// Messages in memory that wait for a publish.
+    pub queued: usize,
+    /// Publishes under way.
+    pub in_flight: u32,
+    /// Circuit breaker: 0 = closed, 1 = half open, 2 = open.
+    pub breaker: i64,
+    /// Why its messages are held, if they are.
+    pub held_because: Option<String>,
+    /// The end of the pause that the receiver asked for, unless the connection or the breaker holds messages too.
+    pub throttled_until: Option<Instant>,
+    /// By its manifest or by users.
+    pub is_paused: bool,
+    /// The pause by users, if there is one.
+    pub pause: Option<Pause>,
+    /// Publishes that failed since the last success, and since when.
+    pub failing: Option<(u32, Instant)>,
+    /// Why the last of them failed, and when.
+    pub last_failure: Option<(String, Instant)>,
+    /// When the last of its messages that wait for a retry comes due.
+    pub retries_until: Option<Instant>,
+    /// Publishes are under way, and none has ended since then.
+    pub silent_since: Option<Instant>,
+    /// The limit that its messages wait for. They are not startable then.
+    pub limited_by: Option<SharedLimit>,
+    /// Its window and its groups.
+    pub flow: FlowState,
+}
+
+/// A limit of a destination that holds for all workers together, so that more workers send no more.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SharedLimit {
+    /// Requests at a time.
+    MaxInFlight,
+    /// Requests per second.
+    Rate,
+    /// What the receiver can take.
+    Receiver,
+}
+
+impl SharedLimit {
+    /// Its field in the manifest of a Destination.
+    pub fn field(self) -> &'static str {
+        match self {
+            Self::MaxInFlight => "limits.maxInFlight",
+            Self::Rate => "limits.requestsPerSecond",
+            Self::Receiver => "limits.adaptive",
+        }
+    }
+}
+
+/// Why a receiver gets less than its limits allow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Slowdown {
+    /// It responds with 429.
+    RateLimited,
+    /// It responds with 503.
+    Unavailable,
+    /// Requests time out.
+    TimedOut,
+    /// Never reported, because only failures slow a receiver down. Its metric stays, for queries that name it.
+    SlowResponses,
+}
+
+impl Slowdown {
+    /// All reasons.
+    pub const ALL: [Self; 4] = [Self::RateLimited, Self::Unavailable, Self::TimedOut, Self::SlowResponses];
+
+    /// Its name in metrics and in the status.
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::RateLimited => "http_429",
+            Self::Unavailable => "http_503",
+            Self::TimedOut => "timeout",
+            Self::SlowResponses => "slow_responses",
+        }
+    }
+
+    /// The reason in words.
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::RateLimited => "the receiver responded with 429",
+            Self::Unavailable => "the receiver responded with 503",
+            Self::TimedOut => "requests timed out",
+            Self::SlowResponses => "response times approach the time-out",
+        }
+    }
+}
+
+/// The latest results of a destination.
+#[derive(Default)]
+pub struct History {
+    /// Attempts that failed since the last success, and since when.
+    failing: Option<(u32, Instant)>,
+    /// Those of them that were the fault of the receiver.
+    receiver_failures: u32,
+    /// Why the last publish or probe failed, and when.
+    pub last_failure: Option<(String, Instant)>,
+    /// What may be said of it without a login.
+    public_failure: String,
+    responded_at: Option<Instant>,
+    /// When the last retry that this worker has scheduled comes due.
+    retries_until: Option<Instant>,
+    /// The limit that last kept a ready message from starting, and when.
+    limited: Option<(SharedLimit, Instant)>,
+    unavailable: Unavailable,
+}
+
+impl History {
+    pub fn record(&mut self, message: Uuid, fault: Option<&Fault>, timeout: Duration, now: Instant) {
+        self.responded_at = Some(now);
+        self.unavailable.record(message, fault, timeout, now);
+        let Some(fault) = fault else {
+            (self.failing, self.last_failure, self.receiver_failures) = (None, None, 0);
+            return;
+        };
+        self.note(fault, now);
+        if fault.class != Class::NotConnected {
+            let (failures, since) = self.failing.unwrap_or((0, now));
+            self.failing = Some((failures.saturating_add(1), since));
+            let counts = fault.trips_breaker() && !fault.is_outage;
+            self.receiver_failures = if counts { self.receiver_failures.saturating_add(1) } else { 0 };
+        }
+    }
+
+    pub fn record_connection(&mut self, fault: Option<&Fault>, now: Instant) {
+        self.receiver_failures = 0;
+        match fault {
+            Some(fault) => self.note(fault, now),
+            None => self.unavailable.reconnected(now),
+        }
+    }
+
+    fn note(&mut self, fault: &Fault, now: Instant) {
+        self.last_failure = Some((redact(&fault.detail), now));
+        self.public_failure = fault.public_detail();
+    }
+}
+
 fn is_held(group: &Group, now: Instant) -> bool {
-    group.is_throttled(now) || Kind::ALL.iter().any(|kind| group.breaker.holds(*kind) && group.has_messages(*kind))
+    group.is_throttled(now) || Kind::ALL.iter().any(|kind| group.holds(*kind, now) && group.has_messages(*kind))
 }
 
 impl Flow {
-    fn breaker_holds_all(&self) -> bool {
-        if self.has_groups() { self.outage.holds_all } else { self.groups[DEFAULT_GROUP].breaker.is_open() }
+    /// The scope that stands for the whole destination.
+    pub(super) fn main_scope(&self) -> &Scope {
+        if self.has_group_by() { &self.scope } else { &self.groups[DEFAULT_GROUP].scope }
     }
 
-    /// A destination with few keys or groups never has enough new failures to hold all messages. Users are told of its
-    /// outage once a trial has failed as well.
+    /// A destination with few keys or groups never has enough new failures to open its breaker. Users still see it as
+    /// half open once all of its attempts have failed for `openFor`.
     fn is_broken(&self) -> bool {
-        self.breaker_holds_all()
-            || (self.outage.has_failed_trial && (!self.has_groups() || self.outage.failed_groups > 1))
+        let History { failing, last_failure, receiver_failures, .. } = &self.history;
+        let lasted = failing.zip(last_failure.as_ref()).map(|((_, since), (_, last))| *last - since);
+        let always_fails =
+            self.config.breaker.is_some_and(|it| *receiver_failures > it.failures && lasted >= Some(it.open_for));
+        self.main_scope().breaker.is_open()
+            || (always_fails && (!self.has_group_by() || self.scope.breaker.failures() > 1))
     }
 
-    /// Connected, and the breaker is closed.
+    /// Whether it is connected, and its breaker is closed.
     pub fn is_up(&self) -> bool {
-        self.connection.is_up() && !self.is_broken()
+        !self.connection.is_open() && !self.is_broken()
+    }
+
+    pub fn last_failure(&self) -> Option<String> {
+        self.history.last_failure.clone().map(|(why, _)| why)
+    }
+
+    pub fn responded_at(&self) -> Option<Instant> {
+        self.history.responded_at
+    }
+
+    /// Draws the time until the next attempt of a message, and remembers it for the status.
+    pub fn retry_delay(&mut self, attempt: i32, fault: &Fault, rng: &mut impl Rng, now: Instant) -> Duration {
+        if fault.is_outage {
+            return self.history.unavailable.delay(rng, now);
+        }
+        let delay = self.config.schedule.delay(attempt, fault.retry_after, rng);
+        self.history.retries_until = self.history.retries_until.max(now.checked_add(delay));
+        delay
+    }
+
+    /// Records which shared limit keeps the next message waiting, after everything that may start has started.
+    pub fn note_limit(&mut self, now: Instant) {
+        let limit = if self.turns.is_empty() {
+            return;
+        } else if self.rate.as_ref().is_some_and(|rate| rate.wait(now.into()).is_some()) {
+            SharedLimit::Rate
+        } else if self.in_flight() >= self.common_places() {
+            SharedLimit::MaxInFlight
+        } else if self.holds_ready_messages(now) {
+            SharedLimit::Receiver
+        } else {
+            return;
+        };
+        self.history.limited = Some((limit, now));
     }
 
     /// 0 = closed, 1 = half open, 2 = open.
-    pub fn breaker_gauge(&self, now: Instant) -> i64 {
-        if !self.connection.is_up() || !self.is_broken() {
+    fn breaker_gauge(&self, now: Instant) -> i64 {
+        if self.connection.is_open() || !self.is_broken() {
             return 0;
         }
-        let trial_at = self.outage.trial_at.max(self.groups[DEFAULT_GROUP].breaker.trial_at);
-        1 + i64::from(self.breaker_holds_all() && self.trial.in_flight == 0 && Some(now) < trial_at)
+        1 + i64::from(self.in_flight() == 0 && Some(now) < self.main_scope().breaker.next_probe_at())
     }
 
     /// Why messages are held, for users.
-    pub fn held_because(&self, now: Instant) -> Option<String> {
+    fn held_because(&self, now: Instant) -> Option<String> {
         Some(match &self.pause {
             _ if self.config.paused => "paused by its manifest".to_owned(),
             Some(pause) => format!("paused by {}", pause.changed_by),
-            None if !self.connection.is_up() => format!("not connected: {}", self.public_failure),
-            None if self.is_broken() => format!("circuit breaker open after {} failures in a row", self.failing?.0),
+            None if self.connection.is_open() => format!("not connected: {}", self.history.public_failure),
+            None if self.is_broken() => {
+                format!("circuit breaker open after {} failures in a row", self.history.failing?.0)
+            }
             None => self.throttled_until(now).map(|_| "its receiver has asked for a pause".to_owned())?,
         })
     }
 
-    pub fn state(&self, ceiling: usize, now: Instant) -> FlowState {
-        let (window, pace, slowdown) = (self.window.size(ceiling), self.window.pacer.rate(), self.window.slowdown());
-        let unavailable = self.unavailable.fault(now).cloned();
-        let public_failure = self.public_failure.clone();
-        let state = FlowState { window, ceiling, pace, slowdown, unavailable, public_failure, ..FlowState::default() };
-        if !self.has_groups() {
+    /// The state without the messages in memory. `is_busy` says that the worker is short of processor time. It then
+    /// fills `maxInFlight` with its own delays, and more workers do help.
+    pub fn status(&self, name: &str, is_busy: bool, now: Instant) -> DestinationState {
+        let (history, held_because) = (&self.history, self.held_because(now));
+        let recent_limit = history.limited.filter(|(_, at)| now < *at + LIMITED_FOR && held_because.is_none());
+        DestinationState {
+            name: name.to_owned(),
+            queued: 0,
+            in_flight: 0,
+            breaker: self.breaker_gauge(now),
+            held_because,
+            throttled_until: self.throttled_until(now).filter(|_| self.is_up()),
+            is_paused: self.is_paused(),
+            pause: self.pause.clone(),
+            failing: history.failing,
+            last_failure: history.last_failure.clone(),
+            retries_until: history.retries_until,
+            silent_since: None,
+            limited_by: recent_limit.map(|(limit, _)| limit).filter(|it| *it != SharedLimit::MaxInFlight || !is_busy),
+            flow: self.state(now),
+        }
+    }
+
+    fn state(&self, now: Instant) -> FlowState {
+        let limiter = &self.main_scope().limiter;
+        let state = FlowState {
+            window: limiter.window().min(self.ceiling),
+            ceiling: self.ceiling,
+            pace: limiter.rate(),
+            slowdown: limiter.slowdown(),
+            unavailable: self.history.unavailable.fault(now).cloned(),
+            public_failure: self.history.public_failure.clone(),
+            ..FlowState::default()
+        };
+        if !self.has_group_by() {
             return state;
         }
-        let groups = || self.used_groups().map(|(_, group)| group);
+        let groups = || self.used_groups().map(|(_, group)| group).filter(|group| !group.is_part());
         let notable = groups().filter(|group| group.failures > 0 || group.waiting_since.is_some());
         let (mut failing, mut waiting): (Vec<_>, Vec<_>) = notable.partition(|group| group.failures > 0);
         failing.sort_unstable_by_key(|group| Reverse((is_held(group, now), group.failures)));
         waiting.sort_unstable_by_key(|group| group.waiting_since);
         let named = [failing, waiting].into_iter().flat_map(|groups| groups.into_iter().take(NAMED_GROUPS));
         let named = named.map(|group| GroupState {
-            name: group.name.to_string(),
+            name: match &group.name {
+                GroupName::Value(name) | GroupName::Part(name) => name.to_string(),
+            },
             is_held: is_held(group, now),
-            slowdown: group.window.slowdown(),
-            in_flight: group.window.in_flight,
+            slowdown: group.scope.limiter.slowdown(),
+            in_flight: group.scope.limiter.in_flight(),
             failures: group.failures,
             last_error: if group.failures > 0 { group.last_failure.clone().map(|(why, _)| why) } else { None },
             waiting_since: group.waiting_since,

@@ -1,21 +1,20 @@
-//! How much of each share is in memory, and where the rest is in the table.
+//! How much of each line is in memory, and where the rest is in the table.
+//!
+//! A line that is full or held remembers one position instead of its rows. Scans then go on to find the rows of other
+//! lines, and a waiting row costs neither memory nor a write.
 
 use queuebox_core::{Lane, message::Position};
 use tokio::time::Instant;
 
-use super::{
-    super::{
-        QueueId,
-        scans::{before, earliest},
-    },
-    DEFAULT_GROUP, Flow, Kind, ShareId,
+use super::{DEFAULT_GROUP, Flow, GroupName, Kind, LineId, turns::Access};
+use crate::outbox::scheduler::{
+    message::QueueId,
+    position::{before, earliest},
 };
 
-/// Batches from which a trial is chosen, and those that are read from the end of a backlog at a time.
-const FEW_BATCHES: usize = 8;
-/// Batches of a share whose messages are likely to fail. They are read in vain each time that it is held.
-const DOUBTFUL_BATCHES: usize = 64;
-/// Rows that are remembered as the newest, of all groups together. Each group may have [`FEW_BATCHES`].
+/// This many messages stand for their line. A probe is chosen among them, and if they all fail, the rest is left alone.
+const SAMPLE: usize = 8;
+/// All groups together remember this many of their newest rows: about what a busy second of an outage brings.
 const NEWEST_ROWS: usize = 1024;
 
 /// What a destination needs in memory to never wait for the database.
@@ -25,140 +24,183 @@ pub struct Room {
     pub bytes: u64,
 }
 
-/// Sums over all shares.
+/// Sums over all lines.
 #[derive(Default)]
 pub struct Usage {
     batches: usize,
     bytes: u64,
-    /// Shares that have batches.
-    shares: usize,
+    /// Lines that have batches.
+    lines: usize,
     has_skipped_rows: bool,
-    /// Rows were skipped of a share that is not held.
+    /// Rows were skipped of a line that is not held.
     is_behind: bool,
     has_too_many_groups: bool,
     last_scanned: (usize, usize),
 }
 
 impl Flow {
-    pub fn share_of(&self, group: usize, is_retry: bool, position: Position) -> ShareId {
-        ShareId { group, kind: self.groups[group].kind_of(is_retry, position) }
+    /// The line of the message at `position`. `before` is the line that its batch is in.
+    pub fn line_of(
+        &mut self,
+        group: Option<&GroupName>,
+        is_retry: bool,
+        position: Position,
+        before: Option<LineId>,
+    ) -> LineId {
+        let group = group.map_or(DEFAULT_GROUP, |name| self.group(name));
+        let (kind, newest) = (self.kind_of(group, is_retry, position), LineId { group, kind: Kind::Newest });
+        if kind == Kind::Backlog && before == Some(newest) { newest } else { LineId { group, kind } }
     }
 
-    pub fn add_batch(&mut self, id: ShareId, bytes: u64) {
-        let (share, usage) = (&mut self.groups[id.group].shares[id.kind as usize], &mut self.usage);
-        usage.shares += usize::from(share.batches == 0);
-        (share.batches, share.bytes) = (share.batches + 1, share.bytes + bytes);
+    fn kind_of(&self, group: usize, is_retry: bool, position: Position) -> Kind {
+        let group = &self.groups[group];
+        let is_held = self.scope.breaker.is_open() || (group.scope.breaker.is_open() && !group.is_part());
+        if is_retry {
+            Kind::Retry
+        } else if is_held || Some(position) <= group.backlog_end {
+            Kind::Backlog
+        } else {
+            Kind::New
+        }
+    }
+
+    pub fn add_batch(&mut self, id: LineId, bytes: u64) {
+        let (line, usage) = (&mut self.groups[id.group].lines[id.kind as usize], &mut self.usage);
+        usage.lines += usize::from(line.batches == 0);
+        (line.batches, line.bytes) = (line.batches + 1, line.bytes + bytes);
         (usage.batches, usage.bytes) = (usage.batches + 1, usage.bytes + bytes);
     }
 
-    pub fn remove_batch(&mut self, id: ShareId, bytes: u64) {
-        let (share, usage) = (&mut self.groups[id.group].shares[id.kind as usize], &mut self.usage);
-        (share.batches, share.bytes) = (share.batches - 1, share.bytes - bytes);
+    pub fn remove_batch(&mut self, id: LineId, bytes: u64) {
+        let (line, usage) = (&mut self.groups[id.group].lines[id.kind as usize], &mut self.usage);
+        (line.batches, line.bytes) = (line.batches - 1, line.bytes - bytes);
         (usage.batches, usage.bytes) = (usage.batches - 1, usage.bytes - bytes);
-        usage.shares -= usize::from(share.batches == 0);
+        usage.lines -= usize::from(line.batches == 0);
     }
 
-    /// Without groups, nothing behind the new messages is worth looking for. They use the room and the scan position
-    /// of the destination.
-    pub fn is_main(&self, id: ShareId) -> bool {
-        id == ShareId::MAIN && !self.has_groups()
+    /// Without groups, nothing after the new messages is worth looking for. Their line then uses the room and the scan
+    /// position of the destination.
+    fn is_main(&self, id: LineId) -> bool {
+        id == LineId::MAIN && !self.has_groups()
     }
 
-    /// What a share may have in memory. A group has an equal part of the room, or what the others leave of it.
-    pub fn room_of(&self, id: ShareId, room: Room, now: Instant) -> Room {
-        let (share, usage) = (self.share(id), &self.usage);
-        let most = match id.kind {
-            _ if self.holds(id, now) => 0,
-            _ if self.is_main(id) => return Room { bytes: u64::MAX, ..room },
-            _ if self.is_trial(id) => return Room { batches: share.in_flight + FEW_BATCHES, ..room },
-            Kind::Newest => FEW_BATCHES,
-            _ if self.doubts(id) => DOUBTFUL_BATCHES,
-            _ => usize::MAX,
+    pub fn batches_of_main_line(&self) -> usize {
+        self.line(LineId::MAIN).batches
+    }
+
+    /// What a line may have in memory. With groups, it has an equal share of the room, or what the others leave of it.
+    fn room_of(&self, id: LineId, room: Room, now: Instant) -> Room {
+        let (line, usage) = (self.line(id), &self.usage);
+        let most = match self.access(id, now) {
+            Access::Held => 0,
+            Access::Probe => return Room { batches: line.in_flight + SAMPLE, ..room },
+            Access::Free if self.is_main(id) => return Room { bytes: u64::MAX, ..room },
+            Access::Free if id.kind == Kind::Newest => SAMPLE,
+            // These batches are read in vain each time that the line is held.
+            Access::Free if self.is_suspect(id) => self.ceiling.max(SAMPLE),
+            Access::Free => usize::MAX,
         };
         if !self.has_groups() {
             return Room { batches: room.batches.min(most), bytes: room.bytes.div_ceil(4) };
         }
         // The other half of the bytes is for reading rows to learn their groups.
-        let (shares, bytes) = (usage.shares + usize::from(share.batches == 0), room.bytes.div_ceil(2));
-        let left = room.batches.saturating_sub(usage.batches - share.batches);
+        let (lines, bytes) = (usage.lines + usize::from(line.batches == 0), room.bytes.div_ceil(2));
+        let left = room.batches.saturating_sub(usage.batches - line.batches);
         Room {
-            batches: room.batches.div_ceil(shares).max(left).min(most),
-            bytes: bytes.div_ceil(shares as u64).max(bytes.saturating_sub(usage.bytes - share.bytes)),
+            batches: room.batches.div_ceil(lines).max(left).min(most),
+            bytes: bytes.div_ceil(lines as u64).max(bytes.saturating_sub(usage.bytes - line.bytes)),
         }
     }
 
-    pub fn has_room(&self, id: ShareId, room: Room, now: Instant) -> bool {
-        let (share, room) = (self.share(id), self.room_of(id, room, now));
-        share.batches < room.batches && share.bytes < room.bytes
+    pub fn has_room(&self, id: LineId, room: Room, now: Instant) -> bool {
+        let (line, room) = (self.line(id), self.room_of(id, room, now));
+        line.batches < room.batches && line.bytes < room.bytes
     }
 
-    /// Whether a ready batch of this share is to leave memory. Groups that came first give way only when the
+    pub fn free_bytes(&self, id: LineId, room: Room, now: Instant) -> u64 {
+        self.room_of(id, room, now).bytes.saturating_sub(self.line(id).bytes)
+    }
+
+    /// Whether a line keeps a batch that was just read and added to it. The main line keeps those that it `has_asked` for.
+    pub fn keeps_batch(&self, id: LineId, has_asked: bool, room: Room, now: Instant) -> bool {
+        let (line, room) = (self.line(id), self.room_of(id, room, now));
+        line.bytes < room.bytes && (line.batches <= room.batches || (has_asked && self.is_main(id) && room.batches > 0))
+    }
+
+    /// Whether a ready batch of this line is to leave memory. Groups that came first give way only when the
     /// destination has much more than its room.
-    pub fn must_give_way(&self, id: ShareId, room: Room, now: Instant) -> bool {
-        let (share, own) = (self.share(id), self.room_of(id, room, now));
-        let has_too_much = (self.usage.batches * 2 > room.batches * 3 && share.batches > own.batches)
-            || (self.usage.bytes > room.bytes / 4 * 3 && share.bytes > own.bytes);
-        own.batches == 0 || (self.has_groups() && has_too_much && share.ready_batches() > 1)
+    pub fn must_give_way(&self, id: LineId, room: Room, now: Instant) -> bool {
+        let (line, own) = (self.line(id), self.room_of(id, room, now));
+        let has_too_much = (self.usage.batches * 2 > room.batches * 3 && line.batches > own.batches)
+            || (self.usage.bytes > room.bytes / 4 * 3 && line.bytes > own.bytes);
+        own.batches == 0 || (self.has_groups() && has_too_much && line.ready_batches() > 1)
     }
 
-    /// Takes all shares out of the line. Answer for each with [`end_turn`](Self::end_turn).
-    pub fn take_turns(&mut self) -> impl Iterator<Item = ShareId> + use<> {
-        std::mem::take(&mut self.turns).into_iter()
-    }
-
-    /// A row stays in the table for now.
-    pub fn skip(&mut self, id: ShareId, position: Position, queue: QueueId, lane: Lane, now: Instant) {
-        self.usage.has_skipped_rows = true;
-        self.usage.is_behind |= !self.holds(id, now);
-        self.share_mut(id).skip_from(Some(before(position)));
-        if id.kind == Kind::Retry {
-            return;
+    /// Notes that a row stays in the table for now. Returns false for the main line, whose destination must do that.
+    pub fn skip(&mut self, id: LineId, position: Position, queue: QueueId, lane: Lane, now: Instant) -> bool {
+        // A breaker may have opened since the row got its line.
+        let id = LineId { kind: self.kind_of(id.group, id.kind == Kind::Retry, position), ..id };
+        if self.is_main(id) {
+            return false;
         }
-        let (most, group) = ((NEWEST_ROWS / self.by_name.len()).max(FEW_BATCHES), &mut self.groups[id.group]);
-        if group.breaker.is_open() {
+        self.usage.has_skipped_rows = true;
+        self.usage.is_behind |= self.access(id, now) != Access::Held;
+        self.line_mut(id).skip_from(Some(before(position)));
+        let (most, group) = ((NEWEST_ROWS / self.by_name.len()).max(SAMPLE), &mut self.groups[id.group]);
+        if id.kind == Kind::Backlog {
             group.backlog_end = group.backlog_end.max(Some(position));
         }
-        group.newest.insert(position, (queue, lane));
+        if id.kind != Kind::Retry {
+            group.newest.insert(position, (queue, lane));
+        }
         while group.newest.len() > most {
             group.newest.pop_first();
         }
+        true
+    }
+
+    /// Whether a later scan of this line finds the row anyway.
+    pub fn will_scan(&self, id: LineId, row: Position) -> bool {
+        self.line(id).skipped.is_some_and(|at| at < row)
     }
 
     pub fn has_skipped_rows(&self) -> bool {
         self.usage.has_skipped_rows
     }
 
-    /// Rows were skipped that only wait for room.
-    pub fn is_behind(&self) -> bool {
-        self.usage.is_behind
+    /// Whether rows were skipped that only wait for room.
+    pub fn is_behind(&self, now: Instant) -> bool {
+        self.usage.is_behind && self.takes_messages(now)
     }
 
-    /// Not while all groups are held and no more of them can be remembered, except to read the rows for a trial.
+    /// False while all groups are held and no more of them can be remembered, except to read the rows for a probe.
     pub fn has_room_for_groups(&self) -> bool {
-        !self.usage.has_too_many_groups || self.trial.group().is_some()
+        !self.usage.has_too_many_groups || self.group_to_probe.is_some()
     }
 
-    /// The shares that read a backlog from its end. One that is being delivered from its front needs none.
-    pub fn newest_shares(&self) -> Vec<ShareId> {
+    /// The lines that read a backlog from its end: for a probe, and then while its front fails and its end does not.
+    pub fn newest_lines(&self, now: Instant) -> Vec<LineId> {
         let with_backlog = self.used_groups().filter(|(_, group)| group.newest_of_backlog().is_some());
-        let shares = with_backlog.map(|(group, _)| ShareId { group, kind: Kind::Newest });
-        shares.filter(|id| self.is_trial(*id) || self.doubts(ShareId { kind: Kind::Backlog, ..*id })).collect()
+        let lines = with_backlog.map(|(group, _)| LineId { group, kind: Kind::Newest });
+        let is_better =
+            |id| self.is_suspect(LineId { kind: Kind::Backlog, ..id }) && self.line(id).failures_in_a_row < SAMPLE;
+        lines.filter(|id| self.probes(*id, now) || is_better(*id)).collect()
     }
 
-    pub fn take_newest(&mut self, group: usize) -> Option<(Position, QueueId, Lane)> {
-        let group = &mut self.groups[group];
+    pub fn take_newest(&mut self, id: LineId) -> Option<(Position, QueueId, Lane)> {
+        let group = &mut self.groups[id.group];
         let (position, (queue, lane)) = group.newest.remove_entry(&group.newest_of_backlog()?)?;
         group.newest.retain(|_, (other, _)| *other != queue);
         Some((position, queue, lane))
     }
 
-    /// The next share that has skipped rows and half of its room free, and where to scan for it.
-    pub fn next_scan(&self, room: Room, now: Instant) -> Option<(ShareId, Position)> {
-        let skipped = self.shares().filter_map(|id| Some((id, self.share(id).skipped?)));
+    /// The next line that has skipped rows and half of its room free, and where to scan for it.
+    pub fn next_scan(&self, room: Room, now: Instant) -> Option<(LineId, Position)> {
+        let skipped = self.lines().filter_map(|id| Some((id, self.line(id).skipped?)));
         let wanting = skipped.filter(|(id, _)| {
-            let (share, room) = (self.share(*id), self.room_of(*id, room, now));
-            let waiting = share.batches.saturating_sub(share.in_flight);
-            share.batches < room.batches && waiting * 2 <= room.batches && share.bytes < room.bytes
+            let (line, room) = (self.line(*id), self.room_of(*id, room, now));
+            let waiting = line.batches.saturating_sub(line.in_flight);
+            line.batches < room.batches && waiting * 2 <= room.batches && line.bytes < room.bytes
         });
         wanting.min_by_key(|(id, _)| {
             let place = (id.group, id.kind as usize);
@@ -166,53 +208,54 @@ impl Flow {
         })
     }
 
-    /// A scan for this share begins, so the next one is for another.
-    pub fn scanning(&mut self, id: ShareId) {
+    /// Notes that a scan for this line begins, so that the next one is for another.
+    pub fn scanning(&mut self, id: LineId) {
         self.usage.last_scanned = (id.group, id.kind as usize);
     }
 
-    /// The rows from `after` to `until` were looked at. `None`: the scans of the destination find all later ones.
+    /// Moves the lines past the rows from `after` to `until`. `None`: the scans of the destination find all later rows.
     pub fn scanned(&mut self, after: Position, until: Option<Position>) {
         if !self.usage.has_skipped_rows {
             return;
         }
         for index in self.by_name.values() {
-            for share in &mut self.groups[*index].shares {
-                let Some(at) = share.skipped.filter(|at| *at >= after) else { continue };
-                share.skipped = earliest(until.map(|until| until.max(at)), share.just_skipped);
+            for line in &mut self.groups[*index].lines {
+                let Some(at) = line.skipped.filter(|at| *at >= after) else { continue };
+                line.skipped = earliest(until.map(|until| until.max(at)), line.just_skipped);
             }
         }
     }
 
-    /// Runs before each scan: chooses the next trial, and forgets groups that need no state. `batches`: all of the
-    /// destination. If more than `most` groups have nothing in memory, the rest is forgotten too, and the destination
-    /// must scan again from the returned position.
-    pub fn review(&mut self, batches: usize, most: usize, now: Instant) -> Option<Position> {
-        self.window.pacer.expire(now);
-        self.choose_trial(batches > self.usage.batches, now);
-        let (mut remembered, mut forgotten, holds_all) = (0, None, self.outage.holds_all);
-        let (trial_group, usage) = (self.trial.group(), &mut self.usage);
-        (usage.has_skipped_rows, usage.is_behind) = (false, false);
+    /// Forgets groups that need no state, before each scan. If more than `most` groups have nothing in memory, the rest
+    /// is forgotten too, and the destination must scan again from the returned position.
+    pub fn review(&mut self, most: usize, now: Instant) -> Option<Position> {
+        self.scope.limiter.end_idle_pace(now);
+        self.group_to_probe = self.choose_group_to_probe(now);
+        let (mut remembered, mut forgotten, holds_all) = (0, None, self.scope.breaker.is_open());
+        let usage = &mut self.usage;
+        (usage.has_skipped_rows, usage.is_behind, self.failing_groups) = (false, false, 0);
         self.by_name.retain(|_, index| {
             let group = &mut self.groups[*index];
             let skipped = group.first_skipped();
-            if *index != DEFAULT_GROUP && Some(*index) != trial_group && !group.is_in_memory() {
+            if *index != DEFAULT_GROUP && Some(*index) != self.group_to_probe && !group.is_in_memory() {
                 let is_needed = skipped.is_some() || group.is_in_trouble(now);
                 remembered += usize::from(is_needed);
                 if !is_needed || remembered > most {
                     forgotten = earliest(forgotten, skipped);
+                    self.parts -= usize::from(group.is_part());
                     *group = Default::default();
                     self.unused.push(*index);
                     return false;
                 }
             }
-            let is_behind = |kind: &Kind| group.share(*kind).skipped.is_some() && !group.breaker.holds(*kind);
-            usage.is_behind |= !holds_all && !group.is_throttled(now) && Kind::ALL.iter().any(is_behind);
+            let is_behind = |kind: &Kind| group.line(*kind).skipped.is_some() && !group.holds(*kind, now);
+            usage.is_behind |= !holds_all && Kind::ALL.iter().any(is_behind);
             usage.has_skipped_rows |= skipped.is_some();
+            self.failing_groups += u32::from(group.failures > 0);
             group.review(now);
             true
         });
-        // Further rows would only be read, skipped and forgotten. Without skipped rows, a trial needs them.
+        // Further rows would only be read, skipped and forgotten. Without skipped rows, a probe needs them.
         usage.has_too_many_groups = holds_all && remembered >= most && usage.has_skipped_rows;
         forgotten
     }

@@ -1,88 +1,169 @@
-//! Which share starts the next message.
+//! Which line starts the next message.
 //!
-//! Shares take turns, but one that has its part of the window in flight lets the others go first. With turns alone, a
-//! share with slow responses would end up with the whole window.
+//! Lines take turns, and one with fewer requests in flight goes first. With turns alone, a line with slow responses
+//! would end up with all places.
 
-use queuebox_core::Uuid;
+use std::{cmp::Reverse, time::Duration};
+
 use tokio::time::Instant;
 
-use super::{super::QueueId, Flow, ShareId, window::Entry};
+use super::{Flow, Kind, LineId, group::Ready, limiter::Entry};
+use crate::outbox::scheduler::message::QueueId;
 
-/// The place of a started message in the windows.
+/// If the chosen line has not started its probe after this time, any line may. Its rows may be gone or blocked.
+const PROBE_RESERVED_FOR: Duration = Duration::from_secs(1);
+/// An eighth of the places, but at most this many, are kept for groups that have no request in flight. So the first
+/// groups that begin to hang cannot take all places before their first time-out.
+const RESERVED_PLACES_MAX: usize = 8;
+
+/// What the breakers and `Retry-After` allow a line.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    Free,
+    Probe,
+    Held,
+}
+
+/// The place of a request in flow control, from its start to its end.
 pub struct Ticket {
-    pub(super) share: ShareId,
+    pub(super) line: LineId,
     pub(super) in_destination: Entry,
     pub(super) in_group: Entry,
-    pub(super) is_doubtful: bool,
-    pub(super) is_trial: bool,
-    pub(super) ceiling: usize,
-    /// The message was sent, and its result is recorded.
-    pub(super) was_tried: bool,
+    is_suspect: bool,
+    /// When it began, if it is a probe whose result is still unknown.
+    pub(super) probe_began: Option<Instant>,
 }
 
 impl Flow {
-    pub fn add_ready(&mut self, id: ShareId, queue: QueueId) {
-        let share = self.share_mut(id);
-        share.ready.push_back(queue);
-        if !std::mem::replace(&mut share.waits_for_turn, true) {
-            self.turns.push_back(id);
+    pub(super) fn access(&self, id: LineId, now: Instant) -> Access {
+        let group = &self.groups[id.group];
+        let of_scopes = self.scope.breaker.next_probe_at().max(group.scope.breaker.next_probe_at());
+        let of_backlog = group.backlog_breaker.next_probe_at().filter(|_| id.kind == Kind::Backlog);
+        let is_chosen = || {
+            let is_its_group = !self.scope.breaker.is_open() || self.group_to_probe == Some(id.group);
+            of_scopes.is_none() || (is_its_group && group.line_to_probe() == Some(id.kind))
+        };
+        match of_scopes.or(of_backlog) {
+            _ if group.is_throttled(now) => Access::Held,
+            None => Access::Free,
+            Some(due) if now >= due + PROBE_RESERVED_FOR || (now >= due && is_chosen()) => Access::Probe,
+            Some(_) => Access::Held,
         }
     }
 
-    /// The number of ready batches of each share that has a turn to come.
-    pub fn ready_batches(&self) -> impl Iterator<Item = usize> {
-        self.turns.iter().map(|id| self.share(*id).ready_batches())
+    /// Whether the next message of this line is a probe.
+    pub fn probes(&self, id: LineId, now: Instant) -> bool {
+        self.access(id, now) == Access::Probe
     }
 
-    /// When the receiver or a rate lets the next message through, if not now.
-    pub fn next_timer(&self, now: Instant) -> Option<Instant> {
-        self.next_start(now).or(self.paced_until)
+    /// Prefers a group that has not failed, then that with the newest arrival, then that with the oldest failure.
+    pub(super) fn choose_group_to_probe(&self, now: Instant) -> Option<usize> {
+        self.scope.breaker.next_probe_at().filter(|at| *at <= now)?;
+        let candidates = self.used_groups().filter(|(_, group)| {
+            group.line_to_probe().is_some()
+                && !group.is_throttled(now)
+                && group.scope.breaker.next_probe_at() <= Some(now)
+        });
+        let chosen = candidates.min_by_key(|(index, group)| {
+            let failed_at = group.last_failure.as_ref().map(|(_, at)| *at);
+            let arrival = group.backlog_end.filter(|_| group.probes_arrival());
+            (self.group_to_probe != Some(*index), group.failures > 0, Reverse(arrival), failed_at)
+        });
+        chosen.map(|(index, _)| index)
     }
 
-    fn next_start(&self, now: Instant) -> Option<Instant> {
-        let by_rate = self.rate.as_ref().and_then(|rate| rate.wait(now.into())).map(|wait| now + wait);
-        self.throttled_until(now).max(by_rate).max(self.window.pacer.next_start(now))
+    /// Whether the messages of a line are expected to fail.
+    pub(super) fn is_suspect(&self, id: LineId) -> bool {
+        let (group, has_just_succeeded) = (&self.groups[id.group], self.line(id).has_just_succeeded());
+        match id.kind {
+            // Its next message may be the first of those that opened the breaker.
+            Kind::Newest => true,
+            Kind::New => self.has_groups() && group.failures > 0 && !has_just_succeeded,
+            Kind::Backlog | Kind::Retry => !has_just_succeeded,
+        }
     }
 
     /// Whether the destination as a whole lets a message start.
     pub fn may_start(&self, now: Instant) -> bool {
-        self.is_open(now) && self.next_start(now).is_none()
+        self.in_flight() < self.ceiling && self.takes_messages(now) && self.next_start(now).is_none()
     }
 
-    /// Whether a share lets a message start.
-    pub fn lets_start(&self, id: ShareId, ceiling: usize, now: Instant) -> bool {
-        let (of_group, is_doubtful) = (&self.groups[id.group].window, self.doubts(id));
-        // A trial does not wait for the time-outs of the requests before it.
-        let has_room = self.is_trial(id)
-            || (self.window.has_room(id.kind, is_doubtful, ceiling)
-                && of_group.has_room(id.kind, is_doubtful, ceiling));
-        has_room && of_group.pacer.next_start(now).is_none() && !self.holds(id, now)
+    /// The places that are not reserved.
+    pub(super) fn common_places(&self) -> usize {
+        self.ceiling - if self.has_group_by() { ((self.ceiling + 4) / 8).min(RESERVED_PLACES_MAX) } else { 0 }
     }
 
-    /// Whether a message could start whatever its share is.
-    pub fn lets_all_start(&self, ceiling: usize, now: Instant) -> bool {
-        self.shares().all(|id| self.lets_start(id, ceiling, now))
+    fn line_may_start(&self, id: LineId, now: Instant) -> bool {
+        let (of_all, of_group) = (&self.scope.limiter, &self.groups[id.group].scope.limiter);
+        let is_suspect = self.is_suspect(id);
+        let has_common_place = of_all.in_flight() < self.common_places();
+        // Suspects may hang until they time out, so all of them together get half of the places.
+        // The newest of a backlog get an eighth more, because they may well be healthy.
+        let extra = if id.kind == Kind::Newest { self.ceiling.div_ceil(8) } else { 0 };
+        let has_place = if is_suspect {
+            has_common_place && of_all.suspects() < self.ceiling.div_ceil(2) + extra
+        } else {
+            has_common_place || of_group.in_flight() == 0
+        };
+        match self.access(id, now) {
+            Access::Held => false,
+            // A probe does not wait for the time-outs of the requests before it, unless other scopes need the place.
+            Access::Probe => has_place || self.main_scope().breaker.is_open(),
+            Access::Free => has_place && [of_all, of_group].iter().all(|it| it.allows(is_suspect, now)),
+        }
     }
 
-    /// Whether messages are ready, and all of them wait for a window or a pace that the receiver has caused.
-    pub fn waits_for_receiver(&self, ceiling: usize, now: Instant) -> bool {
-        let is_paced = self.window.pacer.next_start(now).is_some();
-        !self.turns.is_empty() && (is_paced || !self.turns.iter().any(|id| self.lets_start(*id, ceiling, now)))
+    /// Whether a message of this line could start. If its line is not known, that must be true for all lines.
+    pub fn lets_start(&self, line: Option<LineId>, now: Instant) -> bool {
+        let is_free = |id| self.line_may_start(id, now) && !self.probes(id, now);
+        line.map_or_else(|| self.lines().all(is_free), |id| self.line_may_start(id, now))
     }
 
-    /// Takes the share whose turn it is out of the line. Answer with [`end_turn`](Self::end_turn).
-    pub fn next_turn(&mut self, ceiling: usize, now: Instant) -> Option<ShareId> {
-        let part = self.window.size(ceiling).div_ceil(self.turns.len().max(1));
+    /// Whether messages are ready, and no line may start one of them.
+    pub fn holds_ready_messages(&self, now: Instant) -> bool {
+        !self.turns.is_empty() && !self.turns.iter().any(|id| self.line_may_start(*id, now))
+    }
+
+    /// When a message or a connection can start without any other event.
+    pub fn next_timer(&self, now: Instant) -> Option<Instant> {
+        self.connection.next_probe_at().or(self.next_start(now)).or(self.paced_until)
+    }
+
+    fn next_start(&self, now: Instant) -> Option<Instant> {
+        let by_rate = self.rate.as_ref().and_then(|rate| rate.wait(now.into())).map(|wait| now + wait);
+        self.throttled_until(now).max(by_rate).max(self.scope.limiter.paced_until(now))
+    }
+
+    pub fn add_ready(&mut self, id: LineId, queue: QueueId) {
+        let line = self.line_mut(id);
+        line.ready.to_publish.push_back(queue);
+        if !std::mem::replace(&mut line.waits_for_turn, true) {
+            self.turns.push_back(id);
+        }
+    }
+
+    /// The ready batches of a line whose turn it is.
+    pub fn ready(&mut self, id: LineId) -> &mut Ready {
+        &mut self.line_mut(id).ready
+    }
+
+    pub fn ready_batches(&self) -> usize {
+        self.turns.iter().map(|id| self.line(*id).ready_batches()).sum()
+    }
+
+    /// Begins the turn of a line that may start a message. The caller must [end](Self::end_turn) it.
+    pub fn next_turn(&mut self, now: Instant) -> Option<LineId> {
+        let fair_share = self.main_scope().limiter.window().min(self.ceiling).div_ceil(self.turns.len().max(1));
         let mut best = None;
         self.paced_until = None;
         for (place, id) in self.turns.iter().enumerate() {
-            let in_flight = self.share(*id).in_flight;
-            if !self.lets_start(*id, ceiling, now) {
-                let paced_until = self.groups[id.group].window.pacer.next_start(now);
+            let in_flight = self.line(*id).in_flight;
+            if !self.line_may_start(*id, now) {
+                let paced_until = self.groups[id.group].scope.limiter.paced_until(now);
                 self.paced_until = self.paced_until.into_iter().chain(paced_until).min();
             } else if best.is_none_or(|(_, least)| in_flight < least) {
                 best = Some((place, in_flight));
-                if in_flight < part {
+                if in_flight < fair_share {
                     break;
                 }
             }
@@ -90,42 +171,48 @@ impl Flow {
         self.turns.remove(best?.0)
     }
 
-    pub fn end_turn(&mut self, id: ShareId) {
-        let share = self.share_mut(id);
-        share.waits_for_turn = share.ready_batches() > 0;
-        if share.waits_for_turn {
+    /// Begins a turn for each line with ready batches. The caller must [end](Self::end_turn) them all.
+    pub fn all_turns(&mut self) -> impl Iterator<Item = LineId> + use<> {
+        std::mem::take(&mut self.turns).into_iter()
+    }
+
+    pub fn end_turn(&mut self, id: LineId) {
+        let line = self.line_mut(id);
+        line.waits_for_turn = line.ready_batches() > 0;
+        if line.waits_for_turn {
             self.turns.push_back(id);
         }
     }
 
-    pub fn started(&mut self, share: ShareId, message: Uuid, ceiling: usize, now: Instant) -> Ticket {
+    /// Gives a request its place, until it has [ended](Self::end_request).
+    pub fn begin_request(&mut self, line: LineId, now: Instant) -> Ticket {
         if let Some(rate) = &mut self.rate {
             rate.take(now.into());
         }
-        let (is_doubtful, is_trial) = (self.doubts(share), self.is_trial(share));
-        if is_trial {
-            self.trial_started(share, message, now);
+        let (is_suspect, is_probe) = (self.is_suspect(line), self.probes(line, now));
+        if is_probe {
+            self.scope.breaker.schedule_next_probe(now);
+            self.groups[line.group].probe_started(line.kind, now);
         }
-        self.share_mut(share).in_flight += 1;
-        let in_group = self.groups[share.group].window.enter(is_doubtful, now);
+        self.line_mut(line).in_flight += 1;
         Ticket {
-            share,
-            in_destination: self.window.enter(is_doubtful, now),
-            in_group,
-            is_doubtful,
-            is_trial,
-            ceiling,
-            was_tried: false,
+            line,
+            in_destination: self.scope.limiter.enter(is_suspect, now),
+            in_group: self.groups[line.group].scope.limiter.enter(is_suspect, now),
+            is_suspect,
+            probe_began: is_probe.then_some(now),
         }
     }
 
-    /// Frees the place of a message.
-    pub fn ended(&mut self, ticket: Ticket) {
-        self.share_mut(ticket.share).in_flight -= 1;
-        self.groups[ticket.share.group].window.leave(ticket.is_doubtful);
-        self.window.leave(ticket.is_doubtful);
-        if ticket.is_trial {
-            self.trial_ended(ticket.share, ticket.was_tried);
+    pub fn end_request(&mut self, ticket: Ticket) {
+        self.line_mut(ticket.line).in_flight -= 1;
+        let group = &mut self.groups[ticket.line.group];
+        group.scope.limiter.leave(ticket.is_suspect);
+        self.scope.limiter.leave(ticket.is_suspect);
+        if let Some(began) = ticket.probe_began {
+            for breaker in [&mut self.scope.breaker, &mut group.scope.breaker, &mut group.backlog_breaker] {
+                breaker.repeat_probe(began);
+            }
         }
     }
 }

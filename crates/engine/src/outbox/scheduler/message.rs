@@ -1,0 +1,120 @@
+//! The values that the parts of the scheduler hand to each other, and to the dispatcher.
+
+use std::time::Duration;
+
+use queuebox_core::{
+    Fault, LaneSet, Uuid,
+    message::{DeadCode, OutboxRow, Payload},
+    ports::outbox::{Destinations, FoundRow, KeyQueue, Outcome},
+    retry::Backoff,
+};
+use tokio::time::Instant;
+
+use super::{Evaluation, Map, flow::Ticket};
+use crate::outbox::{condition::Subject, routing::Candidates};
+
+/// Added to the size of each message, so that many small ones are bounded as well.
+const MESSAGE_OVERHEAD: u64 = 256;
+
+/// What the dispatcher is to do or to report. Destinations are known by their index in the configuration.
+pub enum Action {
+    /// [`published`](super::Scheduler::published) takes the result.
+    Publish(Loaded),
+    /// Test these routes. [`evaluated`](super::Scheduler::evaluated) takes the result.
+    Evaluate(Evaluation, Candidates, Subject),
+    /// Probe the connection. [`connected`](super::Scheduler::connected) takes the result.
+    Connect(usize),
+    /// Nothing of these lanes is in memory any more, so they can be given away.
+    Drained(LaneSet),
+    /// A destination is held for this reason, or goes on again.
+    Availability { destination: usize, held_because: Option<String> },
+    /// `Retry-After` holds all messages of a destination.
+    Throttled { destination: usize, until: Instant },
+    /// The last [`Stage`] of the message is in the database.
+    Written(Message),
+    /// Its outcome was not written: another process changed the row, or gets its lane.
+    Lost(Message),
+    /// The database refuses to write a row.
+    Refused(Refusal),
+}
+
+/// How much a poll looks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Look {
+    /// Only reads what is known to be there.
+    No,
+    /// Scans for new rows.
+    New,
+    /// Also scans for due rows when none is expected.
+    Everything,
+}
+
+/// What a batch is read from.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum QueueId {
+    Key(KeyQueue),
+    /// A message without a key, or one in the router.
+    Single(Uuid),
+}
+
+/// A row with its payload, and where it goes.
+pub struct Loaded {
+    /// Boxed, because it is moved through several queues and futures.
+    pub row: Box<OutboxRow>,
+    pub destination: usize,
+    pub route: usize,
+    pub bytes: u64,
+}
+
+/// What a row counts in the memory of the worker.
+pub fn size(row: &OutboxRow) -> u64 {
+    let payload = if let Payload::Loaded(bytes) = &row.payload { bytes.len() } else { 0 };
+    (payload + row.headers.len()) as u64 + MESSAGE_OVERHEAD
+}
+
+/// What a started message waits for.
+pub enum Stage {
+    Route(Destinations),
+    Claim,
+    Publish { bytes: u64 },
+    Settle(Outcome),
+}
+
+/// A message from its start until its outcome is written.
+pub struct Message {
+    pub row: FoundRow,
+    pub queue: QueueId,
+    /// The index of its destination, or that of the router.
+    pub destination: usize,
+    pub stage: Stage,
+    /// Its place in flow control, while it is in flight.
+    pub(super) ticket: Option<Ticket>,
+    pub created_at_us: Option<i64>,
+    pub read_at: Instant,
+    pub published_at: Option<Instant>,
+    /// The line for `failed_attempts`, once its attempt has failed.
+    pub failed_attempt: Option<String>,
+    /// The code or HTTP status of that attempt.
+    pub failure_summary: Option<String>,
+    pub may_have_arrived: bool,
+}
+
+/// All started messages, by their id.
+pub type Messages = Map<Uuid, Message>;
+
+/// Why a message was not delivered.
+pub enum Failure {
+    Attempt(Fault),
+    /// It is a dead letter without an attempt.
+    Dead(DeadCode, String),
+}
+
+/// Why the row of a message is not written, and the pause until the next try.
+#[derive(Clone)]
+pub struct Refusal {
+    pub id: Uuid,
+    pub action: &'static str,
+    pub fault: Fault,
+    pub pause: Duration,
+    pub(super) backoff: Backoff,
+}

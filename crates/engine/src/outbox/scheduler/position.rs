@@ -1,0 +1,20 @@
+//! Positions between the rows of the outbox, from which a scan can begin.
+
+use queuebox_core::{Uuid, message::Position};
+
+/// Before every row.
+pub const START: Position = Position { sequence: i64::MIN, id: Uuid::nil() };
+
+/// The position just before all rows with the sequence number of this one.
+pub fn before(row: Position) -> Position {
+    after_sequence(row.sequence.saturating_sub(1))
+}
+
+/// The position just after all rows with this sequence number.
+pub fn after_sequence(sequence: i64) -> Position {
+    Position { sequence, id: Uuid::max() }
+}
+
+pub fn earliest(one: Option<Position>, other: Option<Position>) -> Option<Position> {
+    one.into_iter().chain(other).min()
+}

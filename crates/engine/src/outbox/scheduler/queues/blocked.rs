@@ -1,0 +1,179 @@
+//! What is known of the queues that were read and left in the table. An entry that is wrong or missing costs time,
+//! never order.
+//!
+//! - A scan shows neither the front of a queue nor its group. The map knows both, which saves a read for each row.
+//! - Users can discard a dead letter or a retry that blocks a key. That leaves nothing for a scan to find, so the worker
+//!   asks in turn whether these rows are still there.
+
+use std::{collections::VecDeque, time::Duration};
+
+use foldhash::HashSet;
+use queuebox_core::{Lane, message::Position, ports::outbox::FoundRow};
+use tokio::time::Instant;
+
+use crate::outbox::{
+    holds::Holds,
+    scheduler::{Map, flow::GroupName, message::QueueId},
+    survey::Survey,
+};
+
+/// An entry that no survey checks is dropped after this time, because users may edit or delete the front of a queue.
+const CACHED_FOR: Duration = Duration::from_secs(60);
+const SURVEY_EVERY: Duration = Duration::from_secs(1);
+/// A survey asks about this many rows at most.
+const SURVEY_ROWS: usize = 1_000;
+/// The database reads the payload of a retry to measure it. A survey ends after this many bytes.
+const SURVEY_BYTES: u64 = 1 << 20;
+
+/// Why the first row of a queue waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Reason {
+    /// Its line is held or full.
+    Line,
+    /// It goes to another destination than later rows of its key.
+    Destination,
+    /// It is not due yet.
+    Retry { bytes: u64 },
+    /// It is a dead letter that holds its key.
+    DeadLetter,
+}
+
+/// The first row of a queue.
+pub struct Front {
+    pub position: Position,
+    pub lane: Lane,
+    pub reason: Reason,
+    /// Its group, and whether it has failed before. A dead letter is in no line.
+    pub line: Option<(GroupName, bool)>,
+    pub read_at: Instant,
+}
+
+impl Front {
+    fn is_surveyed(&self) -> bool {
+        matches!(self.reason, Reason::Retry { .. } | Reason::DeadLetter)
+    }
+}
+
+pub struct BlockedKeys {
+    /// Each front with the generation in which it was read. Only those of the current one hide later rows from scans.
+    fronts: Map<QueueId, (Front, u64)>,
+    generation: u64,
+    capacity: usize,
+    /// Entries with [`Reason::Line`] that were added since those last had to make room.
+    added_for_lines: usize,
+    /// The queues that the current round of surveys has still to ask about, and those of the running survey.
+    to_ask: VecDeque<QueueId>,
+    asked: Vec<(QueueId, Position, Reason)>,
+    next_survey_at: Option<Instant>,
+}
+
+impl BlockedKeys {
+    pub fn new(capacity: usize) -> Self {
+        Self {
+            fronts: Map::default(),
+            generation: 0,
+            capacity,
+            added_for_lines: 0,
+            to_ask: VecDeque::new(),
+            asked: Vec::new(),
+            next_survey_at: None,
+        }
+    }
+
+    /// When the map is full, the entries of lines make room first. The sweep takes care of keys that still do not fit.
+    pub fn insert(&mut self, queue: QueueId, front: Front) {
+        if self.fronts.len() >= self.capacity && self.added_for_lines * 8 >= self.capacity {
+            self.fronts.retain(|_, (front, _)| front.reason != Reason::Line);
+            self.added_for_lines = 0;
+        }
+        if self.fronts.len() < self.capacity {
+            self.added_for_lines += usize::from(front.reason == Reason::Line);
+            if front.is_surveyed() {
+                self.next_survey_at.get_or_insert(front.read_at + SURVEY_EVERY);
+            }
+            self.fronts.insert(queue, (front, self.generation));
+        }
+    }
+
+    pub fn remove(&mut self, queue: &QueueId) {
+        if !self.fronts.is_empty() {
+            self.fronts.remove(queue);
+        }
+    }
+
+    /// Whether a scan can pass this row. The first row of its queue is found by itself, and its batch takes the others.
+    pub fn blocks(&self, queue: &QueueId, row: &FoundRow) -> bool {
+        self.fronts.get(queue).is_some_and(|(front, generation)| {
+            *generation == self.generation
+                && front.reason != Reason::Line
+                && front.position.sequence < row.position.sequence
+        })
+    }
+
+    pub fn line_of(&self, queue: &QueueId) -> Option<&(GroupName, bool)> {
+        self.fronts.get(queue)?.0.line.as_ref()
+    }
+
+    /// Makes the next scan read each blocked queue again.
+    pub fn distrust(&mut self) {
+        self.generation += 1;
+    }
+
+    pub fn expire(&mut self, now: Instant) {
+        self.fronts.retain(|_, (front, _)| front.is_surveyed() || now < front.read_at + CACHED_FOR);
+    }
+
+    pub fn next_survey_at(&self) -> Option<Instant> {
+        self.next_survey_at
+    }
+
+    /// Adds the rows whose turn it is to a survey.
+    pub fn ask(&mut self, survey: &mut Survey, now: Instant) {
+        self.asked.clear();
+        if self.next_survey_at.is_none_or(|at| now < at) {
+            return;
+        }
+        if self.to_ask.is_empty() {
+            let surveyed = self.fronts.iter().filter(|(_, (front, _))| front.is_surveyed());
+            self.to_ask = surveyed.map(|(queue, _)| queue.clone()).collect();
+        }
+        self.next_survey_at = (!self.to_ask.is_empty()).then_some(now + SURVEY_EVERY);
+        let mut read = 0;
+        while self.asked.len() < SURVEY_ROWS
+            && read < SURVEY_BYTES
+            && let Some(queue) = self.to_ask.pop_front()
+        {
+            let (Some((front, _)), QueueId::Key(of_key)) = (self.fronts.get(&queue), &queue) else { continue };
+            match front.reason {
+                Reason::DeadLetter => survey.held_keys.push(of_key.key.clone()),
+                Reason::Retry { bytes } => {
+                    survey.retries.push(front.position.id);
+                    read += bytes;
+                }
+                Reason::Line | Reason::Destination => continue,
+            }
+            self.asked.push((queue, front.position, front.reason));
+        }
+    }
+
+    /// Removes and returns the queues whose first row the survey has not found, and those of lanes that are not ours.
+    pub fn take_released(
+        &mut self,
+        survey: &Survey,
+        holds: &Holds,
+        is_ours: impl Fn(Lane) -> bool,
+    ) -> Vec<(QueueId, Front)> {
+        let pending: HashSet<_> = survey.pending_retries.iter().collect();
+        let released = self.asked.drain(..).filter_map(|(queue, position, reason)| {
+            let is_there = match &queue {
+                QueueId::Key(queue) if reason == Reason::DeadLetter => holds.end_of(queue) == Some(position),
+                _ => pending.contains(&position.id),
+            };
+            if is_there && is_ours(self.fronts.get(&queue)?.0.lane) {
+                return None;
+            }
+            self.fronts.remove(&queue).map(|(front, _)| (queue, front))
+        });
+        released.collect()
+    }
+}

@@ -1,0 +1,181 @@
+//! The messages that the worker holds in memory, as one [`batch`] for each key queue.
+//!
+//! > While a queue has a batch, nothing else reads that queue, and one of its messages is in flight at most.
+//!
+//! ```text
+//!  found row ──► batch: wanted ─► reading ─► held ──► gone, or wanted again
+//!                  │                          └─ one message at a time: (claim) ─► publish ─► settle
+//!                  └─ its line is held or full: the row stays in the table, for a later scan
+//! ```
+//!
+//! [`admission`] gives found rows a batch as far as the [`capacity`] allows, [`reading`] fills the batches, and
+//! [`publishing`] starts their messages. The map of [`blocked`] keys saves reads. Two modules decide where a queue
+//! begins and ends, and so carry order: [`floors`] and [`rerouting`].
+
+mod admission;
+mod batch;
+mod blocked;
+mod capacity;
+mod claims;
+mod floors;
+mod inspection;
+mod publishing;
+mod reading;
+mod rerouting;
+
+use std::{collections::VecDeque, sync::Arc};
+
+use foldhash::HashSet;
+use queuebox_core::{
+    LaneSet, Uuid,
+    message::{DROPPED, OutboxRow, Position},
+    ports::outbox::{FoundRow, KeyQueue},
+};
+
+use self::batch::Batch;
+pub use self::inspection::{DueRow, Hindrances, Startable};
+use super::{
+    Map,
+    message::{Loaded, Message, Messages, QueueId},
+};
+use crate::{
+    config::RelayConfig,
+    outbox::routing::{Routes, Way},
+};
+
+/// What the queues have for the other parts of the scheduler.
+pub enum Effect {
+    Publish(Loaded),
+    /// The claim of this message is to be written.
+    Claim(Uuid),
+    /// Its outcome is to be written.
+    Settle(Uuid),
+    /// A destination or the router could not take this row, and must scan from there again.
+    Revisit {
+        reader: usize,
+        row: Position,
+    },
+    /// A scan has filled a destination, which will ask for the next one when it has this much room.
+    Filled {
+        room: usize,
+    },
+    ComesDue {
+        in_us: i64,
+    },
+    /// This row has no queue before it is routed.
+    Route(FoundRow),
+    /// A read for the router has ended, with the row if that is still pending.
+    ReadForRouter(Position, Option<Box<OutboxRow>>),
+}
+
+pub struct Queues {
+    config: Arc<RelayConfig>,
+    routes: Routes,
+    destination_names: Vec<Arc<str>>,
+    /// The active lanes.
+    lanes: LaneSet,
+    batches: Map<QueueId, Batch>,
+    /// One for each destination, then one for the router and one for rechecks.
+    loads: Vec<capacity::Load>,
+    /// Batches to be read, in the order in which they were found.
+    wanted: VecDeque<QueueId>,
+    /// Batches of the router that are read once an evaluation has freed memory.
+    wanted_later: Vec<QueueId>,
+    last_read: reading::LastRead,
+    started: Messages,
+    /// Messages that ended since the last read began. Its scans may still show them.
+    just_ended: HashSet<Uuid>,
+    blocked: blocked::BlockedKeys,
+    floors: floors::Floors,
+    checked: rerouting::Checked,
+    claims: claims::Claims,
+    effects: VecDeque<Effect>,
+}
+
+impl Queues {
+    pub fn new(config: Arc<RelayConfig>) -> Self {
+        Self {
+            routes: Routes::new(config.clone()),
+            destination_names: config.destinations.keys().map(|name| name.as_str().into()).collect(),
+            lanes: LaneSet::EMPTY,
+            batches: Map::default(),
+            loads: vec![Default::default(); config.destinations.len() + 2],
+            wanted: VecDeque::new(),
+            wanted_later: Vec::new(),
+            last_read: Default::default(),
+            started: Map::default(),
+            just_ended: HashSet::default(),
+            blocked: blocked::BlockedKeys::new(config.outbox.bounds.blocked_keys),
+            floors: Default::default(),
+            checked: rerouting::Checked::ALL,
+            claims: Default::default(),
+            effects: VecDeque::new(),
+            config,
+        }
+    }
+
+    pub fn next_effect(&mut self) -> Option<Effect> {
+        self.effects.pop_front()
+    }
+
+    /// The router has batches like a destination, under this index.
+    pub fn router(&self) -> usize {
+        self.destination_names.len()
+    }
+
+    /// Rechecks have batches like a destination, under this index.
+    fn rechecks(&self) -> usize {
+        self.router() + 1
+    }
+
+    pub fn set_lanes(&mut self, active: LaneSet) {
+        self.lanes = active;
+    }
+
+    /// Forgets what was known of lanes that another worker has had meanwhile.
+    pub fn gain(&mut self, lanes: LaneSet) {
+        if self.routes.fans_out {
+            self.checked.forget(lanes);
+        }
+        self.distrust_caches();
+    }
+
+    pub fn distrust_caches(&mut self) {
+        self.floors.clear();
+        self.blocked.distrust();
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.batches.is_empty()
+    }
+
+    pub fn lanes_in_memory(&self) -> LaneSet {
+        self.batches.values().map(|batch| batch.lane).collect()
+    }
+
+    pub fn messages(&self) -> &Messages {
+        &self.started
+    }
+
+    pub fn into_messages(self) -> impl Iterator<Item = Message> {
+        self.started.into_values()
+    }
+
+    /// Destination and queue of a row, or `None` if it needs the router first.
+    fn queue_of(&mut self, row: &FoundRow) -> Option<(usize, QueueId)> {
+        let (destination, _) = self.target(&row.topic, row.key.is_some(), row.destination.as_deref(), row.parent_id)?;
+        let queue = row.key.as_deref().map_or(QueueId::Single(row.position.id), |key| {
+            let destination = self.routes.fans_out.then(|| self.destination_names[destination].clone());
+            QueueId::Key(KeyQueue { key: key.into(), destination })
+        });
+        Some((destination, queue))
+    }
+
+    /// Destination and route of a row, or `None` if it needs the router first.
+    fn target(&mut self, topic: &str, has_key: bool, to: Option<&str>, parent: Option<Uuid>) -> Option<(usize, usize)> {
+        let Way::One { destination, route } = self.routes.way(topic, to, parent.is_some()) else { return None };
+        let needs_column = (self.routes.fans_out && has_key) || to == Some(DROPPED);
+        let is_routed = !needs_column || to == Some(&self.destination_names[destination]);
+        is_routed.then_some((destination, route))
+    }
+}

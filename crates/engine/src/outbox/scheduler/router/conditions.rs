@@ -1,0 +1,125 @@
+//! Rows whose route depends on a condition. The router loads each with its payload, and the dispatcher evaluates it.
+//!
+//! A row that is not routed holds its key at every destination, so evaluations may end in any order. A replayed row
+//! holds it only at its earlier destination. Decisions are therefore written in the order of their rows.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use queuebox_core::{
+    LaneSet,
+    message::{DeadCode, OutboxRow, Position},
+    ports::outbox::FoundRow,
+};
+use tokio::time::Instant;
+
+use super::Router;
+use crate::outbox::{
+    routing::Way,
+    scheduler::message::{Action, size},
+};
+
+/// While other evaluations run, decisions wait this long to share a statement and the scan that follows it.
+const GATHER: Duration = Duration::from_millis(40);
+
+/// The index of the route that takes a row, or why a condition failed.
+pub type Decision = Result<Option<usize>, String>;
+
+/// A row from when it is found until its decision is to be written. It has a batch in the router meanwhile.
+struct Undecided {
+    row: FoundRow,
+    /// Tells the result of its evaluation from that of an earlier one.
+    evaluation: Option<u64>,
+    decision: Option<Decision>,
+}
+
+/// To be handed back to the scheduler with its decision.
+pub struct Evaluation {
+    position: Position,
+    number: u64,
+    bytes: u64,
+}
+
+impl Evaluation {
+    /// The memory that its row takes.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}
+
+#[derive(Default)]
+pub struct Conditions {
+    rows: BTreeMap<Position, Undecided>,
+    evaluations: u64,
+    gathered_at: Option<Instant>,
+}
+
+impl Router {
+    pub fn is_deciding(&self, row: Position) -> bool {
+        self.conditions.rows.contains_key(&row)
+    }
+
+    /// Whether a row is due, and its conditions were never tested.
+    pub fn needs_first_decision(&mut self, row: &FoundRow) -> bool {
+        row.destination.is_none() && row.due_in_us <= 0 && self.routes.way(&row.topic, None, false) == Way::Undecided
+    }
+
+    pub fn add_undecided(&mut self, row: FoundRow) {
+        self.conditions.rows.insert(row.position, Undecided { row, evaluation: None, decision: None });
+    }
+
+    pub fn remove_undecided(&mut self, row: Position) {
+        self.conditions.rows.remove(&row);
+    }
+
+    pub fn undecided_of(&self, lanes: LaneSet) -> Vec<Position> {
+        let rows = self.conditions.rows.values().map(|undecided| &undecided.row);
+        rows.filter(|row| lanes.contains(row.lane)).map(|row| row.position).collect()
+    }
+
+    /// Takes the row that was found at `position`, with its payload. Returns `None` if it needs no decision any more.
+    pub fn begin_evaluation(&mut self, position: Position, row: &OutboxRow) -> Option<Action> {
+        let found = FoundRow::from(row);
+        if found.position != position || self.way_of(&found) != Way::Undecided {
+            return None;
+        }
+        let undecided = self.conditions.rows.get_mut(&position)?;
+        self.conditions.evaluations += 1;
+        let evaluation = Evaluation { position, number: self.conditions.evaluations, bytes: size(row) };
+        // Only a scan tells whether it was replayed.
+        undecided.row = FoundRow { is_scheduled: undecided.row.is_scheduled, ..found };
+        undecided.evaluation = Some(evaluation.number);
+        Some(Action::Evaluate(evaluation, self.routes.candidates(&row.topic), row.into()))
+    }
+
+    /// Takes the result of an evaluation. `is_last` says that no other one is running.
+    pub fn evaluated(
+        &mut self,
+        Evaluation { position, number, .. }: Evaluation,
+        decision: Decision,
+        is_last: bool,
+        now: Instant,
+    ) {
+        if let Some(undecided) = self.conditions.rows.get_mut(&position).filter(|it| it.evaluation == Some(number)) {
+            undecided.decision = Some(decision);
+        }
+        let gathered_at = self.conditions.gathered_at.unwrap_or(now + GATHER);
+        self.conditions.gathered_at = Some(if is_last { now } else { gathered_at });
+    }
+
+    pub fn next_timer(&self) -> Option<Instant> {
+        self.conditions.gathered_at
+    }
+
+    /// Returns true once when decisions have gathered for long enough.
+    pub fn decisions_are_due(&mut self, now: Instant) -> bool {
+        self.conditions.gathered_at.take_if(|at| *at <= now).is_some()
+    }
+
+    /// Takes the first row with its way, if that row is decided.
+    pub fn next_decision(&mut self) -> Option<(FoundRow, Result<Way, String>)> {
+        let first = self.conditions.rows.first_entry().filter(|first| first.get().decision.is_some())?;
+        let Undecided { row, decision, .. } = first.remove();
+        let way = decision?.map(|route| route.map_or(Way::Undecided, |route| self.routes.of_route(route)));
+        Some((row, way.map_err(|why| DeadCode::Condition.because(&why))))
+    }
+}

@@ -1,0 +1,154 @@
+//! Rows that are routed in the database first, and rows that no route takes.
+//!
+//! If some route has several destinations, each destination has its own order per key. So that the database
+//! knows the queue of a row, its destination is written into it; a row with several gets one child for each.
+//! Until then the row is in the queue of its key at every destination, and ends what can be taken from there.
+//!
+//! A row that is dropped gets the destination [`DROPPED`], so that the table tells it from a delivered one. Then it
+//! ends like one.
+
+mod conditions;
+
+use std::sync::Arc;
+
+use queuebox_core::{
+    LaneSet,
+    message::{DROPPED, DeadCode, Position},
+    ports::outbox::{Destinations, FoundRow, Outcome},
+};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+
+pub use self::conditions::{Decision, Evaluation};
+use super::{message::Stage, position::earliest};
+use crate::{
+    config::RelayConfig,
+    outbox::{
+        copies::{self, SentBefore},
+        routing::{Routes, Way},
+    },
+};
+
+pub struct Router {
+    config: Arc<RelayConfig>,
+    routes: Routes,
+    destination_names: Vec<String>,
+    /// A worker with a newer configuration is alive. Rows without a destination wait, because it may have one for them.
+    has_outdated_routes: bool,
+    /// The first of these rows, and their lanes.
+    first_waiting: Option<Position>,
+    waiting_lanes: LaneSet,
+    conditions: conditions::Conditions,
+    /// Draws the ids of children.
+    rng: StdRng,
+}
+
+impl Router {
+    pub fn new(config: Arc<RelayConfig>, seed: u64) -> Self {
+        Self {
+            routes: Routes::new(config.clone()),
+            destination_names: config.destinations.keys().cloned().collect(),
+            has_outdated_routes: false,
+            first_waiting: None,
+            waiting_lanes: LaneSet::EMPTY,
+            conditions: Default::default(),
+            rng: StdRng::seed_from_u64(seed),
+            config,
+        }
+    }
+
+    /// Forgets the rows that it is deciding.
+    pub fn clear(&mut self) {
+        self.conditions = Default::default();
+    }
+
+    /// Whether each destination has its own queue of a key.
+    pub fn fans_out(&self) -> bool {
+        self.routes.fans_out
+    }
+
+    pub fn has_outdated_routes(&self) -> bool {
+        self.has_outdated_routes
+    }
+
+    /// Whether rows of these lanes wait because another worker has newer routes.
+    pub fn holds_rows_of(&self, lanes: LaneSet) -> bool {
+        !self.waiting_lanes.intersect(lanes).is_empty()
+    }
+
+    /// Returns the first row that has waited for this worker to have the newest routes, if it has them now.
+    pub fn set_newest_config(&mut self, is_newest: bool) -> Option<Position> {
+        self.has_outdated_routes = !is_newest;
+        let first = self.first_waiting.take_if(|_| is_newest)?;
+        self.waiting_lanes = LaneSet::EMPTY;
+        Some(first)
+    }
+
+    pub fn way_of(&mut self, row: &FoundRow) -> Way {
+        self.routes.way(&row.topic, row.destination.as_deref(), row.parent_id.is_some())
+    }
+
+    /// Whether the row may belong into the queue of another destination than the one that it names.
+    pub fn is_outdated(&mut self, row: &FoundRow) -> bool {
+        let Some(to) = row.destination.as_deref().filter(|_| row.key.is_some() && !row.joins_later()) else {
+            return false;
+        };
+        match self.way_of(row) {
+            Way::One { destination, .. } => self.destination_names[destination] != to,
+            Way::Several { .. } | Way::Undecided => true,
+            // A worker with newer routes may have given this copy the new name of one of our destinations.
+            Way::Nowhere => row.parent_id.is_some() && self.has_outdated_routes,
+            Way::Dropped => false,
+        }
+    }
+
+    /// What is to be written into a row, or `None` if the row waits for newer routes. `way` is [`Way::Undecided`] if no
+    /// condition was true, or the error of a dead letter.
+    pub fn stage_for(&mut self, row: &FoundRow, way: Result<Way, String>, after_crash: LaneSet) -> Option<Stage> {
+        let dead = |error| Stage::Settle(Outcome::Dead { error, counted: false });
+        let stage = match way {
+            Ok(Way::One { destination, .. }) => {
+                Stage::Route(Destinations::One(self.destination_names[destination].clone()))
+            }
+            Ok(Way::Several { route }) => {
+                let (destinations, sent) = (&self.config.routes[route].destinations, sent_before(row, after_crash));
+                Stage::Route(Destinations::Each(copies::children(destinations, sent, || self.rng.random())))
+            }
+            _ if self.has_outdated_routes => {
+                self.first_waiting = earliest(self.first_waiting, Some(row.position));
+                self.waiting_lanes.insert(row.lane);
+                return None;
+            }
+            Ok(Way::Dropped) => Stage::Route(Destinations::One(DROPPED.to_owned())),
+            Ok(Way::Nowhere) => dead(no_route(&row.topic, row.parent_id.and(row.destination.as_deref()))),
+            Ok(Way::Undecided) => dead(DeadCode::NoRoute.because(&format!(
+                "no condition of the routes for topic {:?} is true: add a route without `when`, which may have \
+                 `drop: true`, and replay the message",
+                row.topic
+            ))),
+            Err(error) => dead(error),
+        };
+        Some(stage)
+    }
+}
+
+/// Only a route with one destination leaves an attempt, a crash or a destination in a row.
+fn sent_before(row: &FoundRow, after_crash: LaneSet) -> SentBefore {
+    if row.version.attempt > 0 || row.crashes > 0 || row.destination.as_deref().is_some_and(|to| to != DROPPED) {
+        SentBefore::Yes
+    } else if row.is_scheduled || after_crash.contains(row.lane) {
+        SentBefore::Perhaps
+    } else {
+        SentBefore::No
+    }
+}
+
+fn no_route(topic: &str, child_of: Option<&str>) -> String {
+    DeadCode::NoRoute.because(&match child_of {
+        Some(name) => format!(
+            "destination {name:?} is no longer in a route for topic {topic:?}: add it again, replay the message with \
+             --to, or discard it"
+        ),
+        None if topic.is_empty() => "the topic is empty: set one when you insert the message".to_owned(),
+        None => format!("no route matches topic {topic:?}: add a route and replay the message"),
+    })
+}

@@ -1,0 +1,266 @@
+//! Where the worker has looked for rows, and where it looks next.
+//!
+//! > A scan only finds rows. What it misses or finds twice costs time, never order.
+//!
+//! The *cursor* is the last row that any scan has passed. A *reader* is a destination or the router. Each reader
+//! remembers one position instead of the rows that it has skipped, so a million waiting messages cost no memory.
+//!
+//! | Scan | Finds | Begins at |
+//! |---|---|---|
+//! | New rows | What was inserted | The cursor. A short step is repeated, for rows that were just being committed |
+//! | Catch-up | What a reader or one of its lines had no room for | The first row that it skipped |
+//! | Gained lanes | The rows of lanes that another worker had | The start of the table |
+//! | Late commits | Rows that appeared below the cursor | Where [`commits`] may have been missed |
+//! | Remainder | The middle of a long scan for late commits | Where that scan jumped ahead to the newest rows |
+//! | Sweep | Manual edits | The start of the table |
+//!
+//! The first three run at full speed and take turns. The others are [rescans](rescan), which sleep after each step.
+//! [`scans`] chooses among them. Rows that come [`due`] by time have an index and a scan of their own.
+
+mod commits;
+mod due;
+mod rescan;
+mod scans;
+
+use std::time::Duration;
+
+use queuebox_core::{
+    LaneSet,
+    message::Position,
+    ports::outbox::{DueScan, FoundRow, Polled, Read, Scan, Writers},
+};
+use tokio::time::Instant;
+
+use self::{
+    commits::Commits,
+    due::DueRows,
+    rescan::{Remainder, Rescan},
+};
+use super::position::{START, before, earliest};
+
+/// From the end of a sweep to the next one.
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
+/// The scan for due rows goes back to the oldest open transaction, which may be a replay. A longer one ends all floors.
+/// Two reads without floors must take less than this, or none is set again.
+const REACH_MAX: Duration = Duration::from_secs(60);
+
+struct Running {
+    scan: Scan,
+    began: Instant,
+    is_for_gained: bool,
+    is_rescan: bool,
+    /// The earliest position that a destination or a gained lane was waiting for.
+    first_wanted: Position,
+    /// Positions that readers have asked for since the scan began. It may not show their rows, so it does not pass them.
+    revisits: Vec<Option<Position>>,
+}
+
+pub struct Search {
+    cursor: Position,
+    /// The table may end before the cursor. The scan of the gained lanes finds out.
+    is_cursor_doubtful: bool,
+    /// Where the cursor was before the last scan, if that found only a few new rows.
+    overlap: Option<Position>,
+    /// The highest `sequence` of a routed row that was found. Queues would only end at the rows above it.
+    routed_until: i64,
+    /// The last scan reached the end of the table.
+    at_end: bool,
+    commits: Commits,
+    /// Where each reader goes on, or `None` if it has caught up with the cursor.
+    catch_up: Vec<Option<Position>>,
+    /// The number above which each catch-up has nothing to find.
+    catch_up_until: Vec<i64>,
+    gained: Option<(LaneSet, Position)>,
+    late: Rescan,
+    late_until: Position,
+    remainder: Remainder,
+    sweep: Rescan,
+    /// The sweep has passed the rows that are free of the [budget](crate::budget).
+    is_sweep_long: bool,
+    sweep_began: Instant,
+    due: DueRows,
+    /// Rows that have got their destination since the last read began.
+    just_routed: Vec<FoundRow>,
+    running: Option<Running>,
+    turn: usize,
+    /// Rows of the next ordinary scan, if its bound is not lower.
+    length: u32,
+    /// True if a rescan ran instead of the scan for new rows, so the next poll must not wait.
+    scan_was_preempted: bool,
+}
+
+impl Search {
+    pub fn new(readers: usize, now: Instant) -> Self {
+        Self {
+            cursor: START,
+            is_cursor_doubtful: false,
+            overlap: None,
+            routed_until: i64::MIN,
+            at_end: false,
+            commits: Commits::new(now),
+            catch_up: vec![None; readers],
+            catch_up_until: vec![i64::MIN; readers],
+            gained: None,
+            late: Rescan::new(now, now),
+            late_until: START,
+            remainder: Remainder::new(now),
+            sweep: Rescan::new(now + SWEEP_EVERY, now),
+            is_sweep_long: false,
+            sweep_began: now,
+            due: DueRows::new(now),
+            just_routed: Vec::new(),
+            running: None,
+            turn: 0,
+            length: u32::MAX,
+            scan_was_preempted: false,
+        }
+    }
+
+    /// Looks for all rows of these lanes, while the other lanes go on.
+    pub fn gain(&mut self, lanes: LaneSet, now: Instant) {
+        let known = self.gained.map_or(LaneSet::EMPTY, |(lanes, _)| lanes);
+        self.gained = Some((lanes.union(known), START));
+        self.due = DueRows::new(now);
+    }
+
+    /// Scans all rows, and takes the last of them as the cursor. Frequent errors do not make that begin again and again.
+    pub fn distrust_cursor(&mut self, lanes: LaneSet, now: Instant) {
+        self.due = DueRows::new(now);
+        if !lanes.is_empty() && (!self.is_cursor_doubtful || self.gained.is_none()) {
+            self.is_cursor_doubtful = true;
+            self.gain(lanes, now);
+        }
+    }
+
+    /// When a scan is needed even without new rows.
+    pub fn next_scan_at(&self, now: Instant) -> Option<Instant> {
+        let late = (self.late.at.is_some() || self.commits.has_missed()).then_some(self.late.next);
+        [
+            self.scan_was_preempted.then_some(now),
+            late,
+            self.remainder.next_at(),
+            self.commits.next_list_at(),
+            self.due.next,
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+
+    /// Makes a reader look again from a row that it could not take.
+    pub fn revisit(&mut self, reader: usize, row: Position) {
+        self.revisit_until(reader, row, i64::MAX);
+    }
+
+    pub fn revisit_all(&mut self, row: Position) {
+        (0..self.catch_up.len()).for_each(|reader| self.revisit(reader, row));
+    }
+
+    /// Makes all readers look again from a row that has left the router. Only routed rows can have waited for it, so the
+    /// rest of a backlog is not scanned again.
+    pub fn revisit_routed(&mut self, row: Position) {
+        let until = self.routed_until.max(row.sequence);
+        (0..self.catch_up.len()).for_each(|reader| self.revisit_until(reader, row, until));
+    }
+
+    /// Lets a catch-up that is under way go on to the cursor.
+    pub fn catch_up_fully(&mut self, reader: usize) {
+        self.catch_up_until[reader] = i64::MAX;
+    }
+
+    fn revisit_until(&mut self, reader: usize, row: Position, sequence: i64) {
+        let (before, until) = (before(row), &mut self.catch_up_until[reader]);
+        *until = if self.catch_up[reader].is_some() { sequence.max(*until) } else { sequence };
+        let at = &mut self.catch_up[reader];
+        *at = earliest(*at, Some(before));
+        if let Some(running) = &mut self.running {
+            running.revisits[reader] = earliest(running.revisits[reader], Some(before));
+        }
+    }
+
+    pub fn is_rescanning(&self) -> bool {
+        self.running.as_ref().is_some_and(|running| running.is_rescan)
+    }
+
+    /// No scan from the position of this reader will come to the rows up to here.
+    pub fn passed_until(&self, reader: usize) -> Position {
+        self.catch_up[reader].map_or(self.cursor, |at| at.min(self.cursor))
+    }
+
+    /// Whether rows of gained lanes may still lie unseen below the cursor.
+    pub fn is_gaining(&self) -> bool {
+        self.gained.is_some()
+    }
+
+    /// Stops looking for the rows of lanes that are not ours any more.
+    pub fn lose(&mut self, lanes: LaneSet) {
+        self.gained =
+            self.gained.map(|(gained, at)| (gained.minus(lanes), at)).filter(|(gained, _)| !gained.is_empty());
+    }
+
+    /// Whether every row that was there has been looked at.
+    pub fn has_seen_all(&self) -> bool {
+        self.at_end && self.gained.is_none()
+    }
+
+    pub fn has_skipped_rows(&self, reader: usize) -> bool {
+        self.catch_up[reader].is_some()
+    }
+
+    pub fn cursor(&self) -> Position {
+        self.cursor
+    }
+
+    pub fn sweep_began(&self) -> Instant {
+        self.sweep_began
+    }
+
+    pub fn routed_until(&self) -> i64 {
+        self.routed_until
+    }
+
+    /// Takes the newest row that has got its destination. It counts as found before the next read, without a scan.
+    pub fn add_routed(&mut self, row: FoundRow) {
+        self.routed_until = row.position.sequence;
+        self.just_routed.push(row);
+    }
+
+    pub fn has_routed_rows(&self) -> bool {
+        !self.just_routed.is_empty()
+    }
+
+    pub fn take_routed(&mut self, lanes: LaneSet) -> impl Iterator<Item = FoundRow> {
+        self.just_routed.drain(..).filter(move |row| lanes.contains(row.lane))
+    }
+
+    pub fn expect_due(&mut self, in_us: i64, now: Instant) {
+        self.due.expect(in_us, now);
+    }
+
+    /// The scan for due rows, if one is expected or if the caller needs it `in_any_case`.
+    pub fn next_due_scan(&mut self, in_any_case: bool, limit: u32, now: Instant) -> Option<DueScan> {
+        self.due.next_scan(in_any_case, limit, now)
+    }
+
+    /// The highest known sequence number, if the next poll is to be preceded by a list of open transactions.
+    pub fn ask_for_writers(&mut self, now: Instant) -> Option<i64> {
+        self.commits.ask(now)
+    }
+
+    /// Under an old snapshot, returns the sequence number below which a row can only join its queue by coming due. The
+    /// scan for due rows then goes back far enough to show each such row.
+    pub fn highest_floor(&mut self, now: Instant) -> Option<i64> {
+        let committed = self.commits.kept_rows().and(self.commits.committed_until());
+        let committed = committed.filter(|mark| now < mark.at + REACH_MAX);
+        let sees_replays = self.due.reach_back(committed.map(|mark| mark.at));
+        committed.filter(|_| sees_replays).map(|mark| mark.sequence)
+    }
+
+    /// Takes what a poll says about open transactions, routed rows and due rows. Returns whether more rows are due.
+    pub fn polled(&mut self, read: &Read, polled: &Polled, writers: Option<Writers>, now: Instant) -> bool {
+        self.commits.answered(writers, now);
+        let routed = polled.scanned.iter().chain(&polled.due).filter(|row| row.destination.is_some());
+        self.routed_until = routed.map(|row| row.position.sequence).fold(self.routed_until, i64::max);
+        read.due.is_some_and(|scan| self.due.scanned(scan, &polled.due, polled.due_until, polled.next_due_in_us, now))
+    }
+}

@@ -1,0 +1,147 @@
+//! Gathers the claims, routings and [`outcomes`] of started messages into statements, and [`repeats`] those that fail.
+//!
+//! One statement runs at a time while publishes go on. So outcomes batch by themselves under load, and a lone
+//! one is written at once. Only routings and deliveries may be written by a second statement in parallel.
+
+mod outcomes;
+mod repeats;
+
+use queuebox_core::{
+    Lane, Uuid,
+    message::{Position, RowVersion},
+    ports::outbox::{Outcome, Read, Routing, Settle},
+};
+
+pub use self::repeats::{Repeat, WriteFailure};
+use super::message::{Message, Messages, QueueId, Stage};
+use crate::{config::OutboxConfig, outbox::survey::Survey};
+
+/// A call of the store.
+#[expect(clippy::large_enum_variant, reason = "only two exist at a time, and most are polls")]
+pub enum Request {
+    Claim(Vec<(Position, RowVersion)>),
+    Route(Vec<Routing>),
+    Poll(Vec<Settle>, Option<Read>),
+}
+
+/// To be handed back to the scheduler with its response or its error.
+pub struct Statement {
+    pub request: Request,
+    /// The messages that it writes.
+    pub ids: Vec<Uuid>,
+    /// To be answered before the request.
+    pub survey: Survey,
+    /// An earlier try may have written them, so a row that has changed is no news.
+    pub(super) is_repeat: bool,
+}
+
+impl Statement {
+    /// The messages must all be in the same stage.
+    pub(super) fn new(started: &Messages, ids: Vec<Uuid>, read: Option<Read>, survey: Survey) -> Self {
+        let (mut claims, mut routings, mut settles) = (Vec::new(), Vec::new(), Vec::new());
+        for message in ids.iter().filter_map(|id| started.get(id)) {
+            let (position, version) = (message.row.position, message.row.version);
+            match &message.stage {
+                Stage::Claim => claims.push((position, version)),
+                Stage::Route(to) => routings.push(Routing { position, version, to: to.clone() }),
+                Stage::Settle(outcome) => settles.push(Settle {
+                    position,
+                    version,
+                    outcome: outcome.clone(),
+                    failed_attempt: message.failed_attempt.clone(),
+                }),
+                Stage::Publish { .. } => {}
+            }
+        }
+        let request = match (claims.is_empty(), routings.is_empty()) {
+            (false, _) => Request::Claim(claims),
+            (_, false) => Request::Route(routings),
+            _ => Request::Poll(settles, read),
+        };
+        Self { request, ids, survey, is_repeat: false }
+    }
+
+    fn without_read(started: &Messages, ids: Vec<Uuid>) -> Option<Self> {
+        (!ids.is_empty()).then(|| Self::new(started, ids, None, Survey::default()))
+    }
+}
+
+pub struct Writes {
+    batch_size: usize,
+    /// With this many refused statements the fault is not in single rows.
+    refusals_max: usize,
+    /// The messages whose stage waits for its first statement.
+    claims: Vec<Uuid>,
+    routings: Vec<Uuid>,
+    outcomes: outcomes::Outcomes,
+    failed: Vec<repeats::FailedWrite>,
+}
+
+impl Writes {
+    pub fn new(config: &OutboxConfig) -> Self {
+        Self {
+            batch_size: config.batch_size as usize,
+            refusals_max: config.bounds.refusals,
+            claims: Vec::new(),
+            routings: Vec::new(),
+            outcomes: Default::default(),
+            failed: Vec::new(),
+        }
+    }
+
+    pub fn add_claim(&mut self, id: Uuid) {
+        self.claims.push(id);
+    }
+
+    pub fn add_routing(&mut self, id: Uuid) {
+        self.routings.push(id);
+    }
+
+    pub fn add_outcome(&mut self, id: Uuid) {
+        self.outcomes.push(id);
+    }
+
+    /// Notes that a message of this queue is written, so that later outcomes may follow.
+    pub fn written(&mut self, queue: &QueueId) {
+        self.outcomes.ended(queue);
+    }
+
+    pub fn has_only_outcomes(&self, fewer_than: usize) -> bool {
+        self.outcomes.len() < fewer_than && self.claims.is_empty() && self.routings.is_empty() && self.failed.is_empty()
+    }
+
+    pub fn claims_or_routings(&mut self, started: &Messages, may_claim: bool, may_route: bool) -> Option<Statement> {
+        if may_claim && !self.claims.is_empty() {
+            return Statement::without_read(started, std::mem::take(&mut self.claims));
+        }
+        let count = if may_route { self.routings.len().min(self.batch_size) } else { 0 };
+        Statement::without_read(started, self.routings.drain(..count).collect())
+    }
+
+    /// Takes the outcomes for the next poll.
+    pub fn take_outcomes(&mut self, started: &Messages) -> Vec<Uuid> {
+        self.outcomes.take(started, 1, self.batch_size * 2, |_| true)
+    }
+
+    /// A statement of deliveries, if there are at least `least`.
+    pub fn deliveries(&mut self, started: &Messages, least: usize, with_children: bool) -> Option<Statement> {
+        let fits = |at: &Message| {
+            matches!(at.stage, Stage::Settle(Outcome::Sent)) && (with_children || at.row.parent_id.is_none())
+        };
+        Statement::without_read(started, self.outcomes.take(started, least, self.batch_size * 2, fits))
+    }
+}
+
+/// The deliveries that are not written yet, for a later registration to write. It could not write a claimed row, so
+/// the whole queue of one is left out.
+pub fn unwritten_deliveries(started: &Messages) -> Vec<(Lane, Settle)> {
+    let sent = || started.values().filter(|at| matches!(at.stage, Stage::Settle(Outcome::Sent)));
+    let claimed: foldhash::HashSet<_> = sent().filter(|at| at.row.version.claimed).map(|at| &at.queue).collect();
+    let settle = |Message { row, .. }: &Message| {
+        (
+            row.lane,
+            Settle { position: row.position, version: row.version, outcome: Outcome::Sent, failed_attempt: None },
+        )
+    };
+    sent().filter(|at| !claimed.contains(&at.queue)).map(settle).collect()
+}

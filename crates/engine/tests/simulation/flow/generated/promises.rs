@@ -1,0 +1,186 @@
+//! The promises of flow control, judged by what the receiver saw. Each function names the worlds that are exempt from
+//! its promise, as the guide "Retries and overload" does.
+
+use super::{
+    server::Request,
+    traits::{Failure, LENGTH, Limit, MAX_IN_FLIGHT, Part, SPELL_BEGINS, Trait, World},
+};
+
+/// The default of `breaker.openFor`.
+const OPEN_FOR: f64 = 10.0;
+
+/// What happened in a world.
+pub struct History {
+    pub requests: Vec<Request>,
+    pub writes: usize,
+    pub dead_letters: usize,
+}
+
+/// `None` if the promise says nothing about the world. An error says how the promise was broken.
+pub type Verdict = Option<Result<(), String>>;
+type Promise = fn(&World, &History) -> Verdict;
+
+/// Each promise with the percentage of worlds that may break it.
+pub const PROMISES: [(&str, usize, Promise); 8] = [
+    ("no failure, no slowdown", 0, no_failure_no_slowdown),
+    ("trouble ends when it ends", 0, trouble_ends_when_it_ends),
+    ("a new message is tried", 0, new_message_is_tried),
+    ("retries keep their schedule", 0, retries_keep_their_schedule),
+    ("little waste", 0, |world, history| small_receiver_wastes_little(world, history).filter(|_| !is_shared(world))),
+    // Workers and groups each learn alone, and disturb each other's measurements.
+    ("little waste, shared", 30, |world, history| {
+        small_receiver_wastes_little(world, history).filter(|_| is_shared(world))
+    }),
+    ("few requests to a receiver that is down", 0, receiver_that_is_down_gets_few_requests),
+    ("waiting is free", 0, waiting_is_free),
+];
+
+fn is_shared(world: &World) -> bool {
+    world.workers > 1 || world.has_groups
+}
+
+/// The name of the comparison with `adaptive: false` and the baseline, and the percentage of worlds that may lose it.
+pub fn comparison_for(world: &World) -> (&'static str, usize) {
+    match world.traits[..] {
+        // A burst of refusals turns a backlog into retries, which then wait for their back-off.
+        [Trait::Limited(..)] if world.backlog > 0 => ("never worse, with a limit and a backlog", 20),
+        // Responses that take more than half of the time-out leave no time to learn from them.
+        [_] if world.response_time * 2.0 > world.patience() => ("never worse, with very slow responses", 3),
+        [_] => ("never worse, with one trait", 0),
+        _ => ("never worse, with several traits", 3),
+    }
+}
+
+fn demand(holds: bool, otherwise: String) -> Verdict {
+    Some(if holds { Ok(()) } else { Err(otherwise) })
+}
+
+impl History {
+    pub fn delivered_since(&self, since: f64) -> usize {
+        self.requests.iter().filter(|it| it.failure.is_none() && (since..LENGTH).contains(&it.ended)).count()
+    }
+
+    fn requests_since(&self, since: f64) -> usize {
+        self.requests.iter().filter(|it| it.began >= since).count()
+    }
+
+    /// When each message was first tried.
+    fn first_attempts(&self, world: &World) -> Vec<f64> {
+        let mut times = vec![LENGTH; world.messages()];
+        self.requests.iter().rev().for_each(|it| times[it.message] = it.began);
+        times
+    }
+
+    /// Full speed means that no message has waited for a second, or that a worker uses nearly all of its places.
+    fn has_full_speed_from(&self, world: &World, from: f64) -> Verdict {
+        let places = (MAX_IN_FLIGHT / world.workers as f64).floor() * if world.has_groups { 0.85 } else { 1.0 };
+        let first_attempts = self.first_attempts(world);
+        let slow_at = (from.ceil() as u32..LENGTH as u32 - 1).map(f64::from).find(|now| {
+            let in_flight = self.requests.iter().filter(|it| it.began <= now + 0.2 && *now < it.ended);
+            let mut messages = first_attempts.iter().enumerate();
+            messages.any(|(message, tried)| world.inserted_at(message) < now - 1.0 && *tried > now + 0.2)
+                && (in_flight.count() as f64) < places
+        });
+        demand(slow_at.is_none(), format!("slow at second {slow_at:?}, but full speed was due at {from}"))
+    }
+}
+
+fn no_failure_no_slowdown(world: &World, history: &History) -> Verdict {
+    let connects = !matches!(world.traits[0], Trait::Spell(_, Failure::NoConnection));
+    (connects && history.requests.iter().all(|it| it.failure.is_none()))
+        .then(|| history.has_full_speed_from(world, 1.0))?
+}
+
+fn trouble_ends_when_it_ends(world: &World, history: &History) -> Verdict {
+    let [Trait::Spell(length @ ..LENGTH, failure)] = world.traits[..] else { return None };
+    // Requests that hang keep their places until they time out.
+    let hanging = if failure == Failure::Hang { world.patience() } else { 0.0 };
+    let until_probe = if length <= 1.0 { 2.0 } else { OPEN_FOR + 1.0 };
+    history.has_full_speed_from(world, SPELL_BEGINS + length + hanging + until_probe + 4.0 * world.response_time)
+}
+
+fn new_message_is_tried(world: &World, history: &History) -> Verdict {
+    let [Trait::Failing(part, failure)] = world.traits[..] else { return None };
+    let (from, limit) = match part {
+        // A slow receiver has no free place for the message, or is late with the response to a probe.
+        _ if world.response_time > 1.0 || world.stream == 0.0 => return None,
+        Part::Tenants(..=2) if world.has_groups => (0.0, 2.0),
+        // Many groups that begin to fail look like an outage. It takes a while until they are known.
+        Part::Tenants(_) if world.has_groups => (LENGTH / 2.0, 2.0),
+        // Without groups of their own, messages that hang can take all places.
+        Part::Old if failure != Failure::Hang => (0.0, OPEN_FOR + 2.0),
+        _ => return None,
+    };
+    let tried = history.first_attempts(world).into_iter().enumerate();
+    let healthy = tried.filter(|(message, _)| !world.always_fails(*message) && world.inserted_at(*message) >= from);
+    let waits = healthy.map(|(message, at)| (at - world.inserted_at(message), message));
+    let (wait, message) = waits.max_by(|one, other| one.0.total_cmp(&other.0))?;
+    let inserted_at = world.inserted_at(message);
+    demand(wait <= limit + world.response_time, format!("message {message} of second {inserted_at} waited {wait:.1} s"))
+}
+
+fn retries_keep_their_schedule(world: &World, history: &History) -> Verdict {
+    // A pace or `Retry-After` applies to retries too, and only these two statuses cause one.
+    let [Trait::Failing(Part::Random(_), Failure::Status(status))] = world.traits[..] else { return None };
+    let has_free_places = world.response_time < 1.0 || (world.response_time == 1.0 && world.backlog == 0);
+    if matches!(status, 429 | 503) || !has_free_places {
+        return None;
+    }
+    let (mut next, mut latest) = (vec![(0, LENGTH); world.messages()], 0.0_f64);
+    for request in &history.requests {
+        let (attempts, due) = next[request.message];
+        latest = latest.max(request.began - due);
+        let due = request.failure.map_or(LENGTH, |_| request.ended + 1.25 * 2.0_f64.powi(attempts));
+        next[request.message] = (attempts + 1, due);
+    }
+    let latest = next.iter().map(|(_, due)| LENGTH - due).fold(latest, f64::max);
+    demand(latest <= 2.0 + 2.0 * world.response_time, format!("a retry was {latest:.1} s late"))
+}
+
+fn small_receiver_wastes_little(world: &World, history: &History) -> Verdict {
+    let since = match world.traits[..] {
+        _ if (world.backlog as f64) < world.capacity() * LENGTH => return None,
+        // Responses that take more than half of the time-out leave no time to learn from them.
+        _ if world.response_time * 2.0 > world.patience() => return None,
+        // Nothing slows down before the first failure, and the receiver must first work off what it got until then.
+        [Trait::Threads(_)] => {
+            ((MAX_IN_FLIGHT + 10.0 * world.workers as f64) / world.capacity() + 2.0 * world.patience()).max(60.0)
+        }
+        // A limit that allows no burst refuses any two requests that come close together, at whatever rate.
+        [Trait::Limited(Limit::Bucket { burst: 1.0, .. }, _)] => return None,
+        [Trait::Limited(..)] => 60.0,
+        _ => return None,
+    };
+    if since > LENGTH - 60.0 {
+        return None;
+    }
+    let (delivered, requests) = (history.delivered_since(since) as f64, history.requests_since(since) as f64);
+    let possible = world.capacity() * (LENGTH - since);
+    // A quota by the minute is used up in a burst. Only refusals show its end, in each minute again.
+    let has_long_quota = matches!(world.traits[0], Trait::Limited(Limit::Quota { period: 60.0, .. }, _));
+    demand(
+        delivered >= 0.8 * possible && (requests <= 1.3 * delivered || has_long_quota) && history.dead_letters == 0,
+        format!("{delivered} of {possible:.0} in {requests} requests, {} dead letters", history.dead_letters),
+    )
+}
+
+fn receiver_that_is_down_gets_few_requests(world: &World, history: &History) -> Verdict {
+    // Only first attempts open a breaker, so a trickle of messages takes long to do it.
+    if !matches!(world.traits[..], [Trait::Spell(LENGTH, _)]) || world.stream < 5.0 {
+        return None;
+    }
+    // A few groups that fail are no outage of their destination, so each has its own probes.
+    let scopes = world.workers * if world.has_groups && world.tenants < 10 { world.tenants } else { 1 };
+    let requests = history.requests_since(LENGTH - 6.0 * OPEN_FOR);
+    demand(requests <= 7 * scopes, format!("{requests} requests in the last minute"))
+}
+
+fn waiting_is_free(_: &World, history: &History) -> Verdict {
+    let (writes, requests) = (history.writes, history.requests.len());
+    demand(writes <= requests, format!("{writes} writes for {requests} requests"))
+}
+
+/// Whether `delivered` is at least 0.8 times `other`. A difference of a few messages is chance.
+pub fn is_not_worse(delivered: usize, other: usize) -> bool {
+    (delivered + 10) * 5 >= other * 4
+}

@@ -1,0 +1,93 @@
+//! Runs the engine against a generated receiver.
+
+use std::{
+    sync::{Arc, Mutex, OnceLock},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use queuebox_core::{
+    Fault, Signal,
+    message::State,
+    ports::{Delivery, Destination},
+};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::{
+    promises::History,
+    server::Server,
+    traits::{Failure, LENGTH, World},
+};
+use crate::{
+    flow::{by_tenant, message, receivers::status, start_workers},
+    worker::database,
+};
+
+struct Receiver {
+    server: Mutex<Server>,
+    began: OnceLock<Instant>,
+}
+
+impl Receiver {
+    fn now(&self) -> f64 {
+        self.began.get().unwrap().elapsed().as_secs_f64()
+    }
+}
+
+#[async_trait]
+impl Destination for Receiver {
+    fn kind(&self) -> &'static str {
+        "http"
+    }
+
+    async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
+        self.probe().await?;
+        // The id of a message is its sequence number, which begins at 1.
+        let request = self.server.lock().unwrap().respond(delivery.id.as_u128() as usize - 1, self.now());
+        sleep(Duration::from_secs_f64(request.ended - request.began)).await;
+        let retry_after = request.retry_after.map(Duration::from_secs_f64);
+        match request.failure {
+            None => Ok(()),
+            Some(Failure::Status(code)) => status(code).1.map_err(|fault| Fault { retry_after, ..fault }),
+            Some(_) => Err(Fault::ambiguous("timeout", "no response").with_signal(Signal::TimedOut)),
+        }
+    }
+
+    async fn probe(&self) -> Result<(), Fault> {
+        let accepts = self.server.lock().unwrap().accepts_connections(self.now());
+        if accepts { Ok(()) } else { Err(Fault::not_connected("refused", "connection refused")) }
+    }
+}
+
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+pub async fn run(world: &World, is_adaptive: bool) -> History {
+    let receiver = Arc::new(Receiver { server: Mutex::new(Server::new(world.clone())), began: OnceLock::new() });
+    let database = database();
+    // A slow database answers fewer polls, which take most of the time of a simulation.
+    let workers = start_workers(&database, (world.workers, 25_000), receiver.clone(), |destination| {
+        destination.is_adaptive = is_adaptive;
+        if world.has_groups {
+            by_tenant(destination);
+        }
+    })
+    .await;
+    let began = *receiver.began.get_or_init(Instant::now);
+    let mut numbers = (0..world.messages()).peekable();
+    for tick in 0..=LENGTH as u32 * 5 {
+        let now = f64::from(tick) / 5.0;
+        sleep_until(began + Duration::from_secs_f64(now)).await;
+        while let Some(number) = numbers.next_if(|number| world.inserted_at(*number) <= now) {
+            database.commit(vec![message(&database, world.tenant_of(number).to_string())]);
+        }
+        if tick % 20 == 0 {
+            // Scans of the simulated database would get slower with each sent row.
+            database.lock().rows.retain(|_, row| row.state != State::Sent);
+            let has_stall = workers.iter().any(|worker| worker.state().outbox_stall.is_some());
+            assert!(!has_stall, "a stall is reported at second {now} of {world:?}");
+        }
+    }
+    workers.into_iter().for_each(|worker| worker.abort());
+    let (tables, requests) = (database.lock(), std::mem::take(&mut receiver.server.lock().unwrap().requests));
+    let dead_letters = tables.rows.values().filter(|row| row.state == State::Dead).count();
+    History { requests, writes: tables.writes, dead_letters }
+}
