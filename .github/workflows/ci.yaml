@@ -22,16 +22,12 @@ jobs:
       RUSTUP_TOOLCHAIN: "1.95"
       # As in .ci/run, which has the reasons.
       CARGO_INCREMENTAL: "0"
-      CARGO_PROFILE_DEV_DEBUG: "false"
-      CFLAGS: -O0 -g0
-      CXXFLAGS: -O0 -g0
-      AWS_LC_SYS_NO_JITTER_ENTROPY: "1"
     steps:
       - uses: actions/checkout@v6
       - run: rustup toolchain install 1.95 --profile minimal --component rustfmt
       - run: cargo fmt --all --check
-      - run: ./dev test unit engine
-      - run: QUEUEBOX_BIN=target/debug/queuebox ./dev run
+      - run: ./dev run
+      - run: ./dev test
 
   ci:
     runs-on: ubuntu-24.04

@@ -41,7 +41,7 @@ pub fn cache_dir() -> PathBuf {
 /// What `find` finds, after installing the package if `./dev test` asks for that.
 pub fn installed(package: &str, find: impl Fn() -> Option<PathBuf>) -> Result<PathBuf> {
     let mut installation = Ok(String::new());
-    if find().is_none() && std::env::var_os("QUEUEBOX_TESTKIT_INSTALL").is_some() {
+    if find().is_none() && std::env::var_os("QUEUEBOX_TESTKIT_INSTALL").is_some_and(|value| !value.is_empty()) {
         installation = run(&workspace_root().join("dev").to_string_lossy(), &["packages", package]);
     }
     if let Some(found) = find() {

@@ -8,7 +8,7 @@ use std::{fs::File, io::Write};
 
 /// Ends the test as skipped, if the run allows that.
 pub(crate) fn skip_if_allowed(reason: &str) {
-    let Some(path) = std::env::var_os("QUEUEBOX_TEST_SKIPPED") else { return };
+    let Some(path) = std::env::var_os("QUEUEBOX_TEST_SKIPPED").filter(|path| !path.is_empty()) else { return };
     // The lock stays until the process ends, so that a test with several threads writes one line.
     static ENDING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
     let _ending = ENDING.lock();
