@@ -10,7 +10,7 @@ use super::pull::claim;
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, Worker, World, number, text};
 
 /// Every dump, with the messages of its README that it lacks.
-const DUMPS: [(&str, &[&str]); 11] = [
+const DUMPS: [(&str, &[&str]); 15] = [
     ("a2c93e5/postgres.sql", &["paused"]),
     ("a2c93e5/postgres-from-11.sql", &["paused"]),
     ("a2c93e5/sqlite.sql", &["paused"]),
@@ -25,9 +25,13 @@ const DUMPS: [(&str, &[&str]); 11] = [
     ("ded5448/sqlite.sql", &[]),
     ("ded5448/mariadb.sql", &[]),
     ("ded5448/mysql.sql", &[]),
+    ("a3cfd9b/postgres.sql", &[]),
+    ("a3cfd9b/sqlite.sql", &[]),
+    ("a3cfd9b/mariadb.sql", &[]),
+    ("a3cfd9b/mysql.sql", &[]),
 ];
 
-/// The messages that only dumps of schema 16 have.
+/// The messages that only dumps of schema 16 and later have.
 const SINCE_16: [&str; 6] =
     ["dead-history", "dead-holding", "held", "paused-binary", "paused-tombstone", "push-binary"];
 
@@ -88,7 +92,7 @@ impl Release {
     /// Those of these messages that the dump has.
     fn having<'a>(&self, names: &[&'a str]) -> Vec<&'a str> {
         let (_, lacking) = DUMPS.iter().find(|(dump, _)| *dump == self.dump).unwrap();
-        let later: &[&str] = if self.dump.starts_with("ded5448") { &[] } else { &SINCE_16 };
+        let later: &[&str] = if ["ded5448", "a3cfd9b"].contains(&&self.dump[..7]) { &[] } else { &SINCE_16 };
         names.iter().copied().filter(|name| !lacking.contains(name) && !later.contains(name)).collect()
     }
 
@@ -318,6 +322,10 @@ served_again! {
     ded5448_on_sqlite = "ded5448/sqlite.sql",
     ded5448_on_mariadb = "ded5448/mariadb.sql",
     ded5448_on_mysql = "ded5448/mysql.sql",
+    a3cfd9b_on_postgres = "a3cfd9b/postgres.sql",
+    a3cfd9b_on_sqlite = "a3cfd9b/sqlite.sql",
+    a3cfd9b_on_mariadb = "a3cfd9b/mariadb.sql",
+    a3cfd9b_on_mysql = "a3cfd9b/mysql.sql",
 }
 
 /// Each database that ran a migration has recorded its checksum, and would be refused after a change to the file.

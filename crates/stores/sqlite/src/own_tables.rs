@@ -19,7 +19,10 @@ impl SqliteStore {
             let sql = accepting_shared_tables(&names.with_own_indexes(sql), "CREATE TABLE IF NOT EXISTS {1}");
             names.render(&sql, &[]).trim().to_owned()
         };
-        Ok(own_tables::creation(&CATALOG, names, has)?.into_iter().map(render).collect())
+        // Another Relay may have migrated the table of workers.
+        let workers = self.columns(connection, "queuebox_worker").await.map_err(|error| classify(&error))?;
+        let has_run = |sql: &str| workers.iter().any(|it| sql.contains(&format!("{{worker}} ADD COLUMN {} ", it.name)));
+        Ok(own_tables::creation(&CATALOG, names, has)?.into_iter().filter(|sql| !has_run(sql)).map(render).collect())
     }
 
     pub(crate) async fn create_own_tables(&self) -> Result<Migrated, Fault> {

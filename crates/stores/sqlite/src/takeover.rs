@@ -51,7 +51,7 @@ const SEARCHES: [(&str, &str, &str, &str); 3] = [
 /// A column of the outbox.
 pub(crate) struct Column {
     /// In lower case.
-    name: String,
+    pub name: String,
     /// As declared, in upper case.
     type_name: String,
     /// An insert must name it.

@@ -154,7 +154,10 @@ impl MysqlStore {
         let look = self.look().await?;
         let templates = own_tables::creation(&CATALOG, &self.names, |table| look.has(table))?;
         let templates: Vec<String> = templates.iter().map(|sql| self.names.with_own_names(sql, &["ck"])).collect();
-        Ok(rendered(&self.names, &templates, &[self.words(), vec![NEW_OUTBOX]].concat()))
+        let mut statements = rendered(&self.names, &templates, &[self.words(), vec![NEW_OUTBOX]].concat());
+        // Another Relay may have migrated the table of workers.
+        statements.retain(|sql| !self.has_run(&look, sql));
+        Ok(statements)
     }
 
     async fn create_own_tables(&self, conn: &mut Conn) -> Result<Migrated, Error> {
@@ -169,7 +172,7 @@ impl MysqlStore {
     fn has_run(&self, look: &Look, sql: &str) -> bool {
         match one_line(sql).split(' ').collect::<Vec<_>>()[..] {
             ["ALTER", "TABLE", table, "ADD", "COLUMN", column, ..] => {
-                look.has_column(&self.names, table.trim_matches('`'), column)
+                look.has_column(&self.names, table.trim_matches('`').trim_start_matches("queuebox_"), column)
             }
             ["ALTER", "TABLE", _, "ADD", "INDEX", index, ..] => look.indexes.contains(index),
             _ => false,

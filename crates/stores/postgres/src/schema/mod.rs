@@ -48,7 +48,7 @@ macro_rules! migration {
     };
 }
 
-static STEPS: [Migration; 17] = [
+static STEPS: [Migration; 18] = [
     migration!(1, "outbox", "0001_outbox.sql", 1),
     migration!(2, "inbox", "0002_inbox.sql", 1),
     migration!(3, "claimed_at", "0003_claimed_at.sql", 1),
@@ -66,6 +66,7 @@ static STEPS: [Migration; 17] = [
     migration!(15, "pauses_indexes_updated_at", "0015_pauses_indexes_updated_at.sql", 14),
     migration!(16, "bytes_and_attempts", "0016_bytes_and_attempts.sql", 14),
     migration!(17, "pull_aggregates", "0017_pull_aggregates.sql", 14),
+    migration!(18, "expiry_and_health", "0018_expiry_and_health.sql", 14),
 ];
 
 /// The migrations of PostgreSQL.

@@ -58,7 +58,7 @@ async fn an_older_schema_is_refused() {
     for statement in store.migration_statements(baseline).await.unwrap() {
         h.execute(&statement).await;
     }
-    assert_eq!(store.check().await.unwrap().version, 17);
+    assert_eq!(store.check().await.unwrap().version, 18);
 }
 
 #[tokio::test]
@@ -77,10 +77,10 @@ async fn version_11_is_upgraded_and_keeps_its_indexes() {
 
     let store = h.open();
     let migrated = store.migrate(MigrateOptions::default()).await.unwrap();
-    assert_eq!((migrated.from, migrated.to, migrated.adopted), (Some(11), 17, Some(11)));
+    assert_eq!((migrated.from, migrated.to, migrated.adopted), (Some(11), 18, Some(11)));
     assert_eq!(migrated.applied.len(), 6, "{:?}", migrated.applied);
     let report = store.check().await.unwrap();
-    assert_eq!((report.version, report.notes.len()), (17, 1), "{:?}", report.notes);
+    assert_eq!((report.version, report.notes.len()), (18, 1), "{:?}", report.notes);
     let note = &report.notes[0];
     assert!(note.contains("default 5 for max_attempts") && note.contains("\"max_attempts\" DROP DEFAULT"), "{note}");
     let after = h.column_of("SELECT indexname::text FROM pg_indexes WHERE schemaname = 'public' ORDER BY 1").await;

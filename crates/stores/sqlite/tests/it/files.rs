@@ -457,7 +457,7 @@ async fn the_printed_statements_make_a_database() {
     app.close().await.unwrap();
     store.check().await.unwrap();
     // They are the tables of the migration: a baseline takes them on.
-    store.migrate(MigrateOptions { baseline: Some(17), ..MigrateOptions::default() }).await.unwrap();
+    store.migrate(MigrateOptions { baseline: Some(18), ..MigrateOptions::default() }).await.unwrap();
     assert!(store.migrate(MigrateOptions::default()).await.unwrap().applied.is_empty());
 }
 

@@ -53,6 +53,12 @@ pub static CATALOG: Catalog = Catalog {
             sql: include_str!("../../migrations/0017_pull_aggregates.sql"),
             min_reader: 14,
         },
+        Migration {
+            version: 18,
+            name: "expiry_and_health",
+            sql: include_str!("../../migrations/0018_expiry_and_health.sql"),
+            min_reader: 14,
+        },
     ],
     earlier_checksums: &[],
 };

@@ -1,0 +1,20 @@
+-- Nullable and without a default: no row is rewritten, and older workers go on.
+ALTER TABLE {outbox} ADD COLUMN IF NOT EXISTS first_due_at TIMESTAMPTZ;
+---
+-- A role with rights on single columns gets those of `last_error` on the new one.
+DO $$
+DECLARE
+    statement TEXT;
+BEGIN
+    FOR statement IN
+        SELECT format('GRANT %s (first_due_at) ON %s TO %s', a.privilege_type, model.attrelid::regclass,
+                      CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END)
+          FROM pg_attribute model CROSS JOIN LATERAL aclexplode(model.attacl) AS a
+         WHERE model.attname = 'last_error' AND model.attrelid = '{outbox}'::regclass
+    LOOP
+        EXECUTE statement;
+    END LOOP;
+END
+$$;
+---
+ALTER TABLE {worker} ADD COLUMN IF NOT EXISTS health TEXT;
