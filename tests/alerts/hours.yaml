@@ -16,3 +16,13 @@ tests:
         exp_samples:
           - {labels: '{alertname="QueueBoxOperatorDown"}', value: 1}
           - {labels: '{alertname="QueueBoxRetentionStopped"}', value: 1}
+  - name: a cleanup that never succeeds
+    interval: 1h
+    input_series:
+      - {series: 'queuebox_cleanup_last_run_timestamp', values: _x25 0x1}
+    promql_expr_test:
+      - eval_time: 26h
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="QueueBoxOperatorDown"}', value: 1}
+          - {labels: '{alertname="QueueBoxRetentionStopped"}', value: 1}

@@ -106,6 +106,10 @@ pub(crate) fn router(admin: Arc<Admin>, status: MethodRouter<Arc<Admin>>) -> Rou
                 post(move |shared, caller, body| act(shared, caller, body, table, Verb::Replay)),
             )
             .route(
+                &format!("/{name}/cancel"),
+                post(move |shared, caller, body| act(shared, caller, body, table, Verb::Cancel)),
+            )
+            .route(
                 &format!("/{name}/discard"),
                 post(move |shared, caller, body| act(shared, caller, body, table, Verb::Discard)),
             );
@@ -196,6 +200,7 @@ async fn act(
     let (history, routes) = (admin.history.as_ref(), admin.relay.routes.as_slice());
     let outcome = match verb {
         Verb::Discard => replay::discard(history, routes, table, &request, &caller, &|_| {}).await,
+        Verb::Cancel => replay::cancel_matching(history, routes, table, &request, &caller, &|_| {}).await,
         _ => replay::replay(history, routes, table, &request, &caller, &|_| {}).await,
     };
     Ok(Json(outcome?.to_json()))
@@ -278,7 +283,9 @@ pub(crate) fn fields_of(pairs: impl IntoIterator<Item = (String, String)>) -> Re
             _ => {
                 let value = match name.as_str() {
                     "limit" => number(&value),
-                    "includeRejected" => value.parse::<bool>().map_or_else(|_| Value::from(value), Value::from),
+                    "includeRejected" | "all" | "delete" => {
+                        value.parse::<bool>().map_or_else(|_| Value::from(value), Value::from)
+                    }
                     _ => Value::from(value),
                 };
                 if fields.insert(name.clone(), value).is_some() {

@@ -166,10 +166,11 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
         }
         found.extend(watched::forwarding_stalled(state).filter(|_| has_database));
         for failure in &state.retention_failures {
-            found.push(
-                Cause::new(CauseKind::RetentionFailing, "Clean-up of finished messages failing", failure)
-                    .down(&["retention-service"]),
-            );
+            let cause = |what: &str| Cause::new(CauseKind::RetentionFailing, what, &failure.detail);
+            found.push(match failure.has_stopped {
+                true => cause("Clean-up of finished messages failing").down(&["retention-service"]),
+                false => cause("Clean-up skipping messages"),
+            });
         }
     }
     found.extend(state.rejections.iter().filter_map(watched::webhooks_rejected));

@@ -20,7 +20,7 @@ use queuebox_core::{
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::replay::{Caller, Progress, RequestError, unknown_field};
+use crate::replay::{Caller, Progress, RequestError, outlast_reads, unknown_field};
 
 /// Rows of a page. No index has the keys of finished rows, so each page may read the whole table.
 const PAGE: u32 = 5_000;
@@ -109,7 +109,8 @@ impl Outcome {
     }
 }
 
-/// Erases the messages of a key in batches, each its own transaction, or only counts them.
+/// Erases the messages of a key in batches, each its own transaction, or only counts them. Once they are erased and
+/// it has returned, no attempt of them starts any more.
 ///
 /// # Errors
 /// The database failed; batches before that are committed. Dropping the future ends the work too.
@@ -132,6 +133,9 @@ pub async fn erase(
         passed.map_err(|fault| RequestError::Database { done, fault })?;
     }
     eraser.is_complete = true;
+    if request.is_confirmed {
+        outlast_reads().await;
+    }
     Ok(eraser.outcome.clone())
 }
 

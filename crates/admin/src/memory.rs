@@ -15,8 +15,8 @@ use queuebox_core::{
     ports::{
         MessageHistory, Pauses, Scope,
         history::{
-            Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Place, Pruned, Select,
-            Selected,
+            Deleted, Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Place, Pruned,
+            Select, Selected,
         },
         outbox::PruneRule,
         pauses::Pause,
@@ -232,7 +232,7 @@ impl MessageHistory for Memory {
         Ok(moved)
     }
 
-    async fn expand_finished(&self, expansions: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
+    async fn expand(&self, expansions: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
         let mut rows = self.rows.lock().unwrap();
         let mut expanded = Vec::new();
         for Expansion { id, children } in expansions {
@@ -286,6 +286,22 @@ impl MessageHistory for Memory {
 
     async fn erase(&self, _: Scope, _: &[Uuid], _: &str) -> Result<(), Fault> {
         unreachable!("only real databases erase and count")
+    }
+
+    async fn cancel(&self, _: Scope, _: &[Uuid], _: &str) -> Result<Vec<Uuid>, Fault> {
+        unreachable!("tested on real databases")
+    }
+
+    async fn count_failed(&self, _: Scope, _: u64) -> Result<Vec<(String, u64)>, Fault> {
+        unreachable!("tested on real databases")
+    }
+
+    async fn date_dead_letters(&self, _: &[Uuid]) -> Result<(), Fault> {
+        unreachable!("tested on real databases")
+    }
+
+    async fn delete_finished(&self, _: Scope, _: State, _: &[Uuid]) -> Result<Deleted, Fault> {
+        unreachable!("tested on real databases")
     }
 
     async fn undelivered(&self, _: Scope, _: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {

@@ -33,6 +33,7 @@ pub(crate) fn build(
         schedule: destination.schedule,
         retry_after_scope: destination.retry_after_scope,
         on_dead_letter: destination.on_dead_letter,
+        max_age: destination.max_age,
         protected_headers: match destination.header_precedence {
             HeaderPrecedence::Message => Vec::new(),
             HeaderPrecedence::Destination => destination.headers.iter().map(|(name, _)| name.clone()).collect(),

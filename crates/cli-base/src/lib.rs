@@ -6,6 +6,7 @@
 pub mod output;
 
 pub mod demo;
+pub mod last_relay;
 pub mod listen;
 pub mod log;
 mod management;

@@ -29,7 +29,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub use self::database::{aws_login_fix, forwards};
+pub use self::database::{aws_login_fix, forwards, lacking_column};
 use self::{kept_secrets::KeptSecrets, ports::Ports, rollout::checks::Checks};
 use crate::{
     management,

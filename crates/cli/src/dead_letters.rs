@@ -1,6 +1,7 @@
 //! `queuebox dead-letters`: finished messages, by the rules of contract 11, directly in the Relay's database.
 
 mod bulk;
+pub mod cancel;
 mod edit;
 
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueEnum};
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
-use queuebox_admin::replay::{Decision, Request, RequestError, Verb, discard, list, replay, show};
+use queuebox_admin::replay::{Decision, DryRun, Request, RequestError, Verb, discard, list, replay, show};
 use queuebox_api::checked;
 use queuebox_catalog::open_store;
 use queuebox_core::{
@@ -37,9 +38,9 @@ pub enum DeadLetters {
     Export(bulk::Export),
     /// Replace the payload or the headers of one dead letter or retrying message, and deliver it again.
     Correct(edit::Correct),
-    /// Start the next attempt of one message that waits for a retry.
+    /// Start the next attempt of one waiting message.
     TryNow(edit::Retrying),
-    /// Make a dead letter of one message that waits for a retry.
+    /// Make a dead letter of one waiting message.
     GiveUp(edit::Retrying),
     /// Delete one message that is scheduled for later.
     Cancel(edit::Cancel),
@@ -310,6 +311,9 @@ async fn print_list(find: &Find) -> anyhow::Result<()> {
     }
     if page.items.is_empty() {
         outln!("No messages found.");
+        if find.states.states.is_empty() && request.filter.is_given() {
+            eprintln!("Only dead letters were searched. Use --state for other messages.");
+        }
         return Ok(());
     }
     let mut table = Table::new();
@@ -380,14 +384,7 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
     }
     let word = if verb == Verb::Discard { "discarded" } else { "moved to pending" };
     match &outcome.dry_run {
-        Some(found) => {
-            let keys =
-                if found.keys == 0 { "without a key".to_owned() } else { format!("with {}", count(found.keys, "key")) };
-            outln!("{} {keys} would be {word}. Nothing was changed.", count(found.matched, "message"));
-            for id in &found.sample {
-                outln!("  {id}");
-            }
-        }
+        Some(found) => print_dry_run(found, word),
         None => outln!("{} {word}.", count(outcome.done, "message")),
     }
     if let Some(to) = request.to.as_ref().filter(|_| outcome.without_route > 0) {
@@ -398,6 +395,14 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
         outln!("Skipped {rejected} that QueueBox rejected on arrival. Use --include-rejected to include them.");
     }
     Ok(())
+}
+
+fn print_dry_run(found: &DryRun, word: &str) {
+    let keys = if found.keys == 0 { "without a key".to_owned() } else { format!("with {}", count(found.keys, "key")) };
+    outln!("{} {keys} would be {word}. Nothing was changed.", count(found.matched, "message"));
+    for id in &found.sample {
+        outln!("  {id}");
+    }
 }
 
 /// `1 message`, `2 messages`.

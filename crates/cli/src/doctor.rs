@@ -8,6 +8,7 @@ use std::{fmt::Write as _, sync::Arc, time::Duration};
 use anyhow::bail;
 use clap::Args;
 use futures::future::join_all;
+use queuebox::last_relay;
 use queuebox_catalog::{BrokerSource, Catalog, open_store};
 use queuebox_core::{
     Fault,
@@ -21,7 +22,7 @@ use queuebox_core::{
 use crate::{
     manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
-    serve::{aws_login_fix, forwards},
+    serve::{aws_login_fix, forwards, lacking_column},
 };
 
 /// Time limit for checking one server.
@@ -76,6 +77,11 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
             // Missing permissions and a damaged file are problems that have already been reported.
             findings.extend(messages(store.as_ref()).await.unwrap_or_default());
             findings.extend(inbox_owner(store.as_ref()).await);
+            let inherited = last_relay::find_inherited(store.as_ref(), &loaded.relay).await.unwrap_or_default();
+            findings.extend(inherited.map(|it| finding("other Relay", "warning", &it, Some(last_relay::FIX))));
+            let level = if loaded.relay.database.migrate { "warning" } else { "error" };
+            findings
+                .extend(lacking_column(&loaded.relay, store.as_ref()).map(|it| finding("columns", level, &it, None)));
             findings.extend(short_lived_owner(loaded, store.as_ref()).await);
             if forwards(&loaded.relay) {
                 findings.extend(store.forwarding_problems().iter().map(|it| finding("columns", "warning", it, None)));

@@ -67,6 +67,8 @@ enum Command {
     Pause(pause::Options),
     /// Resume a paused destination.
     Resume(pause::Options),
+    /// Stop waiting messages. They become dead letters, which you can replay.
+    Cancel(dead_letters::cancel::Options),
     /// Wait until all messages that were committed before are delivered. Fails on a dead letter.
     Wait(wait::Options),
     /// Erase the payloads, headers and errors of one key from both tables, and cancel its waiting messages.
@@ -114,6 +116,7 @@ async fn run() -> anyhow::Result<()> {
         Command::Send(options) => send::run(&options).await,
         Command::Pause(options) => pause::run(&options, true).await,
         Command::Resume(options) => pause::run(&options, false).await,
+        Command::Cancel(options) => dead_letters::cancel::run(&options).await,
         Command::Wait(options) => wait::run(&options).await,
         Command::Erase(options) => erase::run(&options).await,
         Command::Status(options) => status::status(&options).await,

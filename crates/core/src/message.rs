@@ -113,11 +113,15 @@ pub enum DeadCode {
     KeyConflict,
     /// A pull worker gave up.
     Handler,
+    /// A user stopped it while it waited.
+    Cancelled,
+    /// It was not delivered within `maxAge` of its destination.
+    Expired,
 }
 
 impl DeadCode {
     /// Every code, in the order of the contract.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::Attempts,
         Self::NoRoute,
         Self::Condition,
@@ -133,6 +137,8 @@ impl DeadCode {
         Self::Undecodable,
         Self::KeyConflict,
         Self::Handler,
+        Self::Cancelled,
+        Self::Expired,
     ];
 
     /// The code as it stands in `last_error`.
@@ -153,7 +159,14 @@ impl DeadCode {
             Self::Undecodable => "undecodable",
             Self::KeyConflict => "key_conflict",
             Self::Handler => "handler",
+            Self::Cancelled => "cancelled",
+            Self::Expired => "expired",
         }
+    }
+
+    /// Whether a stored error has this code.
+    pub fn begins(self, error: &str) -> bool {
+        error.strip_prefix(self.as_str()).is_some_and(|rest| rest.starts_with(':'))
     }
 
     /// `code: text`, redacted and cut as every stored error is.

@@ -39,6 +39,11 @@ impl RelayConfig {
         self.routes.iter().find_map(|route| route.former_names.get(name)).map_or(name, String::as_str)
     }
 
+    /// The shortest `maxAge` of any destination.
+    pub fn shortest_max_age(&self) -> Option<Duration> {
+        self.destinations.values().filter_map(|destination| destination.max_age).min()
+    }
+
     /// Whether the dead letters of some destination hold their keys.
     pub fn holds_keys(&self) -> bool {
         self.destinations.values().any(|destination| destination.on_dead_letter == OnDeadLetter::HoldKey)
@@ -171,6 +176,8 @@ pub struct DestinationConfig {
     pub retry_after_scope: RetryAfterScope,
     /// Whether its dead letters hold their keys.
     pub on_dead_letter: OnDeadLetter,
+    /// Messages expire when they have been due for this long.
+    pub max_age: Option<Duration>,
     /// Headers of the destination that a message cannot replace.
     pub protected_headers: Vec<String>,
     /// Holds the destination after this many failures in a row.

@@ -13,6 +13,7 @@ pub mod json;
 pub mod memory;
 pub mod metrics;
 pub mod outbox;
+pub mod pages;
 pub mod publish_time;
 pub mod rejected_webhooks;
 pub mod retention;

@@ -3,15 +3,17 @@
 //! Invariants:
 //! - Only finished rows go: `sent` and `dead`, `processed` and `dead`.
 //! - A dead letter that holds its key stays.
+//! - A row that cannot be deleted is skipped and named.
 //! - Short steps, each of them the store's; between two of them the database gets as much rest as the last one took.
 //! - Several workers may do this at once; none has to.
 
-mod dead_letters;
+mod rows;
 
 use std::{sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use queuebox_core::{
-    Fault,
+    Class, Fault,
     message::State,
     ports::{MessageHistory, Scope, Store, outbox::PruneRule},
     retry::Backoff,
@@ -19,7 +21,7 @@ use queuebox_core::{
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use self::dead_letters::DeadLetterPass;
+use self::rows::{RowPass, Skipped};
 use crate::{
     config::RelayConfig,
     ids::Ids,
@@ -39,6 +41,25 @@ pub struct TableRetention {
     pub batch_size: u32,
 }
 
+/// What went wrong in the last cleanup of a table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CleanupProblem {
+    /// For users.
+    pub detail: String,
+    /// Whether the cleanup was given up. Otherwise it has only skipped some rows.
+    pub has_stopped: bool,
+}
+
+/// Asks for the time, in microseconds since 1970.
+pub type Clock = Box<dyn Fn() -> BoxFuture<'static, Result<i64, Fault>> + Send + Sync>;
+
+pub(crate) fn clock_of(store: Arc<dyn Store>) -> Clock {
+    Box::new(move || {
+        let store = store.clone();
+        Box::pin(async move { store.now_us().await })
+    })
+}
+
 /// Pauses while the database fails.
 const FAILING_WAITS: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
 
@@ -56,14 +77,16 @@ pub struct Retention {
     pub keep: TableRetention,
     /// The finished rows.
     pub history: Arc<dyn MessageHistory>,
-    /// The Relay and its database, if dead letters of this table can hold their keys.
-    pub holding: Option<(Arc<RelayConfig>, Arc<dyn Store>)>,
+    /// The clock of the database.
+    pub clock: Clock,
+    /// The Relay, if dead letters of this table can hold their keys.
+    pub holding: Option<Arc<RelayConfig>>,
     /// Jitter, and the time that is shown.
     pub ids: Arc<Ids>,
     /// Counts.
     pub observer: Arc<dyn InboxObserver>,
-    /// Why the last cleanup failed; `None` = it succeeded.
-    pub failure: watch::Sender<Option<String>>,
+    /// `None` if the last cleanup deleted all that it should.
+    pub failure: watch::Sender<Option<CleanupProblem>>,
     /// Ends it between two steps.
     pub stop: CancellationToken,
 }
@@ -74,8 +97,9 @@ impl Retention {
         while !self.stop.is_cancelled() {
             let began = Instant::now();
             match self.clean().await {
-                Ok(()) => {
-                    self.failure.send_replace(None);
+                Ok(skipped) => {
+                    let skipped = skipped.describe(self.table).inspect(|skipped| tracing::warn!("cleanup {skipped}"));
+                    self.failure.send_replace(skipped.map(|detail| CleanupProblem { detail, has_stopped: false }));
                     self.observer.observe(&InboxEvent::Cleaned {
                         table: self.table,
                         took: began.elapsed(),
@@ -83,7 +107,7 @@ impl Retention {
                     });
                 }
                 Err(fault) => {
-                    self.failure.send_replace(Some(fault.to_string()));
+                    self.failure.send_replace(Some(CleanupProblem { detail: fault.to_string(), has_stopped: true }));
                     tracing::warn!(%fault, table = ?self.table, "cleanup failed, retrying after cleanupInterval");
                 }
             }
@@ -91,28 +115,29 @@ impl Retention {
         }
     }
 
-    async fn clean(&self) -> Result<(), Fault> {
+    async fn clean(&self) -> Result<Skipped, Fault> {
+        let mut skipped = Skipped::default();
         let finished = match self.table {
             Scope::Outbox => State::Sent,
             Scope::Inbox => State::Processed,
         };
         for (state, rule) in [(finished, self.keep.rule), (State::Dead, self.keep.dead_rule)] {
             if let Some(rule) = rule {
-                self.prune(state, rule).await?;
+                self.prune(state, rule, &mut skipped).await?;
             }
         }
-        Ok(())
+        Ok(skipped)
     }
 
     /// Step after step until the store says that the pass is over.
-    async fn prune(&self, state: State, rule: PruneRule) -> Result<(), Fault> {
+    async fn prune(&self, state: State, rule: PruneRule, skipped: &mut Skipped) -> Result<(), Fault> {
         let (mut failures, mut backoff) = (0, FAILING_WAITS);
-        let holding = self.holding.as_ref().filter(|_| state == State::Dead);
-        let mut pass = holding.map(|(relay, store)| (DeadLetterPass::new(relay.clone(), rule), store));
+        let needs_rows = state == State::Dead && (self.holding.is_some() || self.table == Scope::Inbox);
+        let mut pass = needs_rows.then(|| RowPass::new(self, state, rule));
         while !self.stop.is_cancelled() {
             let began = Instant::now();
             let step = match &mut pass {
-                Some((pass, store)) => pass.step(&***store, self.keep.batch_size).await,
+                Some(pass) => pass.step(skipped).await,
                 None => self.history.prune(self.table, state, rule, self.keep.batch_size).await,
             };
             match step {
@@ -128,6 +153,10 @@ impl Retention {
                     failures += 1;
                     if failures >= FAILURES_MAX {
                         return Err(fault);
+                    }
+                    // A step of the store that keeps failing may fail because of one row.
+                    if pass.is_none() && (fault.class != Class::Transient || failures > FAILURES_MAX / 2) {
+                        pass = Some(RowPass::new(self, state, rule));
                     }
                     // Often a deadlock victim, which is no news.
                     tracing::debug!(%fault, table = ?self.table, "cleanup step failed, retrying");

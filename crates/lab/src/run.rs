@@ -180,6 +180,7 @@ fn start(store: &Arc<dyn Store>, shipping: &Arc<Shipping>) -> anyhow::Result<Wor
         cloud_events: None,
         retry_after_scope: Default::default(),
         on_dead_letter: Default::default(),
+        max_age: None,
         protected_headers: Vec::new(),
         transform: None,
     };

@@ -310,8 +310,14 @@ async fn retention_deletes_finished_only(kind: Kind) {
     for created in [&old, &now] {
         for state in ["'pending'", "'processing'", "'processed'", "'dead'"] {
             let lease = if state == "'processing'" { lease.as_str() } else { "NULL" };
-            let columns =
-                [("state", state), ("created_at", created), ("consumption", "'pull'"), ("lease_expires_at", lease)];
+            let failed_at = if state == "'dead'" { created } else { "NULL" };
+            let columns = [
+                ("state", state),
+                ("created_at", created),
+                ("processed_at", failed_at),
+                ("consumption", "'pull'"),
+                ("lease_expires_at", lease),
+            ];
             inbox_row(db, "shop", &columns).await;
         }
     }

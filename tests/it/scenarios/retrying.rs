@@ -103,7 +103,7 @@ async fn retention_spares_a_dead_letter_that_an_aggregate_waits_for(kind: Kind) 
     for row in claim(db, "tasks", 2).await {
         settle(db, "block", &row).await;
     }
-    db.execute(&format!("UPDATE inbox SET created_at = {}", db.in_seconds(-7200))).await;
+    db.execute(&format!("UPDATE inbox SET processed_at = {}", db.in_seconds(-7200))).await;
     let worker = world.start().await;
     worker.wait_metric("queuebox_cleanup_messages_deleted_total", &[("table", "inbox")], |count| count >= 1.0).await;
     assert_eq!(db.row("SELECT aggregate_id FROM inbox").await["aggregate_id"], "a");
@@ -121,10 +121,11 @@ async fn retrying(world: &World, n: i64) -> String {
 async fn a_key_goes_on_without_waiting_for_the_next_attempt(kind: Kind) {
     let world = pulling(kind).await;
     let ids = [retrying(&world, 1).await, retrying(&world, 2).await, retrying(&world, 3).await];
-    let untried = world.db.insert(OutboxRow::new("order", 4).key("k")).await;
+    let untried = world.db.insert(OutboxRow::new("order", 5).key("k")).await;
+    world.db.insert(OutboxRow::new("order", 4).key("k")).await;
     let worker = world.start().await;
     for (id, verb, body, status) in [
-        (&untried, "give-up", json!({}), 409),
+        (&untried, "give-up", json!({}), 200),
         (&ids[0], "try-now", json!({ "force": true }), 400),
         (&ids[0], "try-now", json!({}), 200),
         (&ids[1], "correct", json!({ "payload": { "n": 7 } }), 200),

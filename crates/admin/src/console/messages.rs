@@ -119,6 +119,7 @@ pub(super) async fn show(
             @else { "Messages with " @if asked.by == "key" { "the key " } "“" (short(&text, 60)) "”" }
         }
         (states(&asked))
+        @if asked.state == "waiting" { p { a.button href="/console/cancel" { "Cancel waiting messages…" } } }
         @if asked.by == "key" { p.muted { a href=(link(&as_text, &asked.state, ["", ""])) { "Look for it as a text instead" } } }
         @if is_key_unknown { p.muted { "The database did not look through all messages for this key in time. These are only the newest." } }
         (results(&console, &asked, &outbox, &inbox))

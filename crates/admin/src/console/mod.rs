@@ -4,6 +4,7 @@
 //!   /console               ── overview ────── causes, snapshots of the worker
 //!   /console/messages…     ── messages ────── history: search, one message with its path
 //!   /console/dead-letters… ── dead_letters ── replay: groups, dry run, replay, discard
+//!   /console/cancel        ── cancel ──────── replay: dry run, cancel
 //!   /console/erase         ── erase ───────── erase: preview, erase
 //!   /console/live          ── live ────────── tail
 //! ```
@@ -16,6 +17,7 @@
 mod access;
 mod attempts;
 mod binary;
+mod cancel;
 mod dead_letters;
 mod edit;
 mod erase;
@@ -104,6 +106,7 @@ pub(crate) fn router(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) 
         .route("/console/dead-letters/{verb}", get(repair::preview).post(repair::act))
         .route("/console/dead-letters/{verb}/done", get(repair::result))
         .route("/console/destinations/{name}/{verb}", post(pause::act))
+        .route("/console/cancel", get(cancel::preview).post(cancel::act))
         .route("/console/erase", get(erase::preview).post(erase::act))
         .route("/console/live", get(live::show))
         .route("/console/live/events", get(live::events))

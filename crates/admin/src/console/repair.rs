@@ -34,9 +34,9 @@ use crate::{
 const LIMIT: u64 = 10_000;
 
 /// Which rows are meant, and what is done with them.
-struct Asked {
+pub(super) struct Asked {
     verb: Verb,
-    table: Scope,
+    pub table: Scope,
     fields: Map<String, Value>,
 }
 
@@ -49,34 +49,40 @@ impl Asked {
             "export" => Verb::Export,
             _ => return Err(Problem::not_found("There is no such page.")),
         };
+        Self::of(verb, pairs)
+    }
+
+    pub fn of(verb: Verb, pairs: &Pairs) -> Result<Self, Problem> {
         let table = match value(pairs, "table") {
             Some("inbox") => Scope::Inbox,
             Some("outbox") | None => Scope::Outbox,
             Some(_) => return Err(Problem::not_found("There is no such table.")),
         };
-        let own = ["table", "token", "sample"];
+        let own = ["table", "token", "sample", "done"];
         let given = pairs.iter().filter(|(name, value)| !own.contains(&name.as_str()) && !value.is_empty());
         let fields = given.map(|(name, value)| {
             (name.clone(), if name.starts_with("created") { in_utc(value) } else { value.clone() })
         });
         let mut fields = admin::fields_of(fields).map_err(|failure| Problem::invalid(failure.error))?;
-        if verb != Verb::Export {
+        // A wrong backlog must stop as a whole.
+        if !matches!(verb, Verb::Export | Verb::Cancel) {
             fields.entry("limit").or_insert(json!(LIMIT));
         }
         Ok(Self { verb, table, fields })
     }
 
-    fn request(&self, is_dry_run: bool) -> Result<Request, Problem> {
+    pub fn request(&self, is_dry_run: bool) -> Result<Request, Problem> {
         let mut fields = self.fields.clone();
         fields.insert("dryRun".to_owned(), is_dry_run.into());
         Ok(Request::parse(self.table, self.verb, &fields)?)
     }
 
-    async fn run(&self, console: &Console, visitor: &Visitor, is_dry_run: bool) -> Result<Outcome, Problem> {
+    pub async fn run(&self, console: &Console, visitor: &Visitor, is_dry_run: bool) -> Result<Outcome, Problem> {
         let (history, routes) = (console.parts.history.as_ref(), console.parts.relay.routes.as_slice());
         let (request, caller) = (self.request(is_dry_run)?, Caller(visitor.name.clone()));
         Ok(match self.verb {
             Verb::Discard => replay::discard(history, routes, self.table, &request, &caller, &|_| {}).await?,
+            Verb::Cancel => replay::cancel_matching(history, routes, self.table, &request, &caller, &|_| {}).await?,
             _ => replay::replay(history, routes, self.table, &request, &caller, &|_| {}).await?,
         })
     }
@@ -86,7 +92,7 @@ impl Asked {
     }
 }
 
-fn value<'a>(pairs: &'a Pairs, name: &str) -> Option<&'a str> {
+pub(super) fn value<'a>(pairs: &'a Pairs, name: &str) -> Option<&'a str> {
     pairs.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
 }
 
@@ -245,7 +251,7 @@ pub(super) async fn export(
     Ok(admin::dead_letters::download(export, &Caller(visitor.name)).await?)
 }
 
-async fn rows_of(console: &Console, table: Scope, ids: &[Uuid]) -> Result<Vec<HistoryRow>, Problem> {
+pub(super) async fn rows_of(console: &Console, table: Scope, ids: &[Uuid]) -> Result<Vec<HistoryRow>, Problem> {
     if ids.is_empty() {
         return Ok(Vec::new());
     }
@@ -253,7 +259,7 @@ async fn rows_of(console: &Console, table: Scope, ids: &[Uuid]) -> Result<Vec<Hi
     Ok(console.parts.history.page(table, &filter, Direction::OldestFirst, None, 10).await?)
 }
 
-fn list(console: &Console, table: Scope, rows: &[HistoryRow]) -> Markup {
+pub(super) fn list(console: &Console, table: Scope, rows: &[HistoryRow]) -> Markup {
     messages(console, &rows.iter().map(|row| (table, row)).collect::<Vec<_>>())
 }
 

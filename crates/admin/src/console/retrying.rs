@@ -16,20 +16,21 @@ use super::{
     guard::check_form,
     page::{Page, Problem, Section, message_path, name},
 };
-use crate::replay::{self, Caller, Decision, Entry, is_retrying};
+use crate::replay::{self, Caller, Decision, Entry, is_retrying, is_unfinished};
 
 /// The buttons on the page of a message.
 pub(super) fn actions(visitor: &Visitor, table: Scope, entry: &Entry) -> Markup {
     let row = &entry.entry.row;
     let path = message_path(table, row.id);
+    let rows = || entry.children.iter().map(|child| &child.0).chain([row]);
     html! {
-        @if entry.children.iter().map(|child| &child.0).chain([row]).any(is_retrying) {
+        @if rows().any(is_unfinished) {
             div.actions {
                 form method="post" action={ (path) "/try-now" } {
                     input type="hidden" name="token" value=(visitor.form_token);
                     button.primary type="submit" { "Try now" }
                 }
-                a.button href={ (path) "/correct" } { "Correct…" }
+                @if rows().any(is_retrying) { a.button href={ (path) "/correct" } { "Correct…" } }
                 a.button href={ (path) "/give-up" } { "Give up…" }
             }
         }

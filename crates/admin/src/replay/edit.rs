@@ -169,7 +169,7 @@ pub async fn cancel(history: &dyn MessageHistory, id: Uuid, caller: &Caller) -> 
         return Ok(Cancelled { cancelled });
     }
     Err(RequestError::WrongState(format!(
-        "Message {id} cannot be cancelled: it is due within a second, or has been tried already."
+        "Message {id} cannot be cancelled: it is due within a second, or has been tried already. Use \"queuebox cancel\"."
     )))
 }
 

@@ -82,6 +82,14 @@ impl Matcher<'_> {
         leads_to(name) && if is_bound { self.matches(row) } else { self.matches_columns(row) }
     }
 
+    /// Whether the filter selects a row that waits. Unless it is a child, it goes where its route leads now.
+    pub fn matches_waiting(&self, row: &HistoryRow, routed_to: &[String]) -> bool {
+        match self.destination().filter(|_| row.parent_id.is_none()) {
+            Some(name) => routed_to.iter().any(|to| to == name) && self.matches_columns(row),
+            None => self.matches(row),
+        }
+    }
+
     /// All conditions except the destination.
     pub fn matches_columns(&self, row: &HistoryRow) -> bool {
         let filter = self.filter;

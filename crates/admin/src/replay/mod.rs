@@ -3,18 +3,18 @@
 //!
 //! Invariants:
 //! - Nothing is moved or deleted without a filter. Unknown fields are refused, never ignored.
-//! - `pending` and `processing` rows and expanded parents are never touched, except to change one scheduled or retrying message.
+//! - `pending` and `processing` rows and expanded parents are never touched, except to cancel them or to change one of them.
 //!   The database repeats that condition in each statement, whatever was read before.
 //! - Rows are moved in the order of their first delivery, so each batch that is committed continues the one before it.
 //! - A dry run uses the same scan as a run that moves rows.
 
+mod cancelling;
 mod cursor;
 mod edit;
 mod entry;
 mod export;
 mod groups;
 mod matching;
-mod pages;
 mod reason;
 mod request;
 mod requeue;
@@ -23,7 +23,15 @@ mod routing;
 mod walk;
 
 use queuebox_core::{Fault, ports::Scope, redact::redact};
+use queuebox_engine::pages::{self, BATCH};
 
+pub(crate) use self::{
+    cancelling::outlast_reads,
+    entry::shown_headers,
+    request::unknown_field,
+    retrying::{is_retrying, is_unfinished},
+    routing::{destinations, is_conditional},
+};
 pub use self::{
     cursor::Cursor,
     edit::{Cancelled, Corrected, Correction, cancel, correct},
@@ -33,17 +41,8 @@ pub use self::{
     request::{Filter, Request, Verb},
     retrying::{Decided, Decision, decide},
     routing::candidates,
-    walk::{Caller, DryRun, Outcome, Progress, discard, replay},
+    walk::{Caller, DryRun, Outcome, Progress, cancel_matching, discard, replay},
 };
-pub(crate) use self::{
-    entry::shown_headers,
-    request::unknown_field,
-    retrying::is_retrying,
-    routing::{destinations, is_conditional},
-};
-
-/// Rows of a page of a scan, and ids of one statement (contract 11, rule 5).
-const BATCH: u32 = 1_000;
 
 /// Why a request failed, possibly after a part of it was done.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

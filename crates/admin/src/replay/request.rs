@@ -19,6 +19,8 @@ pub enum Verb {
     Replay,
     /// Dead rows are deleted.
     Discard,
+    /// Waiting rows become dead letters.
+    Cancel,
     /// Rows of any state are shown.
     List,
     /// Rows of any state are written with their payloads.
@@ -32,6 +34,7 @@ impl Verb {
         match self {
             Self::Replay => "replay",
             Self::Discard => "discard",
+            Self::Cancel => "cancellation",
             Self::List => "list",
             Self::Export => "export",
             Self::Group => "grouping",
@@ -94,6 +97,10 @@ pub struct Request {
     pub include_rejected: bool,
     /// For a replay of the outbox: the destination that gets the rows instead of that of the filter.
     pub to: Option<String>,
+    /// For a cancellation: whether every waiting row is meant.
+    pub all: bool,
+    /// For a cancellation: whether the rows are deleted too.
+    pub delete: bool,
     /// For a page: where to continue.
     pub cursor: Option<Cursor>,
     /// The fields as received, for the log.
@@ -137,6 +144,7 @@ impl Request {
             (Verb::Export | Verb::Group, _) => &["limit"],
             (Verb::Replay, Scope::Inbox) => &["limit", "dryRun", "includeRejected"],
             (Verb::Replay, Scope::Outbox) => &["limit", "dryRun", "to"],
+            (Verb::Cancel, _) => &["limit", "dryRun", "all", "delete"],
             _ => &["limit", "dryRun"],
         };
         [filters, more].concat()
@@ -165,6 +173,9 @@ impl Request {
             return Err(RequestError::Invalid(
                 "to: requires destination, the one that the messages have now".to_owned(),
             ));
+        }
+        if request.all && request.filter.is_given() {
+            return Err(RequestError::Invalid("all: must not be set together with a filter".to_owned()));
         }
         Ok(request)
     }
@@ -195,6 +206,8 @@ impl Request {
             "limit" => self.limit = Some(limit(verb, value)?),
             "to" => self.to = Some(text(value)?.to_owned()),
             "dryRun" => self.dry_run = yes_or_no(value)?,
+            "all" => self.all = yes_or_no(value)?,
+            "delete" => self.delete = yes_or_no(value)?,
             "includeRejected" => self.include_rejected = yes_or_no(value)?,
             "cursor" => {
                 let cursor = Cursor::parse(table, text(value)?);
@@ -252,6 +265,7 @@ fn states(table: Scope, verb: Verb, value: &Value) -> Result<Vec<State>, String>
         Verb::List | Verb::Export => return Ok(named),
         Verb::Group if named == [State::Dead] => return Ok(named),
         Verb::Group => return Err("only dead rows are grouped".to_owned()),
+        Verb::Cancel => return Err("only waiting rows are cancelled; remove it".to_owned()),
         Verb::Replay => &[finished, State::Dead],
         Verb::Discard => &[State::Dead],
     };

@@ -68,7 +68,7 @@ impl<'a> Requeue<'a> {
     ) -> Result<u64, Fault> {
         let expansions: Vec<Expansion> = rows.iter().filter_map(|(_, expansion)| expansion.clone()).collect();
         if !expansions.is_empty() {
-            self.history.expand_finished(&expansions).await?;
+            self.history.expand(&expansions).await?;
         }
         let wanted = self.to.or(self.matcher.destination());
         let mut redirected: BTreeMap<&str, Vec<Uuid>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Ends the pause of a message that waits for its next attempt. The database decides whether it still waits.
+//! Makes a waiting message due, or gives it up. The database decides whether it still waits.
 
 use queuebox_core::{
     Uuid,
@@ -11,7 +11,7 @@ use queuebox_core::{
 };
 use serde::Serialize;
 
-use super::{Caller, RequestError, edit::copies, table_name};
+use super::{Caller, RequestError, edit::copies, outlast_reads, table_name};
 
 /// What becomes of the message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,11 @@ pub struct Decided {
 
 /// An attempt has failed, and the message is not finished.
 pub(crate) fn is_retrying(row: &HistoryRow) -> bool {
-    row.attempt > 0 && matches!(row.state, State::Pending | State::Processing)
+    row.attempt > 0 && is_unfinished(row)
+}
+
+pub(crate) fn is_unfinished(row: &HistoryRow) -> bool {
+    matches!(row.state, State::Pending | State::Processing)
 }
 
 /// The error for a message that is retrying, but that a worker may have in hand.
@@ -44,7 +48,7 @@ pub(super) fn in_progress(id: Uuid) -> RequestError {
 /// Tries a message now, or gives it up.
 ///
 /// # Errors
-/// There is no such message, it does not wait for a retry, or the database failed.
+/// There is no such message, it does not wait, or the database failed.
 pub async fn decide(
     history: &dyn MessageHistory,
     table: Scope,
@@ -53,15 +57,20 @@ pub async fn decide(
     caller: &Caller,
 ) -> Result<Decided, RequestError> {
     let mut rows = copies(history, table, id).await?;
-    rows.retain(is_retrying);
+    rows.retain(is_unfinished);
+    // If some copies are being retried, the request is about those.
+    if rows.iter().any(is_retrying) {
+        rows.retain(is_retrying);
+    }
     if rows.is_empty() {
-        return Err(RequestError::WrongState(format!("Message {id} does not wait for a retry.")));
+        return Err(RequestError::WrongState(format!("Message {id} is finished, so it does not wait.")));
     }
     let (caller, mut changed) = (redact(&caller.0), 0);
     let code = if table == Scope::Outbox { DeadCode::Attempts } else { DeadCode::Handler }.as_str();
     for row in rows {
         let last = row.last_error.as_deref().unwrap_or_default();
-        let error = format!("{code}: given up by {caller}: {}", last.trim_start_matches("handler: "));
+        let colon = if last.is_empty() { "" } else { ": " };
+        let error = format!("{code}: given up by {caller}{colon}{}", last.trim_start_matches("handler: "));
         let (edit, done) = match decision {
             Decision::TryNow => (Edit::TryNow { payload: None, headers: None }, "made due"),
             Decision::GiveUp => (Edit::GiveUp { error: &error }, "given up"),
@@ -70,6 +79,9 @@ pub async fn decide(
             tracing::info!(caller, id = %row.id, "message of the {} {done}", table_name(table));
             changed += 1;
         }
+    }
+    if changed > 0 && (table, decision) == (Scope::Outbox, Decision::GiveUp) {
+        outlast_reads().await;
     }
     if changed == 0 { Err(in_progress(id)) } else { Ok(Decided { changed }) }
 }

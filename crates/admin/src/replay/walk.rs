@@ -1,4 +1,4 @@
-//! Scans finished rows, oldest first, page by page (contract 11, rules 4 to 7).
+//! Scans rows, oldest first, page by page (contract 11, rules 4 to 7).
 
 use std::{
     collections::HashSet,
@@ -18,10 +18,11 @@ use queuebox_core::{
 
 use super::{
     BATCH, Request, RequestError, Verb,
+    cancelling::{cancel_rows, copies_for, outlast_reads},
     matching::{Matcher, code_of},
     pages::Pages,
     requeue::Requeue,
-    routing::{Rerouting, can_have_copy},
+    routing::{Rerouting, can_have_copy, without_evaluation},
 };
 
 /// Maximum number of ids that a dry run shows.
@@ -61,9 +62,13 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// The response that the contract defines: `{"moved":n}` or `{"discarded":n}`, with more fields after a dry run.
+    /// The response that the contract defines: `{"moved":n}`, `{"discarded":n}` or `{"cancelled":n}`, with more fields after a dry run.
     pub fn to_json(&self) -> serde_json::Value {
-        let word = if self.verb == Verb::Discard { "discarded" } else { "moved" };
+        let word = match self.verb {
+            Verb::Discard => "discarded",
+            Verb::Cancel => "cancelled",
+            _ => "moved",
+        };
         let mut answer = serde_json::json!({ word: self.done });
         if let (Some(answer), Some(dry_run)) = (answer.as_object_mut(), &self.dry_run) {
             answer.insert("matched".to_owned(), dry_run.matched.into());
@@ -108,6 +113,21 @@ pub async fn discard(
     Walk::new(history, routes, table, request, Verb::Discard).run(caller, progress).await
 }
 
+/// Makes dead letters of waiting rows, as [`replay`] moves them. When it returns, no attempt of them starts any more.
+///
+/// # Errors
+/// As of [`replay`].
+pub async fn cancel_matching(
+    history: &dyn MessageHistory,
+    routes: &[Route],
+    table: Scope,
+    request: &Request,
+    caller: &Caller,
+    progress: Progress<'_>,
+) -> Result<Outcome, RequestError> {
+    Walk::new(history, routes, table, request, Verb::Cancel).run(caller, progress).await
+}
+
 /// Counts different keys with eight bytes for each, however long they are.
 #[derive(Default)]
 struct Keys {
@@ -142,6 +162,9 @@ impl<'a> Walk<'a> {
             Verb::Discard => *state == State::Dead,
             _ => !matches!(state, State::Pending | State::Processing),
         });
+        if verb == Verb::Cancel {
+            states = vec![State::Pending, State::Processing];
+        }
         Self {
             history,
             matcher,
@@ -156,7 +179,7 @@ impl<'a> Walk<'a> {
     }
 
     async fn run(mut self, caller: &Caller, progress: Progress<'_>) -> Result<Outcome, RequestError> {
-        if !self.request.filter.is_given() {
+        if !self.request.filter.is_given() && !self.request.all {
             return Err(RequestError::NoFilter(self.verb));
         }
         if let Some(to) = &self.request.to
@@ -170,7 +193,7 @@ impl<'a> Walk<'a> {
             let result = if self.request.dry_run {
                 self.count(progress).await.map(|found| outcome.dry_run = Some(found))
             } else {
-                self.act(&mut journal.done, progress).await
+                self.act(&mut journal.done, caller, progress).await
             };
             result.map_err(|fault| RequestError::Database { done: journal.done, fault })?;
         }
@@ -195,7 +218,17 @@ impl<'a> Walk<'a> {
         self.request.limit.unwrap_or(u64::MAX)
     }
 
-    async fn act(&mut self, done: &mut u64, progress: Progress<'_>) -> Result<(), Fault> {
+    async fn act(&mut self, done: &mut u64, caller: &Caller, progress: Progress<'_>) -> Result<(), Fault> {
+        self.pass(done, caller, progress).await?;
+        if (self.verb, self.table) == (Verb::Cancel, Scope::Outbox) {
+            // A worker may have made copies of a row between reading and cancelling it. Copies have no copies.
+            self.pass(done, caller, progress).await?;
+            outlast_reads().await;
+        }
+        Ok(())
+    }
+
+    async fn pass(&mut self, done: &mut u64, caller: &Caller, progress: Progress<'_>) -> Result<(), Fault> {
         let (mut pages, limit) = (self.pages().await?, self.limit());
         let mut requeue = Requeue::new(self.history, self.matcher, self.request.to.as_deref());
         while let Some(rows) = self.next(&mut pages).await? {
@@ -207,6 +240,7 @@ impl<'a> Walk<'a> {
                 let ids: Vec<Uuid> = batch.iter().map(|row| row.id).collect();
                 match (self.verb, self.table) {
                     (Verb::Discard, _) => *done += self.history.discard(self.table, &ids).await?.len() as u64,
+                    (Verb::Cancel, _) => *done += self.cancel(batch, ids, caller).await?,
                     (_, Scope::Inbox) => {
                         *done += self.history.requeue(self.table, &ids, &self.states).await?.len() as u64
                     }
@@ -219,6 +253,14 @@ impl<'a> Walk<'a> {
             }
         }
         Ok(())
+    }
+
+    async fn cancel(&self, rows: &[HistoryRow], mut ids: Vec<Uuid>, caller: &Caller) -> Result<u64, Fault> {
+        if let Some(destination) = self.matcher.destination() {
+            let rows = rows.iter().map(|row| (row, self.rerouting.routed_to(row))).collect();
+            ids = copies_for(self.history, destination, rows).await?;
+        }
+        cancel_rows(self.history, self.table, &ids, self.request.delete, caller).await
     }
 
     async fn count(&mut self, progress: Progress<'_>) -> Result<DryRun, Fault> {
@@ -248,6 +290,7 @@ impl<'a> Walk<'a> {
 
     async fn pages(&self) -> Result<Pages, Fault> {
         let mut filter = self.matcher.in_database(self.states.clone());
+        filter.includes_locked = self.verb == Verb::Cancel;
         if self.table == Scope::Outbox && !filter.ids.is_empty() {
             let children = self.children(&filter.ids).await?;
             filter.ids.extend(children);
@@ -262,12 +305,18 @@ impl<'a> Walk<'a> {
         if self.verb == Verb::Replay && self.table == Scope::Outbox {
             rows.retain(|row| self.matcher.matches_columns(row));
             self.rerouting.evaluate(self.history, &rows).await?;
+        } else if self.verb == Verb::Cancel && self.matcher.destination().is_some() {
+            let is_undecided = |row: &&HistoryRow| without_evaluation(row, self.matcher.routes).is_empty();
+            let undecided: Vec<_> =
+                rows.iter().filter(is_undecided).filter(|row| self.matcher.matches_columns(row)).cloned().collect();
+            self.rerouting.evaluate(self.history, &undecided).await?;
         }
         rows.retain(|row| {
             let matches = match self.verb {
                 Verb::Replay if self.request.to.is_none() => {
                     self.matcher.matches_replay(row, self.rerouting.routed_to(row))
                 }
+                Verb::Cancel => self.matcher.matches_waiting(row, self.rerouting.routed_to(row)),
                 _ => self.matcher.matches(row),
             };
             matches && !self.stays_rejected(row) && !self.lacks_route(row)

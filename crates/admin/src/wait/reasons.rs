@@ -7,7 +7,7 @@ use queuebox_api::{
     value::format_duration,
 };
 use queuebox_core::{
-    message::State,
+    message::{DeadCode, State},
     ports::{
         MessageHistory, Pauses, Scope,
         history::{Direction, HistoryFilter, HistoryRow},
@@ -93,7 +93,8 @@ async fn reason(
     let filter = HistoryFilter { states: vec![State::Dead], key: Some(key), ..HistoryFilter::default() };
     let dead = history.page(Scope::Outbox, &filter, Direction::OldestFirst, None, 100).await.ok()?;
     let holds = |dead: &&HistoryRow| dead.sequence < row.sequence && dead.destination.as_ref().is_none_or(goes_to);
-    Some(format!("dead letter {} holds its key", dead.iter().find(holds)?.id))
+    let is_cancelled = |dead: &HistoryRow| dead.last_error.as_deref().is_some_and(|it| DeadCode::Cancelled.begins(it));
+    Some(format!("dead letter {} holds its key", dead.iter().filter(|dead| !is_cancelled(dead)).find(holds)?.id))
 }
 
 fn largest(groups: &[Group]) -> Vec<&Group> {

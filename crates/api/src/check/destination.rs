@@ -133,6 +133,7 @@ impl Draft {
             },
             retry_after_scope: spec.retry_after_scope.unwrap_or(scope),
             on_dead_letter: spec.on_dead_letter.unwrap_or_default(),
+            max_age: spec.max_age.map(|it| it.0),
             breaker: (breaker.mode.unwrap_or_default() == BreakerMode::Auto).then(|| Breaker {
                 failures: breaker.failures.unwrap_or(10),
                 first_probe_after: breaker.open_for.map_or(Duration::from_secs(1), |it| it.0),

@@ -38,6 +38,8 @@ pub struct Destination {
     pub retry_after_scope: RetryAfterScope,
     /// Whether its dead letters hold their keys.
     pub on_dead_letter: OnDeadLetter,
+    /// Messages expire when they have been due for this long.
+    pub max_age: Option<Duration>,
     /// Holds it after many failures; `None` = off.
     pub breaker: Option<Breaker>,
     /// Where it sends.

@@ -77,6 +77,9 @@ pub struct DestinationSpec {
     /// What later messages of a dead letter's key do. ReleaseKey: they are delivered. HoldKey: they wait until it is
     /// replayed or discarded. Default ReleaseKey.
     pub on_dead_letter: Option<OnDeadLetter>,
+    /// A message that has been due for longer becomes a dead letter instead of being sent. Default: no limit.
+    #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
+    pub max_age: Option<DurationText>,
     /// Pauses a destination after many failures in a row.
     pub breaker: Option<BreakerSpec>,
     /// Exactly one connector.

@@ -12,13 +12,17 @@ use queuebox_catalog::{Opened, open_store};
 use queuebox_core::{
     Class, Fault,
     message::Consumption,
-    ports::schema::{Hazard, SchemaReport},
+    ports::{
+        Store,
+        schema::{Hazard, SchemaReport},
+    },
     retry::Backoff,
     settings::BodyMode,
 };
 use tokio::time::Instant;
 
 use super::migration::{self, Migration};
+use crate::last_relay;
 
 /// A database that a worker can run on.
 pub(super) struct Usable {
@@ -101,27 +105,23 @@ pub(super) async fn try_open(
             }
         }
         let mut report = store.check().await?;
-        let needs_columns =
-            |source: &&Source| source.body_mode == BodyMode::Bytes && source.consumption == Consumption::Push;
-        let lacks_columns =
-            store.lack("inbox", "payload_bytes").is_some() && relay.sources.iter().any(|it| needs_columns(&it));
-        if let Some(unfinished) = migration.as_mut().filter(|_| lacks_columns) {
+        if let Some(unfinished) = migration.as_mut().filter(|_| lacking_column(relay, store.as_ref()).is_some()) {
             unfinished.finish(|step| startup.report_step(step)).await?;
             report = store.check().await?;
         }
-        if let (Some(source), Some(lack)) =
-            (relay.sources.iter().find(needs_columns), store.lack("inbox", "payload_bytes"))
-        {
-            return Err(Fault::misconfigured(
-                "schema",
-                format!("Source {} has payloadFormat Bytes; {lack}", source.name),
-            ));
+        if let Some(lack) = lacking_column(relay, store.as_ref()) {
+            return Err(Fault::misconfigured("schema", lack));
         }
         if forwards(relay) {
             store.forwarding_problems().iter().for_each(|problem| tracing::warn!("{problem}"));
         }
         let shared_inbox = store.check_inbox_owner(true).await?;
         shared_inbox.iter().for_each(|hazard| tracing::warn!("{}; {}", hazard.detail, hazard.fix));
+        if let Ok(Some(found)) = last_relay::find_inherited(store.as_ref(), relay).await {
+            tracing::warn!("{found}; {}", last_relay::FIX);
+        }
+        // A worker without its rights starts, and names them.
+        last_relay::record(store.as_ref(), relay).await.ok();
         // A counter that is behind is raised before the worker is ready. The worker asks again, and reports the rest.
         store.hazards().await.ok();
         Ok((report, shared_inbox, migration))
@@ -138,6 +138,16 @@ pub(super) async fn try_open(
             Err(add_field_hint(relay, fault))
         }
     }
+}
+
+/// A setting that needs a column which the tables lack, and what adds that column.
+pub fn lacking_column(relay: &Relay, store: &dyn Store) -> Option<String> {
+    let has_bytes = |source: &&Source| source.body_mode == BodyMode::Bytes && source.consumption == Consumption::Push;
+    if let Some((source, lack)) = relay.sources.iter().find(has_bytes).zip(store.lack("inbox", "payload_bytes")) {
+        return Some(format!("Source {} has payloadFormat Bytes; {lack}", source.name));
+    }
+    let destination = relay.destinations.iter().find(|destination| destination.max_age.is_some())?;
+    Some(format!("Destination {} has maxAge; {}", destination.name, store.lack("outbox", "first_due_at")?))
 }
 
 /// The store names the fields of a login. With a URL, all of them are in one field, and `awsIam` has no password.

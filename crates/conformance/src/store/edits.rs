@@ -112,3 +112,50 @@ pub async fn only_scheduled_rows_are_cancelled<H: StoreHarness>() {
         assert_eq!(w.find(id).await.is_none(), is_cancelled || is_parent);
     }
 }
+
+/// Only waiting rows are cancelled. They can be deleted like other dead letters.
+pub async fn cancelled_rows_hold_nothing_and_count_as_no_failure<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let dead = |error: &str| Insert::key("k").with("state", "'dead'").with("last_error", error);
+    let rows =
+        [Insert::key("k"), Insert::key("k").with("state", "'sent'"), dead("'expired: e'"), dead("'attempts: e'")];
+    let ids = w.insert_all(rows).await;
+    assert_eq!(w.store.cancel(Scope::Outbox, &ids, "O'Neil").await.unwrap(), ids[..1]);
+    assert_eq!(w.row(ids[0]).await.last_error.as_deref(), Some("cancelled: by O'Neil"));
+    assert_eq!(w.store.first_dead_letters(&["k"]).await.unwrap()[0].position.id, ids[2]);
+    assert_eq!(w.store.count_failed(Scope::Outbox, 9).await.unwrap(), [(String::new(), 1)]);
+    assert_eq!(w.store.delete_finished(Scope::Outbox, State::Dead, &[]).await.unwrap().rows, 0);
+    assert_eq!(w.store.delete_finished(Scope::Outbox, State::Dead, &ids).await.unwrap().rows, 3);
+
+    let ids = [admit_one(&w, message("github", "1")).await, admit_one(&w, message("github", "2")).await];
+    w.edit("inbox", ids[1], &[("state", "'dead'")]).await;
+    assert_eq!(w.store.cancel(Scope::Inbox, &ids, "ada").await.unwrap(), ids[..1]);
+    assert_eq!(w.store.count_failed(Scope::Inbox, 9).await.unwrap(), [("github".to_owned(), 1)]);
+    w.store.date_dead_letters(&ids).await.unwrap();
+    assert!(entry(&w, Scope::Inbox, ids[1]).await.row.finished_at_us.is_some());
+    assert_eq!(w.store.delete_finished(Scope::Inbox, State::Dead, &ids).await.unwrap().rows, 2);
+}
+
+/// The age counts from the first due time, not from the creation. A table without the column says what adds it.
+pub async fn age_outlasts_retries_and_crashes_but_not_a_replay<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    if let Some(lack) = w.store.lack("outbox", "first_due_at") {
+        return assert!(lack.contains("ALTER TABLE"), "{lack}");
+    }
+    let fence = w.owner().await;
+    let hours = async |id| (w.store.ages(&[id]).await.unwrap()[0].1 + HOUR_US / 2) / HOUR_US;
+    for state in ["'pending'", "'processing'"] {
+        let row = Insert::default().with("created_at", w.h.now_plus(-5 * HOUR_US)).with("state", state);
+        let id = w.insert(row.with("scheduled_at", w.h.now_plus(-2 * HOUR_US))).await;
+        w.store.recover(&fence, w.all_lanes(), 9).await.unwrap();
+        for expected in [2, 0] {
+            for _ in 0..3 {
+                assert_eq!(hours(id).await, expected);
+                let retry = w.settle_of(&fence, id, Outcome::Retry { delay_us: 0, error: "no".into() }).await;
+                assert!(w.settle(&fence, &[retry]).await.is_empty());
+            }
+            w.store.cancel(Scope::Outbox, &[id], "ada").await.unwrap();
+            w.store.requeue(Scope::Outbox, &[id], &[State::Dead]).await.unwrap();
+        }
+    }
+}

@@ -62,7 +62,7 @@ pub async fn the_outbox_is_selected_in_the_order_of_delivery<H: StoreHarness>() 
     w.insert_all([in_state(State::Pending)]).await;
     assert_eq!(selected(&w, Scope::Outbox, true).await, all);
     let children = ["a", "b"].map(|name| Child { id: Uuid::new_v4(), destination: name.into() }).to_vec();
-    w.store.expand_finished(&[Expansion { id: all[1], children: children.clone() }]).await.unwrap();
+    w.store.expand(&[Expansion { id: all[1], children: children.clone() }]).await.unwrap();
     assert_eq!(selected(&w, Scope::Outbox, false).await.len(), 8);
     let ids = selected(&w, Scope::Outbox, true).await;
     assert!(children.iter().all(|child| ids[1..3].contains(&child.id)));
@@ -303,14 +303,14 @@ pub async fn finished_rows_are_expanded_once<H: StoreHarness>() {
     let w = World::<H>::start().await;
     let fence = w.owner().await;
     let dead = Insert::key("k").with("state", "'dead'").with("attempt", "5").with("last_error", "'attempts: e'");
-    let rows = [dead.with("destination", "'old'"), in_state(State::Sent), in_state(State::Pending)];
+    let rows = [dead.with("destination", "'old'"), in_state(State::Sent), in_state(State::Processing)];
     let rows = w.insert_all(rows).await;
     let expansions = |ids: &[Uuid]| -> Vec<Expansion> {
         let child = |name: &str| Child { id: Uuid::new_v4(), destination: name.to_owned() };
         ids.iter().map(|id| Expansion { id: *id, children: vec![child("old"), child("new")] }).collect()
     };
     let asked = expansions(&rows);
-    let mut expanded = w.store.expand_finished(&asked).await.unwrap();
+    let mut expanded = w.store.expand(&asked).await.unwrap();
     expanded.sort_by_key(|id| rows.iter().position(|row| row == id));
     assert_eq!(expanded, rows[..2]);
     for (expansion, state, attempt) in [(&asked[0], State::Dead, 5), (&asked[1], State::Sent, 0)] {
@@ -326,7 +326,7 @@ pub async fn finished_rows_are_expanded_once<H: StoreHarness>() {
         }
     }
     let (old, new) = (asked[0].children[0].id, asked[0].children[1].id);
-    assert!(w.store.expand_finished(&expansions(&[rows[0], rows[1], old])).await.unwrap().is_empty());
+    assert!(w.store.expand(&expansions(&[rows[0], rows[1], old])).await.unwrap().is_empty());
     assert_eq!(w.count("outbox").await, 7);
     assert_eq!(w.store.requeue(Scope::Outbox, &[new], &[State::Dead]).await.unwrap(), [new]);
     assert_eq!(super::ids(&w.queue(&fence, "k").await), [new]);

@@ -313,6 +313,8 @@ macro_rules! store_tests {
             failed_attempts_are_kept_and_bounded
             only_dead_rows_are_corrected
             only_scheduled_rows_are_cancelled
+            cancelled_rows_hold_nothing_and_count_as_no_failure
+            age_outlasts_retries_and_crashes_but_not_a_replay
         );
         $crate::store_tests!(@module operations, $harness;
             erased_rows_stay_erased

@@ -187,7 +187,16 @@ pub struct Pruned {
     pub more: bool,
 }
 
-/// A finished outbox row, and the children that it is to get.
+/// What [`MessageHistory::delete_finished`] did.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Deleted {
+    /// Rows that went.
+    pub rows: u64,
+    /// Rows that a trigger or a policy has kept without an error.
+    pub kept: Vec<Uuid>,
+}
+
+/// An outbox row, and the children that it is to get.
 #[derive(Debug, Clone)]
 pub struct Expansion {
     /// The row.
@@ -206,8 +215,8 @@ pub enum Edit<'a> {
         /// JSON text.
         headers: Option<&'a str>,
     },
-    /// Ends the pause of a row that waits for its next attempt, and replaces the parts that are given. In the outbox the pause
-    /// must last for more than another second, as for [`Edit::Cancel`].
+    /// Makes a row due that no worker or handler has claimed, and replaces the parts that are given. For a replacement in the
+    /// outbox the row must wait for more than another second, as for [`Edit::Cancel`].
     TryNow {
         /// JSON text.
         payload: Option<&'a str>,
@@ -347,10 +356,10 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// lose theirs. At most 1,000 ids a call.
     async fn set_destinations(&self, ids: &[Uuid], to: Option<&str>) -> Result<(), Fault>;
 
-    /// Expands outbox rows that are `sent` or `dead`, and neither parent nor child, so that each destination can be replayed
-    /// alone. A child gets the state, attempts and error of its row. Returns the rows that are parents now. At most 1,000
+    /// Expands outbox rows that are not claimed, and neither parent nor child, so that each destination can be replayed or
+    /// cancelled alone. A child gets the state, attempts and error of its row. Returns the rows that are parents now. At most 1,000
     /// children a call, one transaction.
-    async fn expand_finished(&self, rows: &[Expansion]) -> Result<Vec<Uuid>, Fault>;
+    async fn expand(&self, rows: &[Expansion]) -> Result<Vec<Uuid>, Fault>;
 
     /// Deletes rows that are dead. Returns the ids that went. At most 1,000 ids a call.
     async fn discard(&self, table: Scope, ids: &[Uuid]) -> Result<Vec<Uuid>, Fault>;
@@ -362,11 +371,26 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// nothing. With `onSent: Delete`, outbox rows are deleted instead. At most 1,000 ids a call.
     async fn erase(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<(), Fault>;
 
-    /// Counts the committed rows that are `pending`, `processing` or `dead`, in one statement that skips no locked row.
+    /// Makes dead letters of the rows that are `pending` or `processing`, and returns them. An outcome that a worker or a handler
+    /// writes later changes nothing. At most 1,000 ids a call.
+    async fn cancel(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<Vec<Uuid>, Fault>;
+
+    /// Counts up to `bound` dead letters that were neither cancelled nor expired, by source. The outbox has one empty source.
+    async fn count_failed(&self, table: Scope, bound: u64) -> Result<Vec<(String, u64)>, Fault>;
+
+    /// Sets `processed_at` of dead letters in the inbox that have none. At most 1,000 ids a call.
+    async fn date_dead_letters(&self, ids: &[Uuid]) -> Result<(), Fault>;
+
+    /// Deletes the rows that are in the finished state `state`, except a parent with open children and a dead letter that its
+    /// aggregate waits for. At most 1,000 ids a call. Without any, it only shows whether deleting works at all.
+    async fn delete_finished(&self, table: Scope, state: State, ids: &[Uuid]) -> Result<Deleted, Fault>;
+
+    /// Counts the committed rows that are `pending`, `processing` or `dead` and not cancelled, in one statement that skips no locked row.
     async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault>;
 
     /// One step of deleting rows in the finished state `state` under `rule`, at most `batch` of them. Age is by `updated_at` in the
     /// outbox and by `created_at` in the inbox. A parent with open children stays. A step is short whatever the size of the table,
-    /// so it may find nothing although there is more to do; the store remembers where it stopped.
+    /// so it may find nothing although there is more to do; the store remembers where it stopped. A row that
+    /// stays although the step has chosen it fails the step.
     async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault>;
 }

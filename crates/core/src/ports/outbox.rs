@@ -1,6 +1,6 @@
 //! The outbox: read without writing, settle in the same round trip as the next read.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use uuid::Uuid;
@@ -10,6 +10,9 @@ use crate::{
     Fault, Lane, LaneSet,
     message::{OutboxRow, Position, RowVersion},
 };
+
+/// No attempt starts on a row whose read ended longer ago than this. So any change of a row takes effect within this time.
+pub const FRESH_FOR: Duration = Duration::from_secs(2);
 
 /// What became of a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -206,6 +209,8 @@ pub struct Polled {
     pub next_due_in_us: Option<i64>,
     /// The [first dead letters](Outbox::first_dead_letters) of the keys of the queues. Stores leave it empty: the engine adds them.
     pub dead_letters: Vec<DeadOfKey>,
+    /// The [ages](Outbox::ages) of the rows that were tried before, if they can expire. The engine adds them too.
+    pub ages: Vec<(Uuid, i64)>,
 }
 
 /// A dead letter with a key, and what decides where a replay would send it.
@@ -375,7 +380,12 @@ pub trait Outbox: Send + Sync + 'static {
 
     /// Of the dead letters of `keys`, the first of those that differ only in their position, in any order. A dead letter that
     /// another transaction has locked is never skipped. Keys that the database takes for equal may come as well.
+    /// Cancelled messages are left out, because they hold no key.
     async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault>;
+
+    /// Microseconds since each of these rows was first due, or was last replayed. Rows that are gone are left out. It needs the
+    /// column `first_due_at`. At most 1,000 ids a call.
+    async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault>;
 
     /// `None` if the database does not tell them. `_after` is the highest `sequence` that the caller has seen.
     async fn writers(&self, _after: i64) -> Result<Option<Writers>, Fault> {

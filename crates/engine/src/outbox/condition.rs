@@ -30,6 +30,11 @@ impl Condition {
         Expression::compile(source).map(Arc::new).map(Self)
     }
 
+    /// Whether it gives a message the same result each time.
+    pub fn is_repeatable(&self) -> bool {
+        !["$now", "$millis", "$random", "$shuffle"].iter().any(|function| self.source().contains(function))
+    }
+
     /// The text that was compiled.
     pub fn source(&self) -> &str {
         self.0.source()

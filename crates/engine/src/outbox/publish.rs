@@ -29,6 +29,8 @@ pub struct Publisher {
     pub relay: Arc<RelayConfig>,
     /// A route with a condition leads to this destination.
     pub has_conditions: bool,
+    /// When the worker got its routes, in microseconds since 1970.
+    pub started_at_us: i64,
     pub metrics: Arc<Metrics>,
     pub tracer: Tracer,
 }
@@ -64,7 +66,25 @@ impl Publisher {
         Ok(found.map_err(|why| Failure::Dead(DeadCode::Condition, why))?.unwrap_or(last))
     }
 
+    /// Whether a route with a condition drops a row that earlier routes may have sent here. If the conditions cannot
+    /// tell, the earlier decision stands.
+    async fn is_dropped_now(&self, row: &OutboxRow) -> bool {
+        let drops = |route: usize| self.relay.routes[route].destinations.is_empty();
+        let mut routes = routing::conditions(&self.relay.routes, &row.topic, None);
+        routes.truncate(routes.iter().rposition(|(route, _)| drops(*route)).map_or(0, |last| last + 1));
+        !routes.is_empty()
+            && routes.iter().filter_map(|(_, when)| when.as_ref()).all(condition::Condition::is_repeatable)
+            && condition::first_match(&routes, &row.into()).await.is_ok_and(|route| route.is_some_and(drops))
+    }
+
     async fn attempt(&self, row: Box<OutboxRow>, mut route: usize) -> Result<(), Failure> {
+        if row.destination.is_some()
+            && row.created_at_us < self.started_at_us
+            && self.relay.routes.iter().any(|route| route.destinations.is_empty())
+            && Box::pin(self.is_dropped_now(&row)).await
+        {
+            return Err(Failure::Dead(DeadCode::Cancelled, routing::DROPPED_LATER.to_owned()));
+        }
         if self.has_conditions {
             route = Box::pin(self.among_conditions(&row, route)).await?;
         }

@@ -1,5 +1,5 @@
 //! Finds the route of a row: the first that matches its topic. The child of a fan-out takes the first that
-//! also names its destination (contract 7.1, 7.2).
+//! also names its destination, unless its topic is dropped (contract 7.1, 7.2).
 //!
 //! If that route has a condition, the router evaluates it once and writes the result into the row. The row keeps this
 //! destination for as long as a route that it could take leads there.
@@ -29,6 +29,9 @@ pub enum Way {
     Dropped,
     Nowhere,
 }
+
+/// Why a row that had a destination is cancelled. It keeps that destination, so that it can be replayed.
+pub const DROPPED_LATER: &str = "by a route with `drop: true`";
 
 /// Topics whose routes are cached. Further ones are matched each time.
 const CACHED_MAX: usize = 4096;
@@ -61,12 +64,12 @@ impl Routes {
 
     /// `to`: the destination that is written in the row.
     pub fn way(&mut self, topic: &str, to: Option<&str>, is_child: bool) -> Way {
-        if let Some(name) = to.filter(|_| is_child).map(|name| self.config.current_name(name)) {
+        let (way, candidates) = self.by_topic(topic);
+        if let Some(name) = to.filter(|_| is_child && way != Way::Dropped).map(|name| self.config.current_name(name)) {
             let mut routes = self.config.routes.iter();
             let route = routes.position(|route| names(route, name) && matches(route, topic));
             return route.map_or(Way::Nowhere, |route| self.one(name, route));
         }
-        let (way, candidates) = self.by_topic(topic);
         let target = |name| self.targets.get(name).or_else(|| self.targets.get(self.config.current_name(name)));
         let Some(target) = to.filter(|_| way == Way::Undecided).and_then(target) else { return way };
         let is_candidate = |route: &usize| candidates.binary_search_by_key(route, |(index, _)| *index).is_ok();

@@ -10,7 +10,7 @@ use std::{
 use queuebox_core::{
     Fault, LaneSet,
     message::Consumption,
-    ports::{Store, inbox::SourceBacklog, outbox::OutboxBacklog, pull::PullBacklog},
+    ports::{Scope, Store, inbox::SourceBacklog, outbox::OutboxBacklog, pull::PullBacklog},
 };
 use tokio::{
     sync::{Notify, mpsc, watch},
@@ -140,11 +140,21 @@ impl Maintenance {
         // One after the other, so that an idle worker needs one connection.
         if began >= outbox_pace.next {
             outbox = self.store.outbox_backlog(COUNT_BOUND).await.ok();
+            if let Some(backlog) = outbox
+                && let Ok(failed) = self.count_failed(Scope::Outbox, backlog.dead).await
+            {
+                self.metrics.outbox_dead.with_label_values::<&str>(&[]).set(failed.values().sum());
+            }
             postponed = outbox_pace.counted(began, outbox.map(|it| it.pending + it.dead));
         }
         let now = Instant::now();
         if now >= inbox_pace.next {
             inbox = self.count_inbox().await.ok();
+            if let Some((all, _)) = &inbox
+                && let Ok(failed) = self.count_failed(Scope::Inbox, all.iter().map(|it| it.dead).sum()).await
+            {
+                self.show_inbox(all, &failed);
+            }
             inbox_pace.counted(now, inbox.as_ref().map(|(all, _)| all.iter().map(|it| it.pending + it.dead).sum()));
         }
         let (size, idle, waiting) = self.store.pool();
@@ -168,7 +178,6 @@ impl Maintenance {
         }
         if let Some((inbox, pull)) = inbox {
             self.show_pull(&pull);
-            self.show_inbox(&inbox);
             counted.1 = true;
             self.backlog.send_modify(|backlog| (backlog.inbox, backlog.pull) = (inbox, pull));
         }
@@ -183,6 +192,12 @@ impl Maintenance {
     fn sources_with<'a>(&'a self, backlog: &'a [SourceBacklog]) -> BTreeSet<(&'a str, &'static str)> {
         let configured = self.sources.iter().map(|(name, consumption)| (name.as_str(), consumption.as_str()));
         configured.chain(backlog.iter().map(|it| (it.source.as_str(), it.consumption.as_str()))).collect()
+    }
+
+    /// How many of the `dead` rows have failed, by source. Alerts read this number, so it leaves out what users asked for.
+    async fn count_failed(&self, table: Scope, dead: u64) -> Result<BTreeMap<String, i64>, Fault> {
+        let failed = if dead > 0 { self.store.count_failed(table, dead.max(COUNT_BOUND)).await? } else { Vec::new() };
+        Ok(failed.into_iter().map(|(source, rows)| (source, rows.cast_signed())).collect())
     }
 
     async fn count_inbox(&self) -> Result<(Vec<SourceBacklog>, BTreeMap<String, PullBacklog>), Fault> {
@@ -217,12 +232,11 @@ impl Maintenance {
 
     fn show_outbox(&self, backlog: OutboxBacklog) {
         self.metrics.outbox_pending.set(i64::try_from(backlog.pending).unwrap_or(i64::MAX));
-        self.metrics.outbox_dead.with_label_values::<&str>(&[]).set(i64::try_from(backlog.dead).unwrap_or(i64::MAX));
         self.metrics.oldest_pending.set(seconds(backlog.oldest_pending_age_us));
         self.metrics.oldest_due.set(seconds(backlog.oldest_due_age_us));
     }
 
-    fn show_inbox(&self, backlog: &[SourceBacklog]) {
+    fn show_inbox(&self, backlog: &[SourceBacklog], failed: &BTreeMap<String, i64>) {
         let (metrics, sources) = (&self.metrics, self.sources_with(backlog));
         // The series of a removed Source go away with its last row.
         if !self.sources_with(&self.backlog.borrow().inbox).is_subset(&sources) {
@@ -237,7 +251,7 @@ impl Maintenance {
             let oldest_us = own().map(|it| it.oldest_pending_age_us).max().unwrap_or(0);
             metrics.source_pending.with_label_values(&[name, consumption]).set(signed(pending));
             metrics.source_oldest.with_label_values(&[name]).set(seconds(oldest_us));
-            metrics.source_dead.with_label_values(&[name]).set(signed(own().map(|it| it.dead).sum()));
+            metrics.source_dead.with_label_values(&[name]).set(failed.get(name).copied().unwrap_or_default());
         }
         metrics.inbox_oldest.set(seconds(backlog.iter().map(|it| it.oldest_pending_age_us).max().unwrap_or(0)));
     }

@@ -50,7 +50,7 @@ use crate::{
     metrics::Metrics,
     outbox::dispatcher::{self, Dispatcher, DispatcherState},
     rejected_webhooks::{RejectedWebhooks, Rejections},
-    retention::{Retention, TableRetention},
+    retention::{CleanupProblem, Retention, TableRetention},
     spans::Tracer,
     tail::Tail,
 };
@@ -87,8 +87,8 @@ pub struct WorkerState {
     pub forward: Option<forward::RelayHealth>,
     /// The last count of the backlog.
     pub backlog: maintenance::Backlog,
-    /// Why the last cleanup of a table was given up.
-    pub retention_failures: Vec<String>,
+    /// Why the last cleanup of a table was given up, or has skipped rows.
+    pub retention_failures: Vec<CleanupProblem>,
     /// What hides messages or breaks their order.
     pub hazards: Vec<Hazard>,
     /// How the database keeps the worker waiting.
@@ -119,7 +119,7 @@ pub struct WorkerView {
     forward: Option<watch::Receiver<forward::RelayHealth>>,
     backlog: watch::Receiver<maintenance::Backlog>,
     count_now: Arc<Notify>,
-    retention: Vec<watch::Receiver<Option<String>>>,
+    retention: Vec<watch::Receiver<Option<CleanupProblem>>>,
     findings: Findings,
 }
 
@@ -268,6 +268,13 @@ impl Worker {
             backlog: backlog_seen.clone(),
             stalled_since: findings.forward_stall.clone(),
         });
+        let sweeper = crate::outbox::expiry::Sweeper {
+            relay: config.relay.clone(),
+            store: store.clone(),
+            lease: spine.lease.clone(),
+            backlog: backlog_seen.clone(),
+            commands: spine.commands.clone(),
+        };
         let maintenance = maintenance::Maintenance {
             relay: config.relay.clone(),
             inbox_gauge_interval: config.inbox_gauge_interval,
@@ -284,6 +291,7 @@ impl Worker {
             tokio::spawn(maintenance.run()),
             spawn_watcher(&stop_tasks, hazards::watch_hazards(store.clone(), findings.hazards.clone())),
             spawn_watcher(&stop_tasks, outbox_watchdog.run()),
+            spawn_watcher(&stop_tasks, sweeper.run()),
         ];
         side_tasks.extend(forward_watchdog.map(|watchdog| spawn_watcher(&stop_tasks, watchdog.run())));
         side_tasks.extend(relay.map(|relay| tokio::spawn(relay.run())));
@@ -293,10 +301,13 @@ impl Worker {
             retention.push(seen);
             let history: Arc<dyn MessageHistory> = store.clone();
             let (ids, observer, stop) = (ids.clone(), observer.clone(), stop_tasks.clone());
-            let holding =
-                (table == Scope::Outbox && config.relay.holds_keys()).then(|| (config.relay.clone(), store.clone()));
-            side_tasks
-                .push(tokio::spawn(Retention { table, keep, history, holding, ids, observer, failure, stop }.run()));
+            let holding = (table == Scope::Outbox && config.relay.holds_keys()).then(|| config.relay.clone());
+            let clock = crate::retention::clock_of(store.clone());
+            // The alert needs the series also if no cleanup ever succeeds.
+            metrics.cleanup_last.with_label_values(&[table_name(table)]);
+            side_tasks.push(tokio::spawn(
+                Retention { table, keep, history, clock, holding, ids, observer, failure, stop }.run(),
+            ));
         }
         let storing = admissions.storing();
         let view = WorkerView {

@@ -16,8 +16,8 @@ use queuebox_core::{
     ports::{
         Admitted, Fence, Inbox, MessageHistory, Scope,
         history::{
-            Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned, Select,
-            Selected,
+            Deleted, Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned,
+            Select, Selected,
         },
         inbox::{AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
         outbox::PruneRule,
@@ -373,6 +373,16 @@ pub struct FakeLedger {
     pub failures: AtomicUsize,
 }
 
+impl FakeLedger {
+    fn fail(&self) -> Result<(), Fault> {
+        if self.failures.load(Ordering::SeqCst) > 0 {
+            self.failures.fetch_sub(1, Ordering::SeqCst);
+            return Err(Fault::transient("deadlock", "chosen as the victim"));
+        }
+        Ok(())
+    }
+}
+
 #[async_trait]
 impl MessageHistory for FakeLedger {
     async fn page(
@@ -387,7 +397,7 @@ impl MessageHistory for FakeLedger {
     }
 
     async fn select(&self, _: Scope, _: &Select) -> Result<Selected, Fault> {
-        unreachable!("only users replay rows")
+        self.fail().map(|()| Selected::default())
     }
 
     async fn set_destinations(&self, _: &[Uuid], _: Option<&str>) -> Result<(), Fault> {
@@ -402,7 +412,7 @@ impl MessageHistory for FakeLedger {
         unimplemented!("not used here")
     }
 
-    async fn expand_finished(&self, _: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
+    async fn expand(&self, _: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
         Ok(Vec::new())
     }
 
@@ -418,15 +428,28 @@ impl MessageHistory for FakeLedger {
         unimplemented!("not used here")
     }
 
+    async fn cancel(&self, _: Scope, _: &[Uuid], _: &str) -> Result<Vec<Uuid>, Fault> {
+        unreachable!("tested on real databases")
+    }
+
+    async fn count_failed(&self, _: Scope, _: u64) -> Result<Vec<(String, u64)>, Fault> {
+        unreachable!("tested on real databases")
+    }
+
+    async fn date_dead_letters(&self, _: &[Uuid]) -> Result<(), Fault> {
+        unreachable!("tested on real databases")
+    }
+
+    async fn delete_finished(&self, _: Scope, _: State, _: &[Uuid]) -> Result<Deleted, Fault> {
+        unreachable!("tested on real databases")
+    }
+
     async fn undelivered(&self, _: Scope, _: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {
         unimplemented!("not used here")
     }
 
     async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault> {
-        if self.failures.load(Ordering::SeqCst) > 0 {
-            self.failures.fetch_sub(1, Ordering::SeqCst);
-            return Err(Fault::transient("deadlock", "chosen as the victim"));
-        }
+        self.fail()?;
         lock(&self.calls).push((table, state, rule));
         let mut left = lock(&self.left);
         let Some((_, rows)) = left.iter_mut().find(|(of, _)| *of == state) else { return Ok(Pruned::default()) };

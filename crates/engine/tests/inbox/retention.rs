@@ -11,7 +11,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     ids::Ids,
-    retention::{Retention, TableRetention},
+    retention::{CleanupProblem, Retention, TableRetention},
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -27,7 +27,7 @@ fn start(
     (history, counted, stop)
 }
 
-type Started = (Arc<FakeLedger>, Arc<Counted>, watch::Receiver<Option<String>>, CancellationToken);
+type Started = (Arc<FakeLedger>, Arc<Counted>, watch::Receiver<Option<CleanupProblem>>, CancellationToken);
 
 fn start_seen(table: Scope, rule: Option<PruneRule>, dead_rule: Option<PruneRule>) -> Started {
     let (failure, seen) = watch::channel(None);
@@ -37,6 +37,7 @@ fn start_seen(table: Scope, rule: Option<PruneRule>, dead_rule: Option<PruneRule
         table,
         keep: TableRetention { rule, dead_rule, cleanup_interval: Duration::from_secs(3600), batch_size: 1000 },
         history: history.clone(),
+        clock: Box::new(|| Box::pin(async { Ok(0) })),
         holding: None,
         ids: Arc::new(Ids::new(1, 0)),
         observer: counted.clone(),
@@ -70,20 +71,18 @@ async fn the_inbox_keeps_what_is_not_processed() {
     let (history, _, stop) = start(Scope::Inbox, WEEK, PruneRule::OlderThan(1));
     tokio::time::sleep(Duration::from_secs(60)).await;
     let calls = history.calls.lock().unwrap().clone();
-    assert_eq!(calls, [(Scope::Inbox, State::Processed, WEEK), (Scope::Inbox, State::Dead, PruneRule::OlderThan(1))]);
+    assert_eq!(calls, [(Scope::Inbox, State::Processed, WEEK)]);
     stop.cancel();
     tokio::time::sleep(Duration::from_secs(7200)).await;
-    assert_eq!(history.calls.lock().unwrap().len(), 2);
+    assert_eq!(history.calls.lock().unwrap().len(), 1);
 }
 
 /// contract 11: `deadMaxAge` alone
 #[tokio::test(start_paused = true)]
 async fn an_age_of_dead_rows_alone_touches_no_others() {
-    for (table, rule, dead_rule, touched) in [
-        (Scope::Outbox, None, Some(WEEK), State::Dead),
-        (Scope::Inbox, None, Some(WEEK), State::Dead),
-        (Scope::Inbox, Some(WEEK), None, State::Processed),
-    ] {
+    for (table, rule, dead_rule, touched) in
+        [(Scope::Outbox, None, Some(WEEK), State::Dead), (Scope::Inbox, Some(WEEK), None, State::Processed)]
+    {
         let (history, counted, _) = start(table, rule, dead_rule);
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert_eq!(*history.calls.lock().unwrap(), [(table, touched, WEEK)]);

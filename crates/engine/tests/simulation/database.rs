@@ -70,6 +70,12 @@ pub struct Tables {
     by_due_time: BTreeMap<DuePlace, Position>,
     /// Rows that may have changed, and are put into `by_due_time` before the next read.
     changed: Vec<Position>,
+    /// The column `first_due_at`.
+    first_due: foldhash::HashMap<Uuid, i64>,
+    /// When the last read or claim of each row reached a worker.
+    pub read_at: foldhash::HashMap<Uuid, Instant>,
+    /// Rows that were read with their payloads.
+    pub loaded: usize,
     /// Outcomes that were written.
     pub writes: usize,
     /// For the bugs that remember a position: the last row that a scan or the queue of a key showed.
@@ -239,6 +245,9 @@ impl Database {
     }
 
     fn settle(&self, tables: &mut Tables, fence: &Fence, settle: &Settle, now: i64) -> bool {
+        if !settle.is_sent() {
+            tables.keep_first_due(settle.position.id);
+        }
         let Some(row) = tables.find(settle.position.id) else { return false };
         if !self.holds(row, &settle.version, fence) {
             return false;
@@ -412,6 +421,7 @@ impl Database {
         let lease = tables.workers.get(&fence.worker).map(|worker| worker.lease);
         let mut claimed = Vec::new();
         for (position, version) in rows {
+            tables.keep_first_due(position.id);
             let Some(row) = tables.find(position.id) else { continue };
             if is_as_read(row, version) {
                 row.state = State::Processing;
@@ -536,6 +546,16 @@ impl Tables {
 
     fn get(&self, id: Uuid) -> Option<&Row> {
         self.rows.get(self.places.get(&id)?)
+    }
+
+    pub fn first_due(&self, id: Uuid) -> Option<i64> {
+        let row = self.get(id)?;
+        let saved = self.first_due.get(&id).copied().unwrap_or(row.created_at);
+        Some(if row.attempt == 0 && row.crashes == 0 { row.scheduled_at } else { saved })
+    }
+
+    fn keep_first_due(&mut self, id: Uuid) {
+        self.first_due.extend(self.first_due(id).map(|due| (id, due)));
     }
 
     pub fn remove(&mut self, id: Uuid) -> Option<Row> {

@@ -78,6 +78,8 @@ pub struct Weather {
     pub held: bool,
     /// `south` takes three seconds for each message; the others must not wait for it.
     pub slow: bool,
+    /// The destination `south` has a `maxAge`.
+    pub expiry: bool,
 }
 
 impl Weather {
@@ -105,6 +107,7 @@ impl Weather {
         dead_letters: 0.0,
         held: false,
         slow: false,
+        expiry: false,
     };
 
     /// Does no lease end while its owner works? Then one message of a key is in flight at a time, whichever worker sends it.

@@ -9,6 +9,7 @@ mod bad_days;
 mod database;
 mod faults;
 mod flow;
+mod freshness;
 mod limits;
 mod rest;
 mod room;
@@ -76,7 +77,7 @@ const SNAPSHOT: Kind = Kind::new(
     },
 );
 
-const KINDS: [Kind; 26] = [
+const KINDS: [Kind; 28] = [
     Kind::new("calm", Weather::CALM),
     Kind::new("fan-out", Weather::CALM).with_fan_out(),
     Kind::new("failing", Weather { publish_fails: 0.15, outages: 3, ..Weather::CALM }),
@@ -96,6 +97,12 @@ const KINDS: [Kind; 26] = [
     Kind::new("refused-rough", Weather { refused: 6, ..ROUGH }).with_fan_out(),
     Kind::new("hold-key", HOLDING),
     Kind::new("hold-key-fan-out", HOLDING).with_fan_out(),
+    Kind::new(
+        "expiry",
+        Weather { expiry: true, slow: true, pauses: 3, outages: 2, publish_fails: 0.1, ..Weather::CALM },
+    ),
+    Kind::new("expiry-fan-out", Weather { expiry: true, slow: true, kills: 2, publish_fails: 0.1, ..LINES })
+        .with_fan_out(),
     SNAPSHOT,
     Kind::new("snapshot-hold-key", Weather { dead_letters: 0.1, replays: 0, ..SNAPSHOT.weather }),
     Kind::new("snapshot-fan-out", Weather { dead_letters: 0.02, ..SNAPSHOT.weather }).with_fan_out(),

@@ -16,8 +16,8 @@ use queuebox_core::{
     ports::{
         Fence, Inbox, Lanes, MessageHistory, Outbox, Pauses, Scope,
         history::{
-            Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned, Select,
-            Selected,
+            Deleted, Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned,
+            Select, Selected,
         },
         inbox::{Admitted, AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
         lanes::{LaneOwnership, Registration, Take},
@@ -151,6 +151,14 @@ impl Line {
         }
     }
 
+    fn note_read(&self, ids: impl Iterator<Item = Uuid>) {
+        let (mut tables, now) = (self.database.lock(), tokio::time::Instant::now());
+        for id in ids {
+            tables.read_at.insert(id, now);
+            tables.loaded += 1;
+        }
+    }
+
     async fn call<T>(&self, work: impl Fn(&Database) -> Result<T, Fault>) -> Result<T, Fault> {
         *self.calls.lock().unwrap() += 1;
         self.pause().await;
@@ -229,6 +237,7 @@ impl Outbox for Line {
         }
         if let Ok(polled) = &mut answer {
             self.withhold(polled);
+            self.note_read(polled.queues.iter().flatten().chain(&polled.rows).map(|row| row.id));
             let mut ahead = self.ahead.lock().unwrap();
             for queue in &polled.queues {
                 for (place, row) in queue.iter().enumerate() {
@@ -260,6 +269,7 @@ impl Outbox for Line {
             database.claim(fence, rows)
         })
         .await
+        .inspect(|claimed| self.note_read(claimed.iter().copied()))
     }
 
     async fn recover(&self, fence: &Fence, lanes: LaneSet, max_crashes: i32) -> Result<Recovered, Fault> {
@@ -299,6 +309,11 @@ impl Outbox for Line {
         }
         self.has_surveyed.store(true, Ordering::SeqCst);
         self.call(|database| Ok(Some(database.writers(after, self.weather.old_snapshot)))).await
+    }
+
+    async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {
+        let age = |id: &Uuid| Some((*id, self.database.now() - self.database.lock().first_due(*id)?));
+        self.call(|_| Ok(ids.iter().filter_map(age).collect())).await
     }
 
     async fn now_us(&self) -> Result<i64, Fault> {
@@ -460,7 +475,7 @@ impl MessageHistory for Line {
         Ok(Vec::new())
     }
 
-    async fn expand_finished(&self, _: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
+    async fn expand(&self, _: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
         Ok(Vec::new())
     }
 
@@ -474,6 +489,22 @@ impl MessageHistory for Line {
 
     async fn erase(&self, _: Scope, _: &[Uuid], _: &str) -> Result<(), Fault> {
         unimplemented!("not used here")
+    }
+
+    async fn cancel(&self, _: Scope, _: &[Uuid], _: &str) -> Result<Vec<Uuid>, Fault> {
+        unreachable!("tested on real databases")
+    }
+
+    async fn count_failed(&self, _: Scope, _: u64) -> Result<Vec<(String, u64)>, Fault> {
+        Ok(Vec::new())
+    }
+
+    async fn date_dead_letters(&self, _: &[Uuid]) -> Result<(), Fault> {
+        unreachable!("tested on real databases")
+    }
+
+    async fn delete_finished(&self, _: Scope, _: State, _: &[Uuid]) -> Result<Deleted, Fault> {
+        unreachable!("tested on real databases")
     }
 
     async fn undelivered(&self, _: Scope, _: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {

@@ -70,6 +70,7 @@ pub fn start_with(
             schedule,
             retry_after_scope: Default::default(),
             on_dead_letter: Default::default(),
+            max_age: None,
             protected_headers: Vec::new(),
             breaker: None,
             cloud_events: None,

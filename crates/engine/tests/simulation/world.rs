@@ -39,6 +39,7 @@ use crate::{
 
 /// A topic that no route takes.
 const NO_ROUTE: &str = "none.x";
+const MAX_AGE: Duration = Duration::from_secs(4);
 const LEASE: Duration = Duration::from_secs(6);
 /// Every worker knows of a pause by then.
 const PAUSED_WITHIN: Duration = Duration::from_secs(1);
@@ -165,6 +166,7 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
             } else {
                 OnDeadLetter::ReleaseKey
             },
+            max_age: (world.plan.weather.expiry && name == "south").then_some(MAX_AGE),
             protected_headers: Vec::new(),
             transform: None,
         };

@@ -12,7 +12,7 @@ use queuebox_core::{
 };
 use queuebox_sql::{findings::ok, unreadable::Broken};
 
-use crate::{MysqlStore, db::Args, error::Error, values::json};
+use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader, values::json};
 
 /// The check of ids, as tables of earlier releases have it.
 const STRICT_CHECK: &str = "
@@ -34,6 +34,16 @@ const END_DUPLICATE: &str = "
 UPDATE {worker} w STRAIGHT_JOIN {outbox} o
    SET o.{o.id} = ?, o.{o.state} = 'dead', o.{o.last_error} = ?, o.{o.updated_at} = UTC_TIMESTAMP(6)
  WHERE w.worker = ? AND w.token = ? AND w.lease_expires_at > UTC_TIMESTAMP(6) AND o.{o.id} = ?";
+
+/// The next waiting rows whose ids lack hyphens, after a `sequence`.
+const NOT_READ_YET: &str = "
+SELECT CAST(o.{o.sequence} AS SIGNED), o.{o.id} FROM {outbox} o
+ WHERE o.{o.state} = 'pending' AND o.{o.sequence} > ? AND LENGTH(o.{o.id}) = 32 ORDER BY o.{o.sequence} LIMIT 1000";
+
+const ADD_HYPHENS_WITHOUT_WORKER: &str = "
+UPDATE JSON_TABLE(?, '$[*]' COLUMNS (id CHAR(36) CHARACTER SET ascii PATH '$[0]', uuid CHAR(36) CHARACTER SET ascii PATH '$[1]')) s
+  {by_id}
+   SET o.{o.id} = s.uuid";
 
 /// An id of 32 digits.
 pub(crate) fn without_hyphens(text: &[u8]) -> Option<Uuid> {
@@ -73,6 +83,23 @@ impl MysqlStore {
             Err(error) => return Err(error),
         }
         Ok(true)
+    }
+
+    /// Repairs all waiting rows, so that a command can find those that no worker has read yet.
+    pub(crate) async fn add_hyphens_to_backlog(&self) -> Result<(), Error> {
+        let mut after = i64::MIN;
+        loop {
+            let (rows, mut ids) = (self.db.rows(&self.sql(NOT_READ_YET), Args::new().bind(after)).await?, Vec::new());
+            if rows.is_empty() {
+                return Ok(());
+            }
+            for mut cells in rows.iter().map(RowReader::of) {
+                after = cells.next()?;
+                let text = cells.bytes()?.unwrap_or_default();
+                ids.extend(without_hyphens(text).map(|id| (String::from_utf8_lossy(text).into_owned(), id)));
+            }
+            self.db.write(&self.sql(ADD_HYPHENS_WITHOUT_WORKER), Args::new().bind(json(&ids)?)).await?;
+        }
     }
 
     /// Returns the row if it cannot be delivered.

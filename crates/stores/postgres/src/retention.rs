@@ -9,7 +9,7 @@ use queuebox_core::{
     message::State,
     ports::{Scope, history::Pruned, outbox::PruneRule},
 };
-use queuebox_sql::{CutoffSearch, Part, Sweep};
+use queuebox_sql::{CutoffSearch, Part, Sweep, retention::demand_deleted};
 
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader, values::Ticks};
 
@@ -21,47 +21,50 @@ pub(crate) const CHILDLESS: &str = "
 /// snapshot may see them, and would be passed again by each batch. An array, not IN over the subquery: that was planned as a join
 /// which ran the subquery, locks and all, once for each dead row.
 const PRUNE_DEAD: &str = "
-DELETE FROM {outbox} d
- WHERE d.{o.id} = ANY (ARRAY(
+WITH chosen AS MATERIALIZED (
         SELECT o.{o.id} FROM {outbox} o
          WHERE o.{o.state} = 'dead' AND (o.{o.updated_at}, o.{o.id}) <= ($1::timestamptz, $2::uuid)
            AND o.{o.updated_at} >= $4::timestamptz{childless}
-         ORDER BY o.{o.updated_at} LIMIT $3 FOR UPDATE SKIP LOCKED))
-   AND d.{o.state} = 'dead'
-RETURNING d.{o.updated_at}";
+         ORDER BY o.{o.updated_at} LIMIT $3 FOR UPDATE SKIP LOCKED
+), gone AS (
+    DELETE FROM {outbox} d WHERE d.{o.id} = ANY (ARRAY(TABLE chosen)) AND d.{o.state} = 'dead' RETURNING d.{o.updated_at} AS at
+)
+SELECT (SELECT count(*) FROM chosen), count(*), max(at) FROM gone";
 
 /// Through `idx_inbox_state_created`, likewise.
 /// A dead letter whose lease has no end stays, because its aggregate waits for it.
 const PRUNE_INBOX: &str = "
-DELETE FROM {inbox} d
- WHERE d.{i.id} = ANY (ARRAY(
+WITH chosen AS MATERIALIZED (
         SELECT i.{i.id} FROM {inbox} i
          WHERE i.{i.state} = $5::text AND (i.{i.created_at}, i.{i.id}) <= ($1::timestamptz, $2::uuid)
            AND i.{i.created_at} >= $4::timestamptz
            AND (i.{i.lease_expires_at} IS NULL OR i.{i.lease_expires_at} < '9998-01-01')
-         ORDER BY i.{i.created_at} LIMIT $3 FOR UPDATE SKIP LOCKED))
-   AND d.{i.state} = $5::text
-RETURNING d.{i.created_at}";
+         ORDER BY i.{i.created_at} LIMIT $3 FOR UPDATE SKIP LOCKED
+), gone AS (
+    DELETE FROM {inbox} d WHERE d.{i.id} = ANY (ARRAY(TABLE chosen)) AND d.{i.state} = $5::text RETURNING d.{i.created_at} AS at
+)
+SELECT (SELECT count(*) FROM chosen), count(*), max(at) FROM gone";
 
 /// No index knows when a row was sent: it would be one more entry for each message. The table is passed window by window instead
 /// (a TID range scan), and a full batch says where it ended, so a pass reads each page once, whatever it finds.
 ///
 /// A window of a partitioned table is these pages of each partition. A `ctid` names no single row there, and no place to go on from.
 const PRUNE_WINDOW: &str = "
-WITH gone AS (
+WITH chosen AS MATERIALIZED (
+    SELECT o.ctid AS place FROM {outbox} o --unless partitioned
+    SELECT o.{o.id} FROM {outbox} o --if partitioned
+     WHERE o.ctid >= format('(%s,0)', $4::bigint)::tid AND o.ctid < format('(%s,0)', $5::bigint)::tid
+       AND o.{o.state} = $6::text AND (o.{o.updated_at}, o.{o.id}) <= ($1::timestamptz, $2::uuid){childless}
+     LIMIT $3 FOR UPDATE SKIP LOCKED
+), gone AS (
     DELETE FROM {outbox} d
-     WHERE d.ctid = ANY (ARRAY( --unless partitioned
-            SELECT o.ctid FROM {outbox} o --unless partitioned
-     WHERE d.{o.updated_at} <= $1::timestamptz AND d.{o.id} = ANY (ARRAY( --if partitioned
-            SELECT o.{o.id} FROM {outbox} o --if partitioned
-             WHERE o.ctid >= format('(%s,0)', $4::bigint)::tid AND o.ctid < format('(%s,0)', $5::bigint)::tid
-               AND o.{o.state} = $6::text AND (o.{o.updated_at}, o.{o.id}) <= ($1::timestamptz, $2::uuid){childless}
-             LIMIT $3 FOR UPDATE SKIP LOCKED))
+     WHERE d.ctid = ANY (ARRAY(TABLE chosen)) --unless partitioned
+     WHERE d.{o.updated_at} <= $1::timestamptz AND d.{o.id} = ANY (ARRAY(TABLE chosen)) --if partitioned
        AND d.{o.state} = $6::text
     RETURNING d.ctid
 )
-SELECT count(*), (max(ctid)::text::point)[0]::bigint FROM gone --unless partitioned
-SELECT count(*), NULL::bigint FROM gone --if partitioned
+SELECT (SELECT count(*) FROM chosen), count(*), (max(ctid)::text::point)[0]::bigint FROM gone --unless partitioned
+SELECT (SELECT count(*) FROM chosen), count(*), NULL::bigint FROM gone --if partitioned
 ";
 
 /// `date_bin` counts in whole microseconds; numeric arithmetic on times took three times as long.
@@ -298,10 +301,10 @@ impl PostgresStore {
         let rows = self.db.rows(&sql, args.bind(state.as_str())).await?;
         let Some(row) = rows.first() else { return Ok(DONE) };
         let mut cells = RowReader::of(row);
-        let (rows, block): (i64, Option<i64>) = (cells.next()?, cells.next()?);
-        let full = rows >= i64::from(batch);
+        let (rows, block): (u64, Option<i64>) = (deleted(&mut cells)?, cells.next()?);
+        let full = rows >= u64::from(batch);
         walk.block = if full { block.unwrap_or(from) } else { to };
-        Ok(Pruned { rows: u64::try_from(rows).unwrap_or_default(), more: full || !last })
+        Ok(Pruned { rows, more: full || !last })
     }
 
     /// Passes one page of dead rows that may stay.
@@ -335,11 +338,18 @@ impl PostgresStore {
             let sql = self.sql(PRUNE_DEAD);
             self.db.rows(&sql, args).await?
         };
-        for row in &rows {
-            *floor = (*floor).max(RowReader::of(row).ticks()?.unwrap_or(FIRST));
-        }
-        Ok(Pruned { rows: rows.len() as u64, more: rows.len() as u64 >= u64::from(batch) })
+        let Some(mut cells) = rows.first().map(RowReader::of) else { return Ok(DONE) };
+        let rows = deleted(&mut cells)?;
+        *floor = (*floor).max(cells.ticks()?.unwrap_or(FIRST));
+        Ok(Pruned { rows, more: rows >= u64::from(batch) })
     }
+}
+
+/// Reads how many rows a step has chosen and deleted.
+fn deleted(cells: &mut RowReader<'_>) -> Result<u64, Error> {
+    let (chosen, deleted) = (cells.next::<i64>()?.unsigned_abs(), cells.next::<i64>()?.unsigned_abs());
+    demand_deleted(chosen, deleted)?;
+    Ok(deleted)
 }
 
 /// The highest id with these first 60 bits.

@@ -15,7 +15,8 @@ SELECT d.dead_id, d.dead_sequence, d.dead_key, d.dead_topic, d.dead_destination,
                {readable o.{o.topic}} AS dead_topic, o.{o.destination} AS dead_destination, o.{o.parent_id} AS dead_parent,
                ROW_NUMBER() OVER (PARTITION BY {exact o.{o.key}}, {exact o.{o.topic}}, o.{o.destination},
                                                CASE WHEN o.{o.parent_id} IS NULL THEN 0 ELSE 1 END ORDER BY o.{o.sequence}) AS nth
-          FROM {dead_rows}) d
+          FROM {dead_rows}
+         WHERE COALESCE(o.{o.last_error}, '') NOT LIKE 'cancelled:%') d
  WHERE d.nth = 1";
 
 /// What differs between databases, as templates.

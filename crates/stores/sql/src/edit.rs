@@ -25,19 +25,19 @@ struct Retrying {
     give_up: &'static str,
 }
 
+/// A row that is due keeps its time. A worker may be sending it, and could not write its outcome otherwise.
 const OUTBOX: Retrying = Retrying {
-    condition: "{o.state} = 'pending' AND {o.attempt} > 0 AND {o.scheduled_at} > {soon}",
-    try_now: "{o.scheduled_at} = {now}, {o.updated_at} = {now}",
+    condition: "{o.state} = 'pending'",
+    try_now: "{o.scheduled_at} = CASE WHEN {o.scheduled_at} > {soon} THEN {now} ELSE {o.scheduled_at} END, {o.updated_at} = {now}",
     give_up: "{o.state} = 'dead', {o.updated_at} = {now}",
 };
 
 /// With `keepOrder` the row is `processing` without a token, and waits for the end of its lease.
 const INBOX: Retrying = Retrying {
-    condition: "{i.consumption} = 'pull' AND {i.attempt} > 0
-   AND ({i.state} = 'pending' OR {i.state} = 'processing' AND {i.claim_token} IS NULL)",
+    condition: "({i.state} = 'pending' OR {i.state} = 'processing' AND {i.claim_token} IS NULL)",
     try_now: "{i.scheduled_at} = CASE WHEN {i.scheduled_at} > {now} THEN {now} ELSE {i.scheduled_at} END,
        {i.lease_expires_at} = CASE WHEN {i.state} = 'processing' THEN {now} END",
-    give_up: "{i.state} = 'dead', {i.lease_expires_at} = NULL",
+    give_up: "{i.state} = 'dead', {i.processed_at} = {now}, {i.lease_expires_at} = NULL",
 };
 
 /// A template that changes at most one row, and its first parameters. The id of the row follows them.
@@ -69,8 +69,9 @@ pub fn statement(
                 sets.push(format!("{{{t}.{column}}} = {value}"));
             }
             let condition = if matches!(edit, Edit::TryNow { .. }) {
+                let is_later = if t == 'o' && !sets.is_empty() { " AND {o.scheduled_at} > {soon}" } else { "" };
                 sets.push(retrying.try_now.to_owned());
-                retrying.condition.to_owned()
+                format!("{}{is_later}", retrying.condition)
             } else {
                 format!("{{{t}.state}} = 'dead'")
             };

@@ -139,6 +139,7 @@ impl Fit {
 
     /// The text of a placeholder:
     /// - `{due_at ALIAS}`: when a row of the outbox is due. Without a time, that is from its creation on.
+    /// - `{first_due}`: see [`crate::expiry`].
     /// - `{headers_max}`: the longest headers that the outbox holds and that a poll reads.
     pub(crate) fn fragment(&self, name: &str, alias: &str) -> Option<String> {
         Some(match name {
@@ -146,6 +147,7 @@ impl Fit {
                 format!("COALESCE({alias}.{{o.scheduled_at}}, {alias}.{{o.created_at}})")
             }
             "due_at" => format!("{alias}.{{o.scheduled_at}}"),
+            "first_due" => crate::expiry::FIRST_DUE.to_owned(),
             "headers_max" => self.headers_max.unwrap_or(usize::MAX).min(headers::BYTES_MAX).to_string(),
             _ => return None,
         })

@@ -8,8 +8,9 @@
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`definitions`], [`takeover`], [`ownership`] |
 //! | Store received messages | [`admission`] |
-//! | List, change and delete finished rows | [`history`], [`edit`], [`retention`], [`cutoff`] |
+//! | List, change and delete finished rows | [`history`], [`finished`], [`edit`], [`retention`], [`cutoff`] |
 //! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
+//! | Stop waiting rows | [`cancel`], [`expiry`] |
 //! | `queuebox doctor` | [`findings`], [`hazards`] |
 //!
 //! Invariants:
@@ -17,6 +18,7 @@
 //! - Code that needs `sqlx::AssertSqlSafe` calls [`statement`] instead.
 
 pub mod admission;
+pub mod cancel;
 pub mod cleanup_progress;
 pub mod columns;
 pub mod connection_string;
@@ -27,7 +29,9 @@ pub mod definitions;
 pub mod edit;
 pub mod erasure;
 pub mod errors;
+pub mod expiry;
 pub mod findings;
+pub mod finished;
 pub mod fit;
 mod forwarded_attempts;
 pub mod hanging;

@@ -45,8 +45,11 @@ pub fn cut(rows: &mut Vec<Loaded>, read: &Read) -> bool {
 pub fn hand_out(rows: Vec<Loaded>, payloads: &HashMap<Uuid, Payload>, read: &Read, polled: &mut Polled) {
     for mut loaded in rows {
         if loaded.lacks_payload(read) {
-            // Another process has finished the row a moment ago.
-            let Some(payload) = payloads.get(&loaded.row.id) else { continue };
+            let Some(payload) = payloads.get(&loaded.row.id) else {
+                // Another process has finished the row a moment ago. It may have copies now, which later rows must not overtake.
+                polled.is_cut = true;
+                return;
+            };
             (loaded.row.payload, loaded.row.format) = checked(payload.clone(), loaded.row.format);
         }
         match loaded.queue.and_then(|queue| polled.queues.get_mut(queue)) {

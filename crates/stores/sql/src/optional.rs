@@ -1,4 +1,4 @@
-//! The columns that workers run without: migration 16 adds them, but not every table is migrated.
+//! The columns that workers run without: migrations 16 and 18 add them, but not every table is migrated.
 //!
 //! The check of the tables [finds](Names::find_optional) them. Until then, and where one is missing or has another type, a
 //! statement reads NULL and writes nothing. In a template:
@@ -27,15 +27,18 @@ pub enum Kind {
     Text,
     /// A text of at least 16,000 characters.
     LongText,
+    /// A time.
+    Time,
     /// Anything else.
     Other,
 }
 
 /// Table, column, its word in templates, and what it must hold.
-pub const OPTIONAL: [(&str, &str, &str, Kind); 5] = [
+pub const OPTIONAL: [(&str, &str, &str, Kind); 6] = [
     ("outbox", "payload_bytes", "o.payload_bytes", Kind::Binary),
     ("outbox", "content_type", "o.content_type", Kind::Text),
     ("outbox", "failed_attempts", "o.failed_attempts", Kind::LongText),
+    ("outbox", "first_due_at", "o.first_due_at", Kind::Time),
     ("inbox", "payload_bytes", "i.payload_bytes", Kind::Binary),
     ("inbox", "content_type", "i.content_type", Kind::Text),
 ];
@@ -67,13 +70,13 @@ impl Names {
     /// Finds the optional columns that the tables have.
     ///
     /// `kind_of` looks for a column of `outbox` or `inbox` by QueueBox's name for it. `types` are the database's types for
-    /// [`Kind::Binary`], [`Kind::Text`] and [`Kind::LongText`].
+    /// [`Kind::Binary`], [`Kind::Text`], [`Kind::LongText`] and [`Kind::Time`].
     ///
     /// # Errors
     /// `columnMapping` names a column that cannot be used.
     pub fn find_optional(
         &self,
-        types: [&str; 3],
+        types: [&str; 4],
         kind_of: impl Fn(&str, &str) -> Option<Kind>,
     ) -> Result<OptionalColumns, Misconfigured> {
         let mut found = OptionalColumns { is_renamed: !self.renamed().is_empty(), ..OptionalColumns::default() };
@@ -129,9 +132,9 @@ impl OptionalColumns {
         &self.words
     }
 
-    /// Whether statements use all of them.
+    /// Whether statements use all of them that hold content.
     pub(crate) fn is_complete(&self) -> bool {
-        OPTIONAL.iter().all(|(_, _, word, _)| self.has(word))
+        OPTIONAL.iter().all(|(_, _, word, kind)| *kind == Kind::Time || self.has(word))
     }
 
     /// Whether statements use an optional column, such as `o.failed_attempts`.

@@ -1,4 +1,4 @@
-//! Statements that are written once for all databases: [`erasure`](crate::erasure), [`pull`](crate::pull) and
+//! Statements that are written once for all databases, such as [`erasure`](crate::erasure), [`pull`](crate::pull) and
 //! [`undelivered`](crate::undelivered).
 //!
 //! A store brings these fragments:
@@ -58,6 +58,21 @@ pub trait Decoder: Send + Sync {
     fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error>;
 }
 
+/// Runs a statement [by ids](Statement::by_ids) that selects ids.
+pub(crate) async fn select_ids<P: Portable>(store: &P, text: &str, ids: &[Uuid]) -> Result<Vec<Uuid>, Fault> {
+    Ok(store.rows(Ids, Statement::by_ids::<P>(text, [], ids)).await?.into_iter().flatten().collect())
+}
+
+struct Ids;
+
+impl Decoder for Ids {
+    type Row = Option<Uuid>;
+
+    fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error> {
+        cells.optional_id()
+    }
+}
+
 /// A template for the store to render, and its values.
 #[derive(Debug, Default)]
 pub struct Statement {
@@ -68,6 +83,15 @@ pub struct Statement {
 }
 
 impl Statement {
+    /// `text`, which ends with the column of ids, and the list that this column must be in.
+    pub(crate) fn by_ids<P: Portable>(text: &str, values: impl IntoIterator<Item = Value>, ids: &[Uuid]) -> Self {
+        let list = if ids.is_empty() { "NULL".to_owned() } else { vec!["{?}"; ids.len()].join(", ") };
+        let mut statement = Self::default();
+        statement.push::<P>(text, values);
+        statement.push::<P>(&format!(" IN ({list})"), ids.iter().copied().map(Value::Id));
+        statement
+    }
+
     /// Appends a piece. Each `{?}` in it stands for the next of `values`.
     pub(crate) fn push<P: Portable>(&mut self, piece: &str, values: impl IntoIterator<Item = Value>) {
         let piece = expand(piece, &|name, arguments| fragment(P::FRAGMENTS, name, arguments));

@@ -9,7 +9,7 @@ use queuebox_core::{
     ports::{Scope, history::Pruned, outbox::PruneRule},
 };
 
-use crate::{CleanupProgress, history::is_finished};
+use crate::{CleanupProgress, errors::Misconfigured, history::is_finished};
 
 /// Rows that one statement passes while it counts.
 const PAGE_ROWS: u64 = 5_000;
@@ -17,6 +17,14 @@ const PAGE_ROWS: u64 = 5_000;
 /// Whether a rule can apply to these rows. A manifest limits the inbox by age only.
 pub fn applies(table: Scope, state: State, rule: PruneRule) -> bool {
     is_finished(table, state) && (table == Scope::Outbox || matches!(rule, PruneRule::OlderThan(_)))
+}
+
+/// Fails a step in which a trigger or a policy has kept rows without an error. Later steps would choose the same rows again.
+pub fn demand_deleted(chosen: u64, deleted: u64) -> Result<(), Misconfigured> {
+    if deleted >= chosen {
+        return Ok(());
+    }
+    Err(Misconfigured { code: "not_deleted", detail: format!("the database deleted only {deleted} of {chosen} rows") })
 }
 
 /// A row in the order of its age.

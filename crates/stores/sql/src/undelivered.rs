@@ -68,6 +68,10 @@ pub async fn count<P: Portable>(
     for (before, state) in [(BEGIN, State::Pending), ("\n UNION ALL", State::Processing), ("\n UNION ALL", State::Dead)]
     {
         statement.push::<P>(&format!("{before}{}", fill(rows, &[("state", state.as_str())])), []);
+        if state == State::Dead {
+            let error = crate::history::column(table, "last_error");
+            statement.push::<P>(&format!(" AND COALESCE({error}, '') NOT LIKE 'cancelled:%'"), []);
+        }
         for (condition, value) in conditions.iter().filter(|(_, value)| value.is_some()) {
             statement.push::<P>(condition, value.clone());
         }

@@ -57,6 +57,7 @@ pub(crate) const RELEASE: &str = "UPDATE {outbox} SET {o.state} = 'pending', {un
 /// update and, bound by its CROSS JOIN, begins with a scan of the whole outbox (measured by its plan).
 pub(crate) const RETRY: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS at, j.value ->> 5 AS error, j.value ->> 6 AS line, j.value ->> 7 AS counted FROM {as_read}) UPDATE {outbox} AS o SET {o.state} = 'pending', {o.attempt} = o.{o.attempt} + w.counted, {o.crashes} = 0,
        {o.failed_attempts} = {with_attempt w.line | char(10)}, --if o.failed_attempts
+       {o.first_due_at} = {first_due}, --if o.first_due_at
        {o.scheduled_at} = w.at, {o.last_error} = w.error, {unclaimed} FROM w WHERE o.rowid = w.row RETURNING {o.id}";
 
 /// Further elements of the array: what to add to `attempt`, `last_error`, a failed attempt.
@@ -83,7 +84,8 @@ SELECT COUNT(*) FILTER (WHERE {o.lease_expires_at} IS NULL OR {o.lease_expires_a
        COUNT(*) FILTER (WHERE {o.lease_expires_at} > ?1 AND {o.claim_token} IS NOT ?2)
   FROM {outbox} WHERE {o.state} = 'processing'";
 
-pub(crate) const RECOVER: &str = "UPDATE {outbox} SET {o.crashes} = {o.crashes} + 1,
+pub(crate) const RECOVER: &str = "UPDATE {outbox} AS o SET {o.crashes} = {o.crashes} + 1,
+       {o.first_due_at} = {first_due}, --if o.first_due_at
        {o.state} = CASE WHEN {o.crashes} + 1 >= ?2 THEN 'dead' ELSE 'pending' END,
        {o.last_error} = CASE WHEN {o.crashes} + 1 >= ?2
          THEN 'crashes: its worker ended ' || ({o.crashes} + 1) || ' times in a row while it held this message; look for what'
@@ -383,6 +385,10 @@ impl Outbox for SqliteStore {
 
     async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
         self.dead_of_keys(keys).await
+    }
+
+    async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {
+        queuebox_sql::expiry::ages(self, ids).await
     }
 
     async fn now_us(&self) -> Result<i64, Fault> {

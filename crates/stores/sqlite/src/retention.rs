@@ -10,7 +10,7 @@ use queuebox_core::{
     message::State,
     ports::{Scope, history::Pruned, outbox::PruneRule},
 };
-use queuebox_sql::{CutoffSearch, Part, Sweep};
+use queuebox_sql::{CutoffSearch, Part, Sweep, retention::demand_deleted};
 use sqlx::Row as _;
 
 use crate::{SqliteStore, classify, session::Session, ticks};
@@ -254,8 +254,7 @@ impl SqliteStore {
         session.commit().await?;
         let full = found.len() as u64 >= u64::from(batch);
         let rows = self.delete(delete, found, cutoff, inbox).await?;
-        // Another process deleted a full batch: the pass would never end.
-        Ok((rows, (full && rows > 0).then_some(Pass::Index(cutoff))))
+        Ok((rows, full.then_some(Pass::Index(cutoff))))
     }
 
     async fn delete(
@@ -268,7 +267,7 @@ impl SqliteStore {
         if rows.is_empty() {
             return Ok(0);
         }
-        let mut session = self.write(None).await?;
+        let (mut session, chosen) = (self.write(None).await?, rows.len() as u64);
         let mut query = sqlx::query(self.sql(sql))
             .bind(serde_json::Value::from(rows).to_string())
             .bind(ticks::text(cutoff.0))
@@ -278,6 +277,7 @@ impl SqliteStore {
         }
         let deleted = query.execute(session.connection()).await.map_err(|error| classify(&error))?;
         session.commit().await?;
-        Ok(deleted.rows_affected())
+        demand_deleted(chosen, deleted.rows_affected())?;
+        Ok(chosen)
     }
 }

@@ -95,10 +95,12 @@ impl SqliteStore {
             let (columns, name) = (if table == "outbox" { outbox } else { inbox }, self.names().column(table, column));
             let declared = &columns.iter().find(|own| own.name.eq_ignore_ascii_case(name))?.type_name;
             let is = |parts: &[&str]| parts.iter().any(|part| declared.contains(part));
-            let text = is(&["TEXT", "CHAR", "CLOB"]).then_some(Kind::LongText);
+            // SQLite stores times as text.
+            let kind = if column == "first_due_at" { Kind::Time } else { Kind::LongText };
+            let text = is(&["TEXT", "CHAR", "CLOB"]).then_some(kind);
             Some(is(&["BLOB", "BINARY"]).then_some(Kind::Binary).or(text).unwrap_or(Kind::Other))
         };
-        Ok(self.names().find_optional(["BLOB", "TEXT", "TEXT"], kind_of)?)
+        Ok(self.names().find_optional(["BLOB", "TEXT", "TEXT", "TEXT"], kind_of)?)
     }
 
     /// SQLite enforces no length and no range.

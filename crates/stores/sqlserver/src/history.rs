@@ -10,8 +10,8 @@ use queuebox_core::{
     ports::{
         MessageHistory, Scope,
         history::{
-            Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned, Select,
-            Selected,
+            Deleted, Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned,
+            Select, Selected,
         },
         outbox::PruneRule,
         undelivered::{Undelivered, UndeliveredFilter},
@@ -225,7 +225,7 @@ impl MessageHistory for SqlServerStore {
         queuebox_sql::history::set_destinations(self, ids, to).await
     }
 
-    async fn expand_finished(&self, rows: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
+    async fn expand(&self, rows: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
         queuebox_sql::refresh::find_new_columns(self).await?;
         Ok(self.expand_rows(rows).await?)
     }
@@ -255,6 +255,22 @@ impl MessageHistory for SqlServerStore {
     async fn erase(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<(), Fault> {
         queuebox_sql::refresh::find_new_columns(self).await?;
         queuebox_sql::erasure::erase(self, table, ids, caller).await
+    }
+
+    async fn cancel(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<Vec<Uuid>, Fault> {
+        queuebox_sql::cancel::cancel(self, table, ids, caller).await
+    }
+
+    async fn count_failed(&self, table: Scope, bound: u64) -> Result<Vec<(String, u64)>, Fault> {
+        queuebox_sql::finished::count_failed(self, table, bound).await
+    }
+
+    async fn date_dead_letters(&self, ids: &[Uuid]) -> Result<(), Fault> {
+        queuebox_sql::finished::date_dead_letters(self, ids).await
+    }
+
+    async fn delete_finished(&self, table: Scope, state: State, ids: &[Uuid]) -> Result<Deleted, Fault> {
+        queuebox_sql::finished::delete(self, table, state, ids).await
     }
 
     async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {

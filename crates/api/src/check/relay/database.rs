@@ -163,7 +163,7 @@ fn check_tables(case: &Case<'_>, spec: &DatabaseSpec) {
         // The same holds for the columns that workers can run without.
         let is_optional = |column: &str| {
             (table, column) == ("inbox", "updated_at")
-                || matches!(column, "payload_bytes" | "content_type" | "failed_attempts")
+                || matches!(column, "payload_bytes" | "content_type" | "failed_attempts" | "first_due_at")
         };
         let entries = entries.into_iter().flatten().filter(|(column, name)| name.is_some() || !is_optional(column));
         let names: Vec<(&str, &str)> = entries.map(|(column, name)| (column, name.unwrap_or(column))).collect();

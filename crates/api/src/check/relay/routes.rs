@@ -69,6 +69,11 @@ fn check_drop(case: &Case<'_>, at: &str, spec: &RouteSpec) {
 /// A condition sees long numbers of the payload as strings, so a comparison with a long number would never be true.
 fn check_condition(case: &Case<'_>, at: &str, when: &str) {
     case.expression(at, when);
+    let code: String = when.split_whitespace().collect();
+    if code.contains("$now(") || code.contains("$millis(") {
+        let hint = "to keep old messages from being sent, set maxAge of the Destination";
+        case.warning(at, format!("reads the clock, but is tested only once, when a message is first due; {hint}"));
+    }
     let (mut quote, mut is_escaped, mut digits) = (None, false, 0);
     for character in when.chars() {
         match quote {

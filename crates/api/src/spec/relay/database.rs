@@ -191,7 +191,7 @@ columns! {
     OutboxColumns {
         id, topic, key, payload, headers, aggregate_type, state, attempt, max_attempts, scheduled_at, created_at,
         updated_at, claimed_at, lease_expires_at, claim_token, last_error, sequence, destination, parent_id,
-        trace_parent, crashes, payload_bytes, content_type, failed_attempts,
+        trace_parent, crashes, payload_bytes, content_type, failed_attempts, first_due_at,
     }
 }
 

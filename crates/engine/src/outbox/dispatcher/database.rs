@@ -12,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{Dispatcher, Report};
 use crate::outbox::{
-    holds,
+    expiry, holds,
     scheduler::{Look, Request, Statement},
 };
 
@@ -105,6 +105,7 @@ impl Dispatcher {
     fn execute(&self, fence: Fence, mut statement: Statement) -> Call {
         let (store, poll_time) = (self.parts.store.clone(), self.parts.metrics.poll.clone());
         let holds_keys = self.parts.config.holds_keys();
+        let can_expire = self.parts.config.shortest_max_age().is_some();
         let call = async move {
             if let Err(fault) = statement.survey.answer(&*store, &fence).await {
                 return Response::Statement(Box::new(statement), Err(fault));
@@ -123,6 +124,10 @@ impl Dispatcher {
                         read => store.poll(&fence, settles, read.as_ref()).await,
                     }
                 }
+            };
+            let result = match result {
+                Ok(polled) if can_expire => expiry::add_ages(&*store, polled).await,
+                other => other,
             };
             Response::Statement(Box::new(statement), result)
         };

@@ -15,6 +15,7 @@ use std::{sync::Arc, time::Duration};
 
 use queuebox_core::{
     Fault, Lane, LaneSet, Uuid,
+    message::DeadCode,
     ports::{
         Fence, Store,
         outbox::{DeadLetter, FoundRow, Settle},
@@ -61,6 +62,8 @@ pub(crate) enum Command {
     Alone(bool),
     /// What users paused. Comes before the first lanes, so that nothing of it is sent after a restart.
     Pauses(Vec<Pause>),
+    /// These rows have expired. Answered with those for which there is no room yet.
+    Expire { rows: Vec<FoundRow>, answer: oneshot::Sender<Vec<FoundRow>> },
     /// Which of these pending rows could start. For the watchdog.
     Inspect { rows: Vec<FoundRow>, answer: oneshot::Sender<Vec<DueRow>> },
 }
@@ -105,6 +108,8 @@ pub(crate) struct Dispatcher {
     fence: Option<Fence>,
     /// The deliveries that were not written when the lease was lost.
     unwritten: Vec<(Lane, Settle)>,
+    /// Messages that may have arrived, but whose rows another process has changed or deleted meanwhile.
+    changed: foldhash::HashSet<Uuid>,
     call: Option<Call>,
     /// When the last `call` began.
     called_at: Instant,
@@ -129,6 +134,7 @@ impl Dispatcher {
             destination: destination.clone(),
             relay: parts.config.clone(),
             has_conditions: parts.config.routes.iter().any(|it| it.when.is_some() && it.destinations.contains(name)),
+            started_at_us: jiff::Timestamp::now().as_microsecond(),
             metrics: parts.metrics.clone(),
             tracer: parts.tracer.clone(),
         });
@@ -140,6 +146,7 @@ impl Dispatcher {
             probes: JoinSet::new(),
             fence: None,
             unwritten: Vec::new(),
+            changed: Default::default(),
             call: None,
             called_at: now,
             parallel_call: None,
@@ -224,6 +231,9 @@ impl Dispatcher {
     fn perform(&mut self, action: Action, now: Instant) {
         match action {
             Action::Publish(Loaded { row, destination, route, .. }) => {
+                if !self.changed.is_empty() && self.changed.remove(&row.id) {
+                    self.report_lost(row.id, true);
+                }
                 let publisher = self.publishers[destination].clone();
                 self.publishes.spawn(async move { (row.id, row.max_attempts, publisher.publish(row, route).await) });
             }
@@ -240,7 +250,8 @@ impl Dispatcher {
             }
             Action::Throttled { destination, until } => self.report_throttling(destination, until, now),
             Action::Written(message) => self.report_written(&message),
-            Action::Lost(message) => self.report_lost(&message),
+            Action::Changed(message) => self.note_changed(&message),
+            Action::Lost(message) => self.report_lost(message.row.position.id, message.may_have_arrived),
             Action::Refused(refusal) => self.report_refused(refusal),
         }
     }
@@ -280,6 +291,7 @@ impl Dispatcher {
             Command::NewestConfig(is_newest) => self.scheduler.set_newest_config(is_newest),
             Command::Alone(is_alone) => self.is_alone = is_alone,
             Command::Pauses(pauses) => self.on_pauses(&pauses, now),
+            Command::Expire { rows, answer } => drop(answer.send(self.scheduler.expire(rows, now))),
             Command::Inspect { rows, answer } => {
                 // A failing database and an ending lease have causes of their own.
                 let works = self.pace.failing.is_none() && !self.scheduler.refuses_many() && self.may_start(now);
@@ -294,7 +306,9 @@ impl Dispatcher {
 
     fn on_published(&mut self, (id, max_attempts, result): Published, now: Instant) {
         let Some(message) = self.scheduler.message(id) else { return };
-        self.report_publish(message, result.is_ok(), now);
+        if !matches!(result, Err(Failure::Dead(DeadCode::Cancelled, _))) {
+            self.report_publish(message, result.is_ok(), now);
+        }
         self.scheduler.published(id, max_attempts, result, now);
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
+    Uuid,
     message::DeadCode,
     ports::outbox::{DeadLetter, Destinations, Outcome},
 };
@@ -16,6 +17,9 @@ use crate::{
     },
     tail::{self, Status},
 };
+
+/// Changed rows that are remembered. Deleted ones never come back, so they would pile up.
+const CHANGED_MAX: usize = 10_000;
 
 /// What users see of a dispatcher.
 #[derive(Debug, Clone, Default)]
@@ -41,10 +45,19 @@ pub struct DispatcherState {
 }
 
 impl Dispatcher {
-    pub(super) fn report_lost(&self, Message { row, may_have_arrived, .. }: &Message) {
+    /// A row that a user has deleted or cancelled causes no repeat. So the warning waits until the message is sent again.
+    pub(super) fn note_changed(&mut self, Message { row, may_have_arrived, .. }: &Message) {
+        tracing::debug!(message_id = %row.position.id, "the message was changed or deleted during its attempt");
+        if self.changed.len() >= CHANGED_MAX {
+            self.changed.clear();
+        }
+        self.changed.extend(may_have_arrived.then_some(row.position.id));
+    }
+
+    pub(super) fn report_lost(&self, id: Uuid, may_have_arrived: bool) {
         self.parts.metrics.claims_lost.with_label_values(&["outbox"]).inc();
-        let when = if *may_have_arrived { "after it was published; it may be delivered twice" } else { "meanwhile" };
-        tracing::warn!(message_id = %row.position.id, "another process changed the message {when}");
+        let when = if may_have_arrived { "after it was published; it may be delivered twice" } else { "meanwhile" };
+        tracing::warn!(message_id = %id, "another process changed the message {when}");
     }
 
     pub(super) fn report_refused(&self, Refusal { id, action, fault, pause, .. }: Refusal) {
@@ -103,6 +116,15 @@ impl Dispatcher {
             Stage::Settle(Outcome::Postpone { error, .. }) => {
                 tracing::debug!(message_id = %id, destination, "delivery postponed: {error}");
             }
+            Stage::Settle(Outcome::Dead { error, .. }) if DeadCode::Cancelled.begins(error) => {
+                tracing::debug!(message_id = %id, "dropped by its route");
+                self.count(message, Status::Dropped, None);
+            }
+            Stage::Settle(Outcome::Dead { error, .. }) if DeadCode::Expired.begins(error) => {
+                tracing::debug!(message_id = %id, "message has expired");
+                self.parts.metrics.outbox_messages.with_label_values(&[DeadCode::Expired.as_str()]).inc();
+                self.tell_tail(message, Status::Dead, Some(error));
+            }
             Stage::Settle(Outcome::Dead { error, .. }) => {
                 tracing::warn!(message_id = %id, destination, "message is a dead letter: {error}");
                 self.count(message, Status::Dead, Some(error));
@@ -122,6 +144,10 @@ impl Dispatcher {
 
     fn count(&self, message: &Message, status: Status, error: Option<&String>) {
         self.parts.metrics.outbox_messages.with_label_values(&[status.as_str()]).inc();
+        self.tell_tail(message, status, error);
+    }
+
+    fn tell_tail(&self, message: &Message, status: Status, error: Option<&String>) {
         if self.parts.tail.is_watched() {
             self.parts.tail.tell(tail::Outcome {
                 at_us: jiff::Timestamp::now().as_microsecond(),

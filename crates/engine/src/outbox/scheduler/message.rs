@@ -32,7 +32,9 @@ pub enum Action {
     Throttled { destination: usize, until: Instant },
     /// The last [`Stage`] of the message is in the database.
     Written(Message),
-    /// Its outcome was not written: another process changed the row, or gets its lane.
+    /// Its outcome was not written, because another process has changed or deleted its row.
+    Changed(Message),
+    /// Its outcome was not written, because another worker gets its lane.
     Lost(Message),
     /// The database refuses to write a row.
     Refused(Refusal),
@@ -64,6 +66,13 @@ pub struct Loaded {
     pub destination: usize,
     pub route: usize,
     pub bytes: u64,
+    pub expires_at: Option<Instant>,
+}
+
+impl Loaded {
+    pub fn has_expired(&self, now: Instant) -> bool {
+        self.expires_at.is_some_and(|at| now >= at)
+    }
 }
 
 /// What a row counts in the memory of the worker.

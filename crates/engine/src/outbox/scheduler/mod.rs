@@ -47,7 +47,7 @@ use std::{
 use foldhash::fast::FixedState;
 use queuebox_core::{
     Fault, Lane, LaneSet, Uuid,
-    message::{OutboxRow, Position},
+    message::{DeadCode, OutboxRow, Position},
     ports::{
         outbox::{Destinations, FoundRow, Outcome, Polled, Read, Scan, Settle},
         pauses::Pause,
@@ -216,6 +216,13 @@ impl Scheduler {
     pub fn evaluated(&mut self, evaluation: Evaluation, decision: Decision, now: Instant) {
         let is_last = self.queues.end_evaluation(evaluation.bytes());
         self.router.evaluated(evaluation, decision, is_last, now);
+    }
+
+    /// Makes dead letters of rows that have expired. Returns those for which there is no room yet.
+    pub fn expire(&mut self, mut rows: Vec<FoundRow>, now: Instant) -> Vec<FoundRow> {
+        rows.retain(|row| !self.queues.expire(&mut self.flows, row, now));
+        self.apply_effects(now);
+        rows
     }
 
     fn report_changes_of(&mut self, destination: usize, now: Instant, change: impl FnOnce(&mut Self)) {
@@ -408,13 +415,17 @@ impl Scheduler {
         if let Stage::Settle(Outcome::Retry { delay_us, .. } | Outcome::Postpone { delay_us, .. }) = message.stage {
             self.search.expect_due(delay_us, now);
         }
-        if message.destination == self.queues.router() {
-            self.left_router(&message, is_lost);
+        match &message.stage {
+            _ if message.destination != self.queues.router() => {}
+            Stage::Settle(Outcome::Dead { error, .. }) if DeadCode::Expired.begins(error) && !is_lost => {
+                self.queues.recheck_after_expiry(&mut self.flows, &message.row, now);
+            }
+            _ => self.left_router(&message, is_lost),
         }
         if !is_lost {
             self.actions.push_back(Action::Written(message));
         } else if !is_repeat && message.published_at.is_some() {
-            self.actions.push_back(Action::Lost(message));
+            self.actions.push_back(Action::Changed(message));
         }
     }
 

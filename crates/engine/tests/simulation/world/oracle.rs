@@ -38,6 +38,12 @@ pub fn judge(world: &World) -> Vec<String> {
                     && row.error.as_ref().is_some_and(|error| error.starts_with("crashes:")) => {}
             State::Dead
                 if row.topic == NO_ROUTE && row.error.as_ref().is_some_and(|error| error.starts_with("no_route:")) => {}
+            // Only a lost outcome lets a message expire that has arrived.
+            State::Dead
+                if world.plan.weather.expiry
+                    && expected == "south"
+                    && row.error.as_ref().is_some_and(|error| error.starts_with("expired:"))
+                    && (arrived == 0 || world.plan.weather.kills > 0) => {}
             State::Dead => wrong.push(format!("{} is dead: {:?}", short(row.id), row.error)),
             other => wrong.push(format!("{} is still {other:?}: {row:?}", short(row.id))),
         }
@@ -59,7 +65,10 @@ pub fn judge(world: &World) -> Vec<String> {
     judge_order(&rows, &free, &log.arrivals, &mut wrong);
     // A worker whose lease ends by a jump of the clock goes on sending until it learns of that.
     if world.plan.weather.clock_jumps == 0 {
-        let untouched = tables.rows.values().filter(|row| !is_scheduled(row) && !replayed.contains(&row.id));
+        let untouched = tables
+            .rows
+            .values()
+            .filter(|row| row.state != State::Dead && !is_scheduled(row) && !replayed.contains(&row.id));
         judge_repeats(untouched, &log.arrivals, &mut wrong);
     }
     for id in replayed.iter().filter(|id| !deleted.iter().any(|row| row.id == **id)) {

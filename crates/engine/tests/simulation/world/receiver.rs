@@ -17,7 +17,7 @@ use queuebox_engine::outbox::copies::ORIGINAL_ID;
 use rand::{RngExt, rngs::StdRng};
 use tokio::time::Instant;
 
-use super::{Arrival, PAUSED_WITHIN, World, short};
+use super::{Arrival, MAX_AGE, PAUSED_WITHIN, World, short};
 use crate::{
     faults::{Sabotage, Weather},
     store::Ahead,
@@ -60,6 +60,7 @@ impl Destination for Receiver {
         let delivery = Delivery { id: self.row_of(&delivery), ..delivery };
         let _flight = self.takes_off(&delivery);
         self.expects_no_pause(&delivery);
+        self.expects_fresh(delivery.id);
         let (roll, before, after) = {
             let mut rng = self.rng.lock().unwrap();
             (rng.random_range(0.0..1.0_f64), rng.random_range(200..6_000), rng.random_range(200..6_000))
@@ -136,6 +137,21 @@ impl Receiver {
         }
     }
 
+    /// No attempt starts on an old read, or after `maxAge`.
+    fn expects_fresh(&self, id: Uuid) {
+        // A read ends with the statements that follow its poll.
+        const STATEMENTS: Duration = Duration::from_millis(50);
+        let mut tables = self.world.database.lock();
+        if tables.read_at.get(&id).is_some_and(|at| at.elapsed() > Duration::from_secs(2) + STATEMENTS) {
+            tables.breaches.push(format!("STALE: {} leaves on an old read", short(id)));
+        }
+        let age_us = tables.first_due(id).map_or(0, |due| self.world.database.now() - due);
+        if self.world.plan.weather.expiry && self.name == "south" && age_us > (MAX_AGE + STATEMENTS).as_micros() as i64
+        {
+            tables.breaches.push(format!("LATE: {} leaves after {age_us} us", short(id)));
+        }
+    }
+
     fn takes_off(&self, delivery: &Delivery) -> Option<Flight<'_>> {
         let key = (delivery.key.clone()?, self.name);
         let mut log = self.world.log.lock().unwrap();
@@ -170,6 +186,7 @@ impl Receiver {
         let ahead = self.ahead.lock().unwrap().get(&delivery.id).cloned().unwrap_or_default();
         // A row whose time lies far back when it is written is left to the sweep.
         let keeps_time = self.world.plan.weather.edits + self.world.plan.weather.clock_jumps == 0;
+        let ahead = if self.world.plan.weather.expiry { Vec::new() } else { ahead };
         let overtakes = keeps_time && self.world.database.lock().overtaking.contains(&delivery.id);
         let mut log = self.world.log.lock().unwrap();
         log.overlaps

@@ -1,4 +1,4 @@
-//! Expands finished rows, so that a replay can choose among their destinations (contract 11, rule 8).
+//! Expands rows, so that a replay can choose among their destinations (contract 11, rule 8).
 
 use queuebox_core::{
     Uuid,
@@ -14,8 +14,8 @@ use crate::{
     values::{id_list, json},
 };
 
-const FINISHED: &str = "SELECT o.{o.id} FROM {outbox_by_id}
- WHERE o.{o.state} IN ('sent', 'dead') AND o.{o.parent_id} IS NULL
+const UNCLAIMED: &str = "SELECT o.{o.id} FROM {outbox_by_id}
+ WHERE o.{o.state} IN ('pending', 'sent', 'dead') AND o.{o.parent_id} IS NULL
    AND NOT (o.{o.state} = 'sent' AND LEFT(COALESCE(o.{o.last_error}, ''), CHAR_LENGTH(?)) = ?)
    AND NOT EXISTS ({children}){for_update o}";
 
@@ -36,7 +36,7 @@ impl MysqlStore {
     pub(super) async fn expand_within(&self, tx: &mut Conn, rows: &[Expansion]) -> Result<Vec<Uuid>, Error> {
         let args =
             Args::new().bind(id_list(rows.iter().map(|row| row.id))?).bind(EXPANDED_PREFIX).bind(EXPANDED_PREFIX);
-        let found = first_ids(&tx.rows(&self.sql(FINISHED), args).await?)?;
+        let found = first_ids(&tx.rows(&self.sql(UNCLAIMED), args).await?)?;
         if found.is_empty() {
             return Ok(found);
         }

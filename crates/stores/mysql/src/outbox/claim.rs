@@ -46,6 +46,7 @@ UPDATE JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT PATH '$[0]', id CHAR(36) CH
                                      state VARCHAR(10) CHARACTER SET ascii PATH '$[2]')) s
   {by_position}
    SET o.{o.state} = s.state, o.{o.last_error} = CASE s.state WHEN 'dead' THEN ? ELSE o.{o.last_error} END,
+       o.{o.first_due_at} = {first_due}, --if o.first_due_at
        o.{o.crashes} = o.{o.crashes} + 1, o.{o.scheduled_at} = UTC_TIMESTAMP(6), o.{o.updated_at} = UTC_TIMESTAMP(6),
        o.{o.claimed_at} = NULL, o.{o.claim_token} = NULL, o.{o.lease_expires_at} = NULL";
 

@@ -94,6 +94,10 @@ impl Outbox for MysqlStore {
         Ok(self.dead_of_keys(keys).await?)
     }
 
+    async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {
+        queuebox_sql::expiry::ages(self, ids).await
+    }
+
     async fn now_us(&self) -> Result<i64, Fault> {
         self.time_ago(0).await
     }

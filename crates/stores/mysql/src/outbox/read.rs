@@ -136,8 +136,8 @@ impl MysqlStore {
         polled.queues = vec![Vec::new(); read.queues.len()];
         self.add_hyphens(fence, broken).await?;
         let known = broken.len();
-        let mut loaded = self.load_queues(fence, read, broken).await?;
-        polled.is_cut = broken.len() > known;
+        let (mut loaded, has_changed) = self.load_queues(fence, read, broken).await?;
+        polled.is_cut = has_changed || broken.len() > known;
         loaded.extend(self.load_rows(read, broken).await?);
         loaded.retain(|loaded| read.lanes.contains(loaded.row.lane) && !hidden.contains(&loaded.row.id));
         self.take_bounded(read, loaded, polled).await
@@ -164,9 +164,15 @@ impl MysqlStore {
         self.db.rows(&self.sql(DUE), args).await
     }
 
-    async fn load_queues(&self, fence: &Fence, read: &Read, broken: &mut Vec<Broken>) -> Result<Vec<Loaded>, Error> {
+    /// The rows of the queues, and whether some queue was left out.
+    async fn load_queues(
+        &self,
+        fence: &Fence,
+        read: &Read,
+        broken: &mut Vec<Broken>,
+    ) -> Result<(Vec<Loaded>, bool), Error> {
         if read.queues.is_empty() || read.queue_limit == 0 {
-            return Ok(Vec::new());
+            return Ok((Vec::new(), false));
         }
         let mut fronts = if read.queue_limit <= FRONT_MAX {
             self.fronts(&read.queues, read.queue_limit, broken).await?
@@ -178,7 +184,16 @@ impl MysqlStore {
         self.add_hyphens(fence, broken).await?;
         let rows: Vec<Value> = fronts.iter().map(|(_, position)| json!([position.sequence, position.id])).collect();
         let queue_of = |place: usize| fronts.get(place).map(|(queue, _)| *queue);
-        self.load(BY_POSITION, read, &rows, queue_of, broken).await
+        let mut loaded = self.load(BY_POSITION, read, &rows, queue_of, broken).await?;
+        if loaded.len() == fronts.len() || !broken.is_empty() {
+            return Ok((loaded, false));
+        }
+        // A row was finished between the two statements. It may have copies now, which later rows must not overtake.
+        let found: HashSet<Uuid> = loaded.iter().map(|it| it.row.id).collect();
+        let changed: HashSet<_> =
+            fronts.iter().filter(|(_, at)| !found.contains(&at.id)).map(|it| Some(it.0)).collect();
+        loaded.retain(|it| !changed.contains(&it.queue));
+        Ok((loaded, true))
     }
 
     async fn load_rows(&self, read: &Read, broken: &mut Vec<Broken>) -> Result<Vec<Loaded>, Error> {

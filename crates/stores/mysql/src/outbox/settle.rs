@@ -52,6 +52,7 @@ UPDATE JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT PATH '$[0]', id CHAR(36) CH
                                      error MEDIUMTEXT CHARACTER SET utf8mb4 PATH '$[5]', line TEXT CHARACTER SET ascii PATH '$[6]')) s
   {by_position}
    SET o.{o.state} = CASE s.kind WHEN 'sent' THEN 'sent' WHEN 'dead' THEN 'dead' ELSE 'pending' END,
+       o.{o.first_due_at} = {first_due}, --if o.first_due_at
        o.{o.attempt} = o.{o.attempt} + s.counted,
        o.{o.scheduled_at} = CASE s.kind WHEN 'retry' THEN TIMESTAMPADD(MICROSECOND, s.delay_us, UTC_TIMESTAMP(6))
                                         ELSE o.{o.scheduled_at} END,

@@ -52,6 +52,7 @@ impl Column {
     fn kind(&self) -> Kind {
         match self.length {
             _ if self.base_type().ends_with("blob") || self.base_type().ends_with("binary") => Kind::Binary,
+            _ if self.base_type() == "datetime" => Kind::Time,
             Some(16_000..) => Kind::LongText,
             Some(_) => Kind::Text,
             None => Kind::Other,
@@ -63,7 +64,7 @@ impl MysqlStore {
     /// Which of the columns that workers can run without are there.
     pub(super) fn find_optional(&self, look: &Look) -> Result<OptionalColumns, Error> {
         let kind_of = |table: &str, column: &str| look.column(&self.names, table, column).map(Column::kind);
-        Ok(self.names.find_optional(["LONGBLOB", "VARCHAR(255)", "MEDIUMTEXT"], kind_of)?)
+        Ok(self.names.find_optional(["LONGBLOB", "VARCHAR(255)", "MEDIUMTEXT", "DATETIME(6)"], kind_of)?)
     }
 
     pub(super) fn layout_of(&self, look: &Look, server: &Server) -> Layout {

@@ -1,4 +1,4 @@
-//! Expands finished rows, so that a replay can choose among their destinations (contract 11, rule 8).
+//! Expands rows, so that a replay can choose among their destinations (contract 11, rule 8).
 
 use queuebox_core::{
     Uuid,
@@ -12,7 +12,7 @@ use crate::{PostgresStore, db::Args, error::Error};
 const EXPAND: &str = "
 WITH locked AS MATERIALIZED (
     SELECT o.* FROM {outbox} o
-     WHERE o.{o.id} = ANY ($1::uuid[]) AND o.{o.state} IN ('sent', 'dead') AND o.{o.parent_id} IS NULL
+     WHERE o.{o.id} = ANY ($1::uuid[]) AND o.{o.state} IN ('pending', 'sent', 'dead') AND o.{o.parent_id} IS NULL
        AND NOT (o.{o.state} = 'sent' AND starts_with(coalesce(o.{o.last_error}, ''), $4::text))
        AND NOT EXISTS (SELECT FROM {outbox} c WHERE c.{o.parent_id} = o.{o.id})
      ORDER BY o.{o.sequence}, o.{o.id} FOR UPDATE

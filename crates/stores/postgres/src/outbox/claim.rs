@@ -45,6 +45,7 @@ const RECOVER: &str = "
     UPDATE {outbox} o
        SET {o.state} = CASE WHEN o.{o.crashes} + 1 >= $5::integer THEN 'dead' ELSE 'pending' END,
            {o.last_error} = CASE WHEN o.{o.crashes} + 1 >= $5::integer THEN $6::text ELSE o.{o.last_error} END,
+           {o.first_due_at} = {first_due}, --if o.first_due_at
            {o.crashes} = o.{o.crashes} + 1, {o.scheduled_at} = clock_timestamp(), {o.updated_at} = clock_timestamp(),
            {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
       FROM expired e

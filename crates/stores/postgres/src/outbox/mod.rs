@@ -116,6 +116,10 @@ impl Outbox for PostgresStore {
         Ok(self.open_writers(after).await?)
     }
 
+    async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {
+        queuebox_sql::expiry::ages(self, ids).await
+    }
+
     async fn now_us(&self) -> Result<i64, Fault> {
         Ok(self.ago(0).await?.unix_us())
     }

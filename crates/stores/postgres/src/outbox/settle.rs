@@ -32,6 +32,7 @@ failed AS (
            {o.scheduled_at} = CASE s.kind WHEN 'retry' THEN clock_timestamp() + s.delay_us * interval '1 microsecond'
                                           ELSE o.{o.scheduled_at} END,
            {o.last_error} = CASE s.kind WHEN 'release' THEN o.{o.last_error} ELSE s.error END,
+           {o.first_due_at} = {first_due}, --if o.first_due_at
            {o.failed_attempts} = {with_attempt s.line | chr(10)}, --if o.failed_attempts
            {o.crashes} = CASE s.kind WHEN 'release' THEN o.{o.crashes} ELSE 0 END,
            {o.updated_at} = clock_timestamp(),

@@ -50,6 +50,7 @@ impl Column {
             "bytea" => Kind::Binary,
             "text" => Kind::LongText,
             _ if self.is_text() => Kind::Text,
+            _ if self.is_time() => Kind::Time,
             _ => Kind::Other,
         }
     }
@@ -59,7 +60,7 @@ impl PostgresStore {
     /// Which of the columns that workers can run without are there.
     pub(super) fn find_optional(&self, look: &Look) -> Result<OptionalColumns, Error> {
         let kind_of = |table: &str, column: &str| look.column(&self.names, table, column).map(Column::kind);
-        Ok(self.names.find_optional(["BYTEA", "VARCHAR(255)", "TEXT"], kind_of)?)
+        Ok(self.names.find_optional(["BYTEA", "VARCHAR(255)", "TEXT", "TIMESTAMPTZ"], kind_of)?)
     }
 
     pub(crate) fn layout_of(&self, look: &Look) -> Layout {

@@ -1,4 +1,4 @@
-//! Expands finished rows, so that a replay can choose among their destinations (contract 11, rule 8).
+//! Expands rows, so that a replay can choose among their destinations (contract 11, rule 8).
 
 use queuebox_core::{
     Fault, Uuid,
@@ -18,7 +18,7 @@ SELECT j.value ->> 1, {content p.{o.*}}, {copied_headers p},
        p.{o.scheduled_at}, p.{o.created_at}, ?2, j.value ->> 2, p.{o.id}, p.{o.sequence},
        p.{o.state}, p.{o.attempt}, p.{o.crashes}, p.{o.last_error}
   FROM json_each(?1) AS j CROSS JOIN {outbox} AS p ON p.{o.id} = j.value ->> 0
- WHERE +p.{o.state} IN ('sent', 'dead') AND +p.{o.parent_id} IS NULL
+ WHERE +p.{o.state} IN ('pending', 'sent', 'dead') AND +p.{o.parent_id} IS NULL
    AND NOT (p.{o.state} = 'sent' AND coalesce(p.{o.last_error}, '') GLOB ?3)
    AND NOT EXISTS (SELECT 1 FROM {outbox} AS c WHERE c.{o.parent_id} = p.{o.id})";
 

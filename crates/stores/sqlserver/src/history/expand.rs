@@ -1,4 +1,4 @@
-//! Expands finished rows, so that a replay can choose among their destinations (contract 11, rule 8).
+//! Expands rows, so that a replay can choose among their destinations (contract 11, rule 8).
 
 use queuebox_core::{
     Uuid,
@@ -20,7 +20,7 @@ BEGIN TRANSACTION;
 UPDATE o SET {o.attempt} = o.{o.attempt}
 OUTPUT inserted.{o.id} INTO @found (id)
   FROM OPENJSON(?1) WITH (id UNIQUEIDENTIFIER '$') s JOIN {outbox} o WITH (ROWLOCK) ON o.{o.id} = s.id
- WHERE o.{o.state} IN (N'sent', N'dead') AND o.{o.parent_id} IS NULL
+ WHERE o.{o.state} IN (N'pending', N'sent', N'dead') AND o.{o.parent_id} IS NULL
    AND NOT (o.{o.state} = N'sent' AND LEFT(COALESCE(o.{o.last_error}, N''), LEN(?3)) = ?3)
    AND NOT EXISTS (SELECT 1 FROM {outbox} c WHERE c.{o.parent_id} = o.{o.id});
 SET IDENTITY_INSERT {outbox} ON; --if identity

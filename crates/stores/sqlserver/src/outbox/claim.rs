@@ -39,6 +39,7 @@ BEGIN TRANSACTION;
 UPDATE o
    SET {o.state} = CASE WHEN o.{o.crashes} + 1 >= ?5 THEN N'dead' ELSE N'pending' END,
        {o.last_error} = CASE WHEN o.{o.crashes} + 1 >= ?5 THEN ?6 ELSE o.{o.last_error} END,
+       {o.first_due_at} = {first_due}, --if o.first_due_at
        {o.crashes} = o.{o.crashes} + 1, {o.scheduled_at} = @now, {o.updated_at} = @now,
        {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
 OUTPUT inserted.{o.id} INTO @found (id)

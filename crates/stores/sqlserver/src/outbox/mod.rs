@@ -92,6 +92,10 @@ impl Outbox for SqlServerStore {
         Ok(self.dead_of_keys(keys).await?)
     }
 
+    async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {
+        queuebox_sql::expiry::ages(self, ids).await
+    }
+
     async fn now_us(&self) -> Result<i64, Fault> {
         Ok(RowReader::unix_us(self.time_ago(0).await?))
     }

@@ -76,6 +76,7 @@ END";
 const OUTCOMES: &str = "{lock_as_read}
 UPDATE o
    SET {o.state} = CASE s.kind WHEN N'sent' THEN N'sent' WHEN N'dead' THEN N'dead' ELSE N'pending' END,
+       {o.first_due_at} = {first_due}, --if o.first_due_at
        {o.attempt} = o.{o.attempt} + s.counted,
        {o.scheduled_at} = CASE s.kind WHEN N'retry'
            THEN DATEADD(MICROSECOND, CONVERT(INT, s.delay_us % 1000000), DATEADD(SECOND, CONVERT(INT, s.delay_us / 1000000), @now))

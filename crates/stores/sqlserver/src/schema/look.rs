@@ -131,6 +131,7 @@ impl Column {
         match self.type_name.to_ascii_lowercase().as_str() {
             "varbinary" => Kind::Binary,
             "nvarchar" | "varchar" => Kind::LongText,
+            "datetime2" => Kind::Time,
             _ => Kind::Other,
         }
     }
@@ -250,7 +251,7 @@ impl SqlServerStore {
     /// Which of the columns that workers can run without are there.
     pub(super) fn find_optional(&self, look: &Look) -> Result<OptionalColumns, Error> {
         let kind_of = |table: &str, column: &str| look.column(&self.names, table, column).map(Column::kind);
-        Ok(self.names.find_optional(["VARBINARY(MAX)", "NVARCHAR(255)", "NVARCHAR(MAX)"], kind_of)?)
+        Ok(self.names.find_optional(["VARBINARY(MAX)", "NVARCHAR(255)", "NVARCHAR(MAX)", "DATETIME2"], kind_of)?)
     }
 
     pub(super) fn refuse_foreign(&self, look: &Look) -> Result<(), Error> {

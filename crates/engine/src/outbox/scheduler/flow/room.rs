@@ -84,6 +84,10 @@ impl Flow {
         id == LineId::MAIN && !self.has_groups()
     }
 
+    pub fn lines_in_memory(&self) -> usize {
+        self.usage.lines
+    }
+
     pub fn batches_of_main_line(&self) -> usize {
         self.line(LineId::MAIN).batches
     }

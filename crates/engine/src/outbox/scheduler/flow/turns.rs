@@ -184,6 +184,12 @@ impl Flow {
         }
     }
 
+    /// Ends a turn in which the line could start nothing. It is the first to be asked again.
+    pub fn postpone_turn(&mut self, id: LineId) {
+        self.end_turn(id);
+        self.turns.rotate_right(usize::from(self.line(id).waits_for_turn));
+    }
+
     /// Gives a request its place, until it has [ended](Self::end_request).
     pub fn begin_request(&mut self, line: LineId, now: Instant) -> Ticket {
         if let Some(rate) = &mut self.rate {

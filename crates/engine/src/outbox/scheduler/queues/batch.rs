@@ -31,6 +31,11 @@ pub struct Batch {
     /// A scan from here finds the queue again.
     pub position: Position,
     pub read_at: Instant,
+    /// How many rows its last read brought, and how many the next one is worth.
+    pub rows_read: usize,
+    pub rows_wanted: usize,
+    /// It is being read again, and its line waits for that.
+    pub keeps_turn: bool,
     /// Messages that were not published yet, in order.
     pub waiting: VecDeque<Loaded>,
     /// The started message that the others wait for.
@@ -73,6 +78,9 @@ impl Queues {
             stage: BatchStage::Held,
             position: row.0,
             read_at: now,
+            rows_read: 0,
+            rows_wanted: usize::MAX,
+            keeps_turn: false,
             waiting: VecDeque::new(),
             current: None,
             started: 0,

@@ -110,6 +110,11 @@ impl BlockedKeys {
         })
     }
 
+    /// Whether this row hides the later rows of its queue from scans.
+    pub fn waits_for(&self, queue: &QueueId, row: Position) -> bool {
+        self.fronts.get(queue).is_some_and(|(front, _)| front.reason != Reason::Line && front.position == row)
+    }
+
     pub fn line_of(&self, queue: &QueueId) -> Option<&(GroupName, bool)> {
         self.fronts.get(queue)?.0.line.as_ref()
     }

@@ -18,6 +18,8 @@ use crate::outbox::{
 const READ_AHEAD: Duration = Duration::from_millis(150);
 /// A destination that ends this many batches in that time delivers rows about as quickly as it could read past them.
 const FAST_BATCHES: usize = 1_200;
+/// The rate of starts is measured over this time. Twice as much is well within the time for which a read is fresh.
+const RATE_PERIOD: Duration = Duration::from_millis(500);
 /// All lines of a destination together may hold this many times its room.
 const ROOMS: usize = 4;
 
@@ -30,6 +32,9 @@ pub struct Load {
     pub ended: usize,
     /// The same, [`READ_AHEAD`] ago.
     ended_before: Option<Trail<usize>>,
+    /// Messages that have started so far, and the same [`RATE_PERIOD`] ago.
+    pub starts: usize,
+    starts_before: Option<Trail<usize>>,
     pub bytes: u64,
     /// Outcomes and routings that have changed their rows so far.
     pub written: u64,
@@ -38,6 +43,12 @@ pub struct Load {
 impl Load {
     fn record_progress(&mut self, now: Instant) {
         self.ended_before.get_or_insert_with(|| Trail::new(self.ended, READ_AHEAD, now)).record(self.ended, now);
+        self.starts_before.get_or_insert_with(|| Trail::new(self.starts, RATE_PERIOD, now)).record(self.starts, now);
+    }
+
+    /// How many messages will probably start before a read that begins now is stale.
+    pub fn expected_starts(&self) -> usize {
+        self.starts_before.as_ref().map_or(0, |before| self.starts - before.earlier()) * 2
     }
 
     fn recently_ended(&self) -> usize {

@@ -9,15 +9,17 @@
 //! ```
 //!
 //! [`admission`] gives found rows a batch as far as the [`capacity`] allows, [`reading`] fills the batches, and
-//! [`publishing`] starts their messages. The map of [`blocked`] keys saves reads. Two modules decide where a queue
-//! begins and ends, and so carry order: [`floors`] and [`rerouting`].
+//! [`publishing`] starts their messages if [`freshness`] and [`expiry`] allow it. The map of [`blocked`] keys saves
+//! reads. Two modules decide where a queue begins and ends, and so carry order: [`floors`] and [`rerouting`].
 
 mod admission;
 mod batch;
 mod blocked;
 mod capacity;
 mod claims;
+mod expiry;
 mod floors;
+mod freshness;
 mod inspection;
 mod publishing;
 mod reading;

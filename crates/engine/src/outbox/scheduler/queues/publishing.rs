@@ -25,7 +25,7 @@ impl Queues {
             if !flows[to].takes_messages(now) && self.loads[to].bytes > 0 {
                 self.read_again_where(flows, |batch| batch.destination == to && !batch.waiting.is_empty());
             }
-            // Lines that have nothing to start, or wait for their turn to claim, stay out until the others are done.
+            // Lines that have nothing to start, or wait for a claim or a read, stay out until the others are done.
             let mut passed = Vec::new();
             while self.may_start(flows, to, now)
                 && let Some(line) = flows[to].next_turn(now)
@@ -37,10 +37,11 @@ impl Queues {
                 let (id, needs_claim) = (row.position.id, needs_claim(&row, in_recovery));
                 let ticket = flows[to].begin_request(line, now);
                 flows[to].end_turn(line);
+                self.loads[to].starts += 1;
                 self.add_message(queue, row, Stage::Claim, Some(ticket));
                 if needs_claim { self.effects.push_back(Effect::Claim(id)) } else { self.publish(flows, id, now) }
             }
-            passed.into_iter().for_each(|line| flows[to].end_turn(line));
+            passed.into_iter().rev().for_each(|line| flows[to].postpone_turn(line));
             flows[to].note_limit(now);
         }
     }
@@ -60,7 +61,11 @@ impl Queues {
         }
         loop {
             while let Some(queue) = flows[to].ready(line).to_claim.pop_front() {
-                let Some(row) = self.next_of(flows, &queue, to, line) else { continue };
+                if self.awaits_refresh(flows, &queue, to, line, now) {
+                    flows[to].ready(line).to_claim.push_front(queue);
+                    break;
+                }
+                let Some(row) = self.next_of(flows, &queue, to, line, now) else { continue };
                 if !needs_claim(&row, in_recovery) || self.claims.admit(&row, to, &self.config.outbox) {
                     return Some((queue, row));
                 }
@@ -68,7 +73,11 @@ impl Queues {
                 break;
             }
             let queue = flows[to].ready(line).to_publish.pop_front()?;
-            match self.next_of(flows, &queue, to, line) {
+            if self.awaits_refresh(flows, &queue, to, line, now) {
+                flows[to].ready(line).to_publish.push_front(queue);
+                return None;
+            }
+            match self.next_of(flows, &queue, to, line, now) {
                 Some(row) if needs_claim(&row, in_recovery) => flows[to].ready(line).to_claim.push_back(queue),
                 Some(row) => return Some((queue, row)),
                 None => {}
@@ -77,13 +86,24 @@ impl Queues {
     }
 
     /// The next message of a batch, if it can still start in this line.
-    fn next_of(&mut self, flows: &mut [Flow], queue: &QueueId, to: usize, line: LineId) -> Option<FoundRow> {
+    fn next_of(
+        &mut self,
+        flows: &mut [Flow],
+        queue: &QueueId,
+        to: usize,
+        line: LineId,
+        now: Instant,
+    ) -> Option<FoundRow> {
         let next = self.batches.get(queue).filter(|batch| batch.is_ready_in(to, line))?.waiting.front()?;
         // If its key or topic was edited, another batch may have found it.
         let is_in_other_batch = self.started.contains_key(&next.row.id);
         let part = part_that_is_down(&flows[to], &next.row, &self.config.routes[next.route]);
         if is_in_other_batch || part.is_some_and(|part| part != flows[to].group_name(line)) {
             self.read_again(flows, queue);
+            return None;
+        }
+        if next.has_expired(now) {
+            self.expire_next(flows, queue);
             return None;
         }
         Some(next.row.as_ref().into())
@@ -176,6 +196,11 @@ impl Queues {
             Stage::Claim if is_lost => self.finish(flows, id, Outcome::Release),
             Stage::Claim => {
                 message.row.version.claimed = true;
+                let next = self.batches.get(&message.queue).and_then(|batch| batch.waiting.front());
+                if next.is_some_and(|next| next.has_expired(now)) {
+                    self.finish(flows, id, Outcome::Release);
+                    return None;
+                }
                 self.publish(flows, id, now);
             }
             Stage::Route(Destinations::One(ref to)) if to == DROPPED && !is_lost => {

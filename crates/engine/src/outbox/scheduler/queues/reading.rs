@@ -14,6 +14,7 @@ use super::{
     blocked::{Front, Reason},
 };
 use crate::outbox::{
+    expiry::time_left,
     holds::Holds,
     routing::Way,
     scheduler::{
@@ -37,6 +38,8 @@ pub struct LastRead {
     left_rows: bool,
     /// It found at most one row in each of them.
     had_short_queues: bool,
+    /// [`Polled::ages`].
+    ages: Map<Uuid, i64>,
 }
 
 impl Queues {
@@ -65,7 +68,7 @@ impl Queues {
         }
         read.queues_from = self.floors.begin_read(&read.queues);
         let per_key = (batch_size - read.rows.len()) / read.queues.len().max(1);
-        read.queue_limit = u32::try_from(per_key).unwrap_or(u32::MAX);
+        read.queue_limit = read.queue_limit.max(1).min(u32::try_from(per_key).unwrap_or(u32::MAX));
         read.bytes_max = self.bytes_per_read();
         read.payload_max = self.config.outbox.max_payload_bytes;
         read
@@ -88,6 +91,7 @@ impl Queues {
         }
         if let Some(batch) = self.batches.get_mut(&queue) {
             (batch.stage, batch.read_again) = (BatchStage::Reading, false);
+            read.queue_limit = read.queue_limit.max(u32::try_from(batch.rows_wanted).unwrap_or(u32::MAX));
         }
         match queue {
             QueueId::Key(queue) => read.queues.push(queue),
@@ -111,6 +115,7 @@ impl Queues {
         if !read.queues.is_empty() || !read.rows.is_empty() {
             self.last_read.lacked_bytes = polled.is_cut;
         }
+        self.last_read.ages = polled.ages.drain(..).collect();
         let not_read = self.wanted.len();
         let highest_floor = self.check_floors(read, polled, highest_floor);
         let mut has_rows = self.take_queues(flows, read, polled, highest_floor, now);
@@ -217,14 +222,22 @@ impl Queues {
             };
             self.loads[destination].bytes += bytes;
             taken_bytes += bytes;
-            taken.push(Loaded { row: Box::new(row), destination, route, bytes });
+            let expires_at = flows[destination].config().max_age.and_then(|max_age| {
+                now.checked_add(time_left(max_age, self.last_read.ages.get(&row.id).copied(), row.due_in_us))
+            });
+            taken.push(Loaded { row: Box::new(row), destination, route, bytes, expires_at });
         }
-        if let Some(batch) = self.batches.get_mut(&queue) {
-            (batch.stage, batch.waiting, batch.read_again) = (BatchStage::Held, taken.into(), is_cut);
-            (batch.position, batch.read_at, batch.refusal) = (position, now, None);
-            batch.move_to(Some(line), taken_bytes, flows);
+        let Some(batch) = self.batches.get_mut(&queue) else { return true };
+        (batch.rows_read, batch.rows_wanted) = (taken.len(), batch.rows_wanted.saturating_mul(2));
+        (batch.stage, batch.waiting, batch.read_again) = (BatchStage::Held, taken.into(), is_cut);
+        (batch.position, batch.read_at, batch.refusal) = (position, now, None);
+        batch.move_to(Some(line), taken_bytes, flows);
+        let ready = flows[destination].ready(line);
+        if !(std::mem::take(&mut batch.keeps_turn)
+            && ready.to_claim.iter().chain(&ready.to_publish).any(|it| *it == queue))
+        {
+            flows[destination].add_ready(line, queue);
         }
-        flows[destination].add_ready(line, queue);
         true
     }
 

@@ -24,7 +24,7 @@ use crate::{
     config::RelayConfig,
     outbox::{
         copies::{self, SentBefore},
-        routing::{Routes, Way},
+        routing::{DROPPED_LATER, Routes, Way},
     },
 };
 
@@ -118,6 +118,7 @@ impl Router {
                 self.waiting_lanes.insert(row.lane);
                 return None;
             }
+            Ok(Way::Dropped) if row.parent_id.is_some() => dead(DeadCode::Cancelled.because(DROPPED_LATER)),
             Ok(Way::Dropped) => Stage::Route(Destinations::One(DROPPED.to_owned())),
             Ok(Way::Nowhere) => dead(no_route(&row.topic, row.parent_id.and(row.destination.as_deref()))),
             Ok(Way::Undecided) => dead(DeadCode::NoRoute.because(&format!(

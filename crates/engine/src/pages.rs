@@ -13,12 +13,14 @@ use queuebox_core::{
     },
 };
 
-use super::BATCH;
+/// Rows of a page, and ids of one statement.
+pub const BATCH: u32 = 1_000;
 
 /// The number of ids in memory, at 16 bytes each.
 const IDS_MAX: u32 = 500_000;
 
-pub(super) struct Pages {
+/// One pass through the rows that a filter selects.
+pub struct Pages {
     table: Scope,
     select: Select,
     ids: vec::IntoIter<Uuid>,
@@ -26,6 +28,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
+    /// `without_parents` leaves out the rows that have children.
     pub fn new(table: Scope, filter: HistoryFilter, without_parents: bool) -> Self {
         let select = Select { filter, without_parents, after: None, limit: IDS_MAX };
         Self { table, select, ids: vec::IntoIter::default(), has_more: true }
@@ -39,7 +42,11 @@ impl Pages {
             self.ids = selected.ids.into_iter();
         }
         // With any further condition, the database might choose an index that has all rows of a state.
-        let by_id = HistoryFilter { ids: self.ids.by_ref().take(BATCH as usize).collect(), ..HistoryFilter::default() };
+        let by_id = HistoryFilter {
+            ids: self.ids.by_ref().take(BATCH as usize).collect(),
+            includes_locked: self.select.filter.includes_locked,
+            ..HistoryFilter::default()
+        };
         if by_id.ids.is_empty() {
             return Ok(None);
         }

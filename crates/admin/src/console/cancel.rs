@@ -1,0 +1,93 @@
+//! Cancels waiting messages: a form for the filter, what it would stop, and the confirmation.
+
+use std::sync::Arc;
+
+use axum::{
+    Extension, Form,
+    extract::{Query, State},
+    response::{Html, Redirect},
+};
+use maud::{Markup, html};
+use queuebox_core::ports::Scope;
+
+use super::{
+    Console, Pairs,
+    access::Visitor,
+    format::count,
+    guard::check_form,
+    page::{Page, Problem, Section, table_name},
+    repair::{Asked, list, rows_of, value},
+};
+use crate::replay::Verb;
+
+/// `GET /console/cancel`.
+pub(super) async fn preview(
+    State(console): State<Arc<Console>>,
+    Extension(visitor): Extension<Visitor>,
+    Query(pairs): Query<Pairs>,
+) -> Result<Html<String>, Problem> {
+    let asked = Asked::of(Verb::Cancel, &pairs)?;
+    let request = asked.request(true)?;
+    let has_filter = request.filter.is_given() || request.all;
+    let found = if has_filter { asked.run(&console, &visitor, true).await?.dry_run } else { None }.unwrap_or_default();
+    let (rows, messages) = (rows_of(&console, asked.table, &found.sample).await?, count(found.matched, "message"));
+    let content = html! {
+        h1 {
+            @if let Some(done) = value(&pairs, "done").and_then(|done| done.parse().ok()) { (count(done, "message")) " cancelled" }
+            @else if !has_filter { "Cancel waiting messages" }
+            @else if found.matched == 0 { "No waiting message matches" }
+            @else { "Cancel " (messages) "?" }
+        }
+        (filters(asked.table, &pairs))
+        @if found.matched > 0 {
+            ul.consequences {
+                @if request.delete { li.warning { "They are deleted, and cannot be brought back." } }
+                @else { li { "They become dead letters, which you can send again or discard." } }
+                li { "Later messages of their keys go on. A message that is being sent may still arrive." }
+            }
+            form.confirm method="post" action="/console/cancel" {
+                input type="hidden" name="token" value=(visitor.form_token);
+                @for (name, value) in pairs.iter().filter(|(name, _)| name != "token") { input type="hidden" name=(name) value=(value); }
+                button.danger type="submit" { "Cancel " (messages) }
+                a href="/console/messages?state=waiting" { "Keep them" }
+            }
+            section {
+                h2 { @if found.matched > rows.len() as u64 { "The oldest " (rows.len()) } @else { "Messages" } }
+                (list(&console, asked.table, &rows))
+            }
+        }
+    };
+    Ok(Page::new("Cancel", Section::Messages, content).show(&console, &visitor))
+}
+
+fn filters(table: Scope, pairs: &Pairs) -> Markup {
+    let (texts, other) = match table {
+        Scope::Outbox => ([("topic", "Topic or pattern"), ("key", "Key"), ("destination", "Destination")], "inbox"),
+        Scope::Inbox => ([("source", "Source"), ("aggregateId", "Aggregate"), ("eventType", "Event type")], "outbox"),
+    };
+    html! {
+        p.muted { "In the " (table_name(table)) ". " a href={ "/console/cancel?table=" (other) } { "Look in the " (other) " instead" } }
+        form.filters action="/console/cancel" {
+            input type="hidden" name="table" value=(table_name(table));
+            @for (name, title) in texts.into_iter().chain([("ids", "Id")]) {
+                label { (title) input type="text" name=(name) value=[value(pairs, name)]; }
+            }
+            @for (name, title) in [("createdAfter", "Created after (UTC)"), ("createdBefore", "Created before (UTC)")] {
+                label { (title) input type="datetime-local" step="1" name=(name) value=[value(pairs, name)]; }
+            }
+            button type="submit" { "Show" }
+        }
+    }
+}
+
+/// `POST /console/cancel`.
+pub(super) async fn act(
+    State(console): State<Arc<Console>>,
+    Extension(visitor): Extension<Visitor>,
+    Form(pairs): Form<Pairs>,
+) -> Result<Redirect, Problem> {
+    check_form(&visitor, value(&pairs, "token"))?;
+    let asked = Asked::of(Verb::Cancel, &pairs)?;
+    let done = asked.run(&console, &visitor, false).await?.done;
+    Ok(Redirect::to(&format!("/console/cancel?table={}&done={done}", table_name(asked.table))))
+}

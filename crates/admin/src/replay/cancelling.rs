@@ -1,0 +1,70 @@
+//! Stops waiting rows.
+
+use std::time::Duration;
+
+use queuebox_core::{
+    Fault, Uuid,
+    ports::{
+        MessageHistory, Scope,
+        history::{Expansion, HistoryRow},
+        outbox::FRESH_FOR,
+    },
+};
+use queuebox_engine::outbox::copies::{self, SentBefore};
+
+use super::{BATCH, Caller};
+
+/// How often a statement is tried. It may lose a deadlock against a worker.
+const TRIES: u32 = 5;
+
+/// Waits until workers no longer trust what they read before a change. The extra second is for a read that was in progress.
+pub(crate) async fn outlast_reads() {
+    tokio::time::sleep(FRESH_FOR + Duration::from_secs(1)).await;
+}
+
+/// Cancels the rows that still wait, and returns their number.
+pub(super) async fn cancel_rows(
+    history: &dyn MessageHistory,
+    table: Scope,
+    ids: &[Uuid],
+    deletes: bool,
+    caller: &Caller,
+) -> Result<u64, Fault> {
+    let mut tried = 1;
+    let cancelled = loop {
+        match history.cancel(table, ids, &caller.0).await {
+            Err(fault) if fault.class == queuebox_core::Class::Transient && tried < TRIES => tried += 1,
+            result => break result?,
+        }
+    };
+    if deletes && !cancelled.is_empty() {
+        history.discard(table, &cancelled).await?;
+    }
+    Ok(cancelled.len() as u64)
+}
+
+/// The ids that stop these rows at one destination. Each row comes with the destinations of its route. If it has no copies
+/// for them yet, it gets those now, so that the other destinations keep theirs.
+pub(super) async fn copies_for(
+    history: &dyn MessageHistory,
+    destination: &str,
+    rows: Vec<(&HistoryRow, &[String])>,
+) -> Result<Vec<Uuid>, Fault> {
+    let (mut ids, mut expansions) = (Vec::new(), Vec::new());
+    for (row, routed_to) in rows {
+        if row.parent_id.is_some() || routed_to.len() < 2 {
+            ids.push(row.id);
+            continue;
+        }
+        let was_tried = row.attempt > 0 || row.crashes > 0 || row.destination.is_some();
+        let sent = if was_tried { SentBefore::Yes } else { SentBefore::Perhaps };
+        let children = copies::children(routed_to, sent, || Uuid::new_v4().into_bytes());
+        ids.extend(children.iter().filter(|child| child.destination == destination).map(|child| child.id));
+        expansions.push(Expansion { id: row.id, children });
+    }
+    let children_max = expansions.iter().map(|it| it.children.len()).max().unwrap_or(1);
+    for some in expansions.chunks((BATCH as usize / children_max).max(1)) {
+        history.expand(some).await?;
+    }
+    Ok(ids)
+}

@@ -1,0 +1,53 @@
+//! Makes dead letters of waiting rows at the request of a user.
+//!
+//! Each condition stands in a `CASE`, which leaves the planner no other index than that of the ids.
+
+use queuebox_core::{
+    Fault, Uuid,
+    message::{DeadCode, State},
+    ports::Scope,
+};
+
+use crate::{
+    finished::{self, for_table},
+    portable::{Portable, Statement, Value, select_ids},
+};
+
+const CANCEL: &str = "
+UPDATE {table}
+   SET {{t}.last_error} = {?}, {finished_at} = {now},
+       {{t}.claimed_at} = NULL, {{t}.claim_token} = NULL, {{t}.lease_expires_at} = NULL, {{t}.state} = {word dead}
+ WHERE CASE WHEN {{t}.state} IN ({word pending}, {word processing}) THEN 1 END = 1 AND {{t}.id}";
+
+const CANCELLED: &str = "
+SELECT {{t}.id} FROM {table}
+ WHERE CASE WHEN {{t}.state} = {word dead} AND {{t}.last_error} LIKE 'cancelled:%' THEN 1 END = 1 AND {{t}.id}";
+
+const WAITING: &str = "
+SELECT {{t}.id} FROM {table} WHERE CASE WHEN {{t}.state} IN ({word pending}, {word processing}) THEN 1 END = 1 AND {{t}.id}";
+
+const PARENTS: &str = "SELECT {o.parent_id} FROM {outbox} WHERE {o.id}";
+
+/// `last_error` of an application's table may hold no more than 200 characters.
+const CALLER_BYTES_MAX: usize = 150;
+
+/// Implements [`MessageHistory::cancel`](queuebox_core::ports::MessageHistory::cancel).
+///
+/// # Errors
+/// The database failed, or has kept a row waiting.
+pub async fn cancel<P: Portable>(store: &P, table: Scope, ids: &[Uuid], caller: &str) -> Result<Vec<Uuid>, Fault> {
+    let error = DeadCode::Cancelled.because(&format!("by {}", &caller[..caller.floor_char_boundary(CALLER_BYTES_MAX)]));
+    store.change(Statement::by_ids::<P>(&for_table(CANCEL, table), [Value::Text(error)], ids)).await?;
+    let cancelled = select_ids(store, &for_table(CANCELLED, table), ids).await?;
+    if cancelled.len() < ids.len()
+        && let Some(id) = select_ids(store, &for_table(WAITING, table), ids).await?.first()
+    {
+        let detail = format!("message {id} still waits; look for a trigger or policy that ignores updates");
+        return Err(Fault::misconfigured("not_cancelled", detail));
+    }
+    // With `onSent: Delete` a parent goes with the last of its open children.
+    if table == Scope::Outbox && store.deletes_sent() {
+        finished::delete(store, table, State::Sent, &select_ids(store, PARENTS, &cancelled).await?).await?;
+    }
+    Ok(cancelled)
+}
