@@ -289,3 +289,27 @@ async fn publishing_as_documented_on_sqlserver() {
     assert_eq!(requests[0].header("x-message-key"), "customer-7");
     world.finish().await;
 }
+
+#[tokio::test]
+async fn changes_of_a_table_are_published_as_documented_on_postgres() {
+    let page = std::fs::read_to_string(testkit::workspace_root().join("docs/guide/table-changes.md")).unwrap();
+    let [(_, manifests), (_, commands), (_, update), (_, payload)] = blocks(&page).try_into().unwrap();
+    let world = World::on(Kind::Postgres).await;
+    world.db.execute("CREATE TABLE orders (id int PRIMARY KEY, status text, total int); INSERT INTO orders VALUES (7, 'new', 30)").await;
+    let ports =
+        format!("spec:\n  http: {{port: {}, managementPort: {}}}\n", testkit::free_port(), testkit::free_port());
+    let manifests = manifests.replace("8099", &world.receiver.port().to_string()).replacen("spec:\n", &ports, 1);
+    std::fs::write(world.folder().join("shop.yaml"), manifests).unwrap();
+    let program =
+        |line: &str| world.program(&line.split(' ').skip(1).take_while(|word| *word != ">").collect::<Vec<_>>());
+    let [migrate, trigger, _psql, run] = commands.lines().collect::<Vec<_>>().try_into().unwrap();
+    assert!(program(migrate).run(PATIENCE).await.0.success());
+    let (_, script, log) = program(trigger).run(PATIENCE).await;
+    assert_eq!(log, "");
+    world.psql(&script).await.unwrap();
+    let _worker = program(run).spawn();
+    world.db.execute(&update).await;
+    let request = world.receiver.wait_for(1, PATIENCE).await.remove(0);
+    assert_eq!((request.header("x-topic"), request.header("x-message-key")), ("orders.updated", "orders:7"));
+    assert_eq!(request.json(), serde_json::from_str::<Value>(&payload).unwrap());
+}

@@ -123,7 +123,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         store.close().await;
         return Ok(());
     }
-    let wanted = MigrateOptions { baseline: options.baseline, binary_keys: false };
+    let wanted = MigrateOptions { baseline: options.baseline, ..MigrateOptions::default() };
     let (outbox, inbox) = (&loaded.relay.database.outbox_table, &loaded.relay.database.inbox_table);
     let has_own_names = outbox != "outbox" || inbox != "inbox";
     if options.print {

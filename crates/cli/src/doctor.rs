@@ -92,7 +92,11 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
         }
         Ok::<_, Fault>(findings)
     };
-    let examined = match tokio::time::timeout(PROBE_MAX, examining).await {
+    let (server, examined) = tokio::join!(
+        tokio::time::timeout(PROBE_MAX, store.unsupported_server()),
+        tokio::time::timeout(PROBE_MAX, examining)
+    );
+    let mut examined = match examined {
         Ok(Ok(findings)) => findings,
         Ok(Err(fault)) => match aws_login_fix(&loaded.relay, &fault) {
             Some(fix) => vec![finding("database", "error", &fault.detail, Some(fix))],
@@ -101,6 +105,10 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
         Err(_) => vec![unreachable_database(&Fault::transient("timeout", "no response within 10s"))],
     };
     store.close().await;
+    if let Ok(Some(server)) = server {
+        examined.retain(|finding| finding.check != server.check || finding.level != "ok");
+        examined.insert(0, server);
+    }
     examined
 }
 
@@ -197,7 +205,12 @@ async fn probe(name: &str, port: Arc<dyn Destination>) -> Finding {
     if port.kind() == "http" {
         return examined(&check, ("Destination", "receiver"), "connected; no request was sent", port.examine()).await;
     }
-    let finding = examined(&check, ("Destination", "broker"), CONNECTED, port.examine()).await;
+    let mut finding = examined(&check, ("Destination", "broker"), CONNECTED, port.examine()).await;
+    // The only remark of these is that the request was denied, which looks the same whether or not sending is allowed.
+    if matches!(port.kind(), "sqs" | "sns") && finding.level == "ok" && finding.detail != CONNECTED {
+        finding.level = "warning";
+        finding.fix = Some("sending may be denied too: allow that action, or try `queuebox send`".to_owned());
+    }
     port.close().await;
     finding
 }

@@ -20,6 +20,7 @@ mod send;
 mod status;
 mod tail;
 mod takeover;
+mod trigger;
 mod wait;
 
 use std::process::ExitCode;
@@ -55,6 +56,8 @@ enum Command {
     Migrate(migrate::Options),
     /// Print the SQL that lets QueueBox deliver from an outbox table that you already have.
     Takeover(takeover::Options),
+    /// Print the SQL that publishes the inserts, updates and deletes of one of your tables.
+    Trigger(trigger::Options),
     /// Insert a test message into the outbox.
     Send(send::Options),
     /// List, show, replay or discard messages that could not be delivered.
@@ -111,6 +114,7 @@ async fn run() -> anyhow::Result<()> {
         Command::Check(options) => check::run(&options).await,
         Command::Migrate(options) => migrate::run(&options).await,
         Command::Takeover(options) => takeover::run(&options).await,
+        Command::Trigger(options) => trigger::run(&options).await,
         Command::DeadLetters(command) => dead_letters::run(&command).await,
         Command::Replay(replay) => dead_letters::run(&dead_letters::DeadLetters::Replay(replay)).await,
         Command::Send(options) => send::run(&options).await,

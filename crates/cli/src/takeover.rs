@@ -2,7 +2,7 @@
 
 use clap::Args;
 use queuebox_catalog::open_store;
-use queuebox_core::ports::schema::Takeover;
+use queuebox_core::ports::schema::{SCRIPT_WARNING, Takeover};
 
 use crate::{
     manifests::{self, Given},
@@ -65,7 +65,11 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     };
     store.close().await;
     clash.map_or(Ok(()), Err)?;
-    match script?.as_str() {
+    let script = script?;
+    for warning in script.lines().filter_map(|line| line.strip_prefix(SCRIPT_WARNING)) {
+        eprintln!("warning: {warning}");
+    }
+    match script.as_str() {
         "" => eprintln!("Nothing to run: the tables are complete."),
         script => outln!("{script}"),
     }

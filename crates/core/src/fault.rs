@@ -5,6 +5,16 @@
 
 use std::{borrow::Cow, fmt, time::Duration};
 
+/// What rustls says about a certificate of X.509 version 1. Drivers pass on only its text.
+pub const OLD_CERTIFICATE: &str = "UnsupportedCertVersion";
+
+/// Every TLS client can meet such a certificate, so the cure is added in this one place.
+fn with_certificate_cure(detail: String) -> String {
+    const CURE: &str =
+        "; the certificate has X.509 version 1: issue it again with a subjectAltName, which makes it version 3";
+    if detail.contains(OLD_CERTIFICATE) && !detail.contains(CURE) { detail + CURE } else { detail }
+}
+
 /// What a fault means for the message, or for the port as a whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Class {
@@ -85,7 +95,7 @@ impl Fault {
         Self {
             class,
             code: code.into(),
-            detail: detail.into(),
+            detail: with_certificate_cure(detail.into()),
             retry_after: None,
             signal: Signal::None,
             is_outage: false,

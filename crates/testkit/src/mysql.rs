@@ -201,6 +201,25 @@ pub async fn private_mariadb() -> MySql {
     private(prepare_mariadb).await
 }
 
+/// A Galera cluster of this test alone, with one member. Debian's MariaDB comes with the library.
+pub async fn private_galera() -> MySql {
+    private(|folder| {
+        let (mut launch, state) = prepare_mariadb(folder)?;
+        let address = format!("127.0.0.1:{}", crate::free_port());
+        let fixed = [
+            "--wsrep-on",
+            "--wsrep-provider=/usr/lib/galera/libgalera_smm.so",
+            "--wsrep-cluster-address=gcomm://",
+            "--binlog-format=ROW",
+        ];
+        launch.args.extend(fixed.map(String::from));
+        launch.args.push(format!("--wsrep-node-address={address}"));
+        launch.args.push(format!("--wsrep-provider-options=gmcast.listen_addr=tcp://{address};gcache.size=16M"));
+        Ok((launch, state))
+    })
+    .await
+}
+
 async fn private(prepare: impl FnOnce(&Path) -> Result<(Launch, State)> + Send + 'static) -> MySql {
     crate::init();
     let server = blocking(move || Server::private_from(prepare));

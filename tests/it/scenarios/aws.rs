@@ -183,3 +183,17 @@ async fn the_identity_of_a_pod_logs_in_to_postgres_with_fresh_tokens() {
     assert!(parts(&token) == parts(expected.as_str().unwrap()), "the token is not that of boto3");
     world.finish().await;
 }
+
+#[tokio::test]
+async fn doctor_warns_when_sqs_denies_everything() {
+    let server = Recorder::start().await;
+    server.answer_always(Answer::status(403).body(r#"{"__type": "com.amazonaws.sqs#AccessDenied"}"#));
+    let sqs = json!({ "queueUrl": server.url_for("/1/orders"), "region": AWS_REGION, "endpoint": server.url() });
+    let world = World::on(Kind::Sqlite).await.destination("queue", json!({ "sqs": sqs })).routes(&[("**", &["queue"])]);
+    let world = world
+        .env("AWS_ACCESS_KEY_ID", "test")
+        .env("AWS_SECRET_ACCESS_KEY", CANARY)
+        .env("AWS_EC2_METADATA_DISABLED", "true");
+    let (_, said, log) = world.command(&["doctor"]).await;
+    assert!(said.contains("warning  destination queue") && said.contains("sending may be denied"), "{said}{log}");
+}

@@ -324,3 +324,12 @@ on_every_database!(
 );
 on_servers!(failing_attempts_are_said, a_database_that_is_away_is_said_first);
 on_sqlserver!(a_table_of_somebody_else_is_left_alone, a_state_that_is_none_is_told);
+
+#[tokio::test]
+async fn check_counts_routes_before_it_compares_them() {
+    for (count, is_allowed) in [(256, true), (257, false)] {
+        let world = World::on(Kind::Sqlite).await.routes(&vec![("order", &["receiver"][..]); count]);
+        let (is_ok, out, log) = world.command(&["check"]).await;
+        assert_eq!((is_ok, (out + &log).contains("never matches")), (is_allowed, is_allowed));
+    }
+}

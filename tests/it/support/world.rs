@@ -170,6 +170,28 @@ impl World {
         self.environment.iter().fold(program, |program, (name, value)| program.env(name, value))
     }
 
+    /// Runs a command on the manifests. Returns whether it has succeeded, its output and its log.
+    pub async fn command(&self, arguments: &[&str]) -> (bool, String, String) {
+        let folder = self.write_manifests(testkit::free_port(), testkit::free_port());
+        let (status, out, log) = self.program(arguments).arg("-f").arg(folder).run(PATIENCE).await;
+        (status.success(), out, log)
+    }
+
+    /// The output of a command that must succeed.
+    pub async fn printed(&self, arguments: &[&str]) -> String {
+        let (is_ok, out, log) = self.command(arguments).await;
+        assert!(is_ok, "{out}{log}");
+        out
+    }
+
+    /// Runs a script on the shared PostgreSQL server, each statement by itself.
+    pub async fn psql(&self, script: &str) -> Result<(), String> {
+        let (file, database) = (self.folder().join("script.sql"), self.db.address.rsplit('/').next().unwrap());
+        std::fs::write(&file, script).unwrap();
+        let done = testkit::postgres().await.try_psql(database, &format!("\\i '{}'", file.display())).await;
+        done.map(drop).map_err(|error| format!("{error:#}"))
+    }
+
     /// Creates the tables without a worker.
     pub async fn migrate(&self) {
         let folder = self.write_manifests(1, 2);

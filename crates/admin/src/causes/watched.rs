@@ -18,6 +18,7 @@ pub(super) fn hazard(hazard: &Hazard) -> Cause {
         HazardKind::SharedInbox => (CauseKind::SharedInbox, "Inbox shared with another Relay"),
         HazardKind::OtherTables => (CauseKind::OtherTables, "Second set of tables found"),
         HazardKind::SequenceUnordered => (CauseKind::SequenceUnordered, "Order of messages at risk"),
+        HazardKind::LocalTimes => (CauseKind::LocalTimes, "Messages may leave early or late"),
         HazardKind::SequenceBehind => (CauseKind::SequenceBehind, "Counter behind waiting messages"),
     };
     let cause = Cause::new(kind, what, format!("{}; {}", hazard.detail, hazard.fix));

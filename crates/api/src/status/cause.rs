@@ -60,6 +60,8 @@ pub enum CauseKind {
     SequenceBehind,
     /// The database does not number messages in the order of their inserts.
     SequenceUnordered,
+    /// A time column without a zone seems to hold local times.
+    LocalTimes,
     /// A reference has no value.
     SecretMissing,
     /// A reference has lost its value, and the worker goes on with the last one.

@@ -93,6 +93,9 @@ pub(super) async fn try_open(
     let store = database.store.clone();
     let opened = async {
         store.ping().await?;
+        if let Some(server) = store.unsupported_server().await {
+            tracing::warn!("{}", server.detail);
+        }
         let mut migration = None;
         if relay.database.migrate {
             match migration::start(&store, |step| startup.report_step(step)).await {

@@ -4,7 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use queuebox_core::{
     Fault,
-    ports::{Store, schema::MigrateOptions},
+    ports::{
+        Store,
+        schema::{MigrateOptions, NEEDS_USER},
+    },
     retry::Backoff,
 };
 use tokio::{
@@ -20,6 +23,8 @@ const UPGRADE_PATIENCE: Duration = Duration::from_secs(5);
 /// The same for tables that only become usable on the way, such as new ones.
 const CREATION_PATIENCE: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The pause between two looks at a migration that a user must run.
+const USER_PAUSE: Duration = Duration::from_secs(10);
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(300));
 
 /// How far a migration is.
@@ -87,12 +92,13 @@ pub(super) async fn start(store: &Arc<dyn Store>, report: impl Fn(&str)) -> Resu
 }
 
 async fn run(store: Arc<dyn Store>, state: watch::Sender<MigrationState>) {
-    let mut backoff = BACKOFF;
+    let (mut backoff, mut is_logged) = (BACKOFF, false);
+    let options = MigrateOptions { is_automatic: true, ..MigrateOptions::default() };
     loop {
         let report = |blocker: Option<String>| {
             state.send_replace(blocker.map_or(MigrationState::Running, MigrationState::WaitingFor));
         };
-        let fault = match migrate_and_report(&*store, MigrateOptions::default(), report).await {
+        let fault = match migrate_and_report(&*store, options, report).await {
             Ok(done) => {
                 done.applied.iter().for_each(|name| tracing::info!("applied migration {name}"));
                 if store.version().is_some_and(|known| known < done.to) {
@@ -101,6 +107,14 @@ async fn run(store: Arc<dyn Store>, state: watch::Sender<MigrationState>) {
                 }
                 state.send_replace(MigrationState::Done);
                 return;
+            }
+            Err(fault) if fault.code == NEEDS_USER => {
+                if !std::mem::replace(&mut is_logged, true) {
+                    tracing::warn!("the migration waits for {}", fault.detail);
+                }
+                state.send_replace(MigrationState::WaitingFor(fault.detail));
+                sleep(USER_PAUSE).await;
+                continue;
             }
             Err(fault) => fault,
         };

@@ -12,7 +12,12 @@ pub struct MigrateOptions {
     pub baseline: Option<u32>,
     /// Change the key columns marked B to a binary collation (SQL Server).
     pub binary_keys: bool,
+    /// No user has asked for it. A migration that would stop all writes of a cluster then fails with [`NEEDS_USER`].
+    pub is_automatic: bool,
 }
+
+/// The code of a fault whose detail says what an automatic migration waits for.
+pub const NEEDS_USER: &str = "needs_user";
 
 /// What `migrate` did.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -89,6 +94,8 @@ pub enum HazardKind {
     SequenceBehind,
     /// A later insert can get a lower `sequence`, because sessions or servers count on their own.
     SequenceUnordered,
+    /// A time column without a zone seems to hold local times.
+    LocalTimes,
 }
 
 /// How the rows of an application's own outbox table are taken over.
@@ -104,6 +111,22 @@ pub struct Takeover {
     pub key_header: Option<String>,
     /// The Relay forwards received messages, so the table must hold their topics and keys.
     pub forwards: bool,
+}
+
+/// Begins a line of a script that users must see, even if they don't read the rest.
+pub const SCRIPT_WARNING: &str = "-- Warning: ";
+
+/// What the triggers on an application's table publish.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Trigger {
+    /// `NAME` or `SCHEMA.NAME`, not quoted.
+    pub table: String,
+    /// The columns besides the primary key.
+    pub columns: Vec<String>,
+    /// The script also publishes the rows that are there.
+    pub existing_rows: bool,
+    /// The script removes the triggers instead.
+    pub remove: bool,
 }
 
 /// The schema of one database.
@@ -145,6 +168,16 @@ pub trait Schema: Send + Sync + 'static {
     /// An SQL script that adds all that is missing to an application's own outbox table; empty if nothing is.
     async fn takeover(&self, _takeover: &Takeover) -> Result<String, Fault> {
         Err(Fault::misconfigured("takeover", format!("tables on {} cannot be taken over", self.kind())))
+    }
+
+    /// An SQL script with triggers that publish the changes of an application's table.
+    async fn trigger(&self, _trigger: &Trigger) -> Result<String, Fault> {
+        Err(Fault::misconfigured("trigger", "triggers are printed only for PostgreSQL, MySQL, MariaDB and SQLite"))
+    }
+
+    /// A warning if the server is another product that speaks this protocol. It works where other statements fail.
+    async fn unsupported_server(&self) -> Option<Finding> {
+        None
     }
 
     /// Statements that give a role what it needs.

@@ -1,6 +1,6 @@
 //! Connections: how they are opened, and what is set on them. [`queuebox_sql::sqlx_pool`] decides which may be used again.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuebox_core::Uuid;
@@ -9,6 +9,7 @@ use queuebox_sql::{
     server::Credentials,
     sqlx_pool::{Link, REASON_AFTER, SqlxPool, probe},
     statement,
+    tls_bridge::Protocol,
 };
 use sqlx::{
     ConnectOptions, Executor, MySql, MySqlConnection, Row,
@@ -59,8 +60,8 @@ pub(crate) use transaction;
 pub struct Db {
     pool: SqlxPool<MySql>,
     config: Arc<MysqlConfig>,
-    /// Secrets as used last.
-    secrets: Mutex<Option<Credentials>>,
+    /// The secrets and the bridge that were used last.
+    secrets: Mutex<Option<(Credentials, Option<PathBuf>)>>,
 }
 
 impl Db {
@@ -112,7 +113,14 @@ impl Db {
 
     async fn conn_before(&self, reason_after: Option<Duration>) -> Result<Conn, Error> {
         let (refresh, reason) = (|| self.refresh_secrets(), || self.reason());
-        let link = self.pool.get(false, reason_after, refresh, reason, |error| self.connect_error(error)).await?;
+        let get = |is_new_way| async move {
+            if is_new_way {
+                *self.secrets.lock() = None;
+                refresh()?;
+            }
+            self.pool.get(false, reason_after, refresh, reason, |error| self.connect_error(error)).await
+        };
+        let link = self.config.target.connect(Protocol::Mysql, get).await?;
         Ok(Conn { link })
     }
 
@@ -143,10 +151,10 @@ impl Db {
     }
 
     fn refresh_secrets(&self) -> Result<(), Error> {
-        let now = self.config.target.credentials().map_err(Error::Secret)?;
+        let now = (self.config.target.credentials().map_err(Error::Secret)?, self.config.target.bridge());
         let mut used = self.secrets.lock();
         if used.as_ref() != Some(&now) {
-            self.pool.set_connect_options(options(&self.config.target, &now));
+            self.pool.set_connect_options(options(&self.config.target, &now.0));
             *used = Some(now);
         }
         Ok(())
@@ -392,7 +400,9 @@ fn options(target: &Target, credentials: &Credentials) -> MySqlConnectOptions {
     if let Some(ca) = ca {
         options = options.ssl_ca_from_pem(ca.as_bytes().to_vec());
     }
-    if let (Some(cert), Some(key)) = (cert, key) {
+    if let Some(socket) = target.bridge() {
+        options = options.socket(socket);
+    } else if let (Some(cert), Some(key)) = (cert, key) {
         options = options.ssl_client_cert_from_pem(cert.as_bytes()).ssl_client_key_from_pem(key.as_bytes());
     }
     options

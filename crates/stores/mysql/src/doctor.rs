@@ -24,10 +24,13 @@ SHOW GLOBAL VARIABLES WHERE variable_name IN
 
 const CONNECTIONS: &str = "SHOW GLOBAL STATUS LIKE 'Threads_connected'";
 
+const PARTITIONS: &str =
+    "SELECT 1 FROM information_schema.partitions WHERE table_schema = DATABASE() AND table_name = ?";
+
 const CLOCK: &str = "SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))";
 
 /// The minutes by which the zone of new sessions is off from UTC, now or in the other half of the year.
-const ZONE_OFFSET: &str = "
+pub(crate) const ZONE_OFFSET: &str = "
 SELECT COALESCE(MAX(ABS(TIMESTAMPDIFF(MINUTE, t.at, CONVERT_TZ(t.at, '+00:00', @@global.time_zone)))), 0)
   FROM (SELECT UTC_TIMESTAMP() AS at UNION ALL SELECT UTC_TIMESTAMP() + INTERVAL 6 MONTH) t";
 
@@ -77,6 +80,10 @@ impl MysqlStore {
             }
         };
         findings.extend(findings::tables(self.notes(&look, version).await));
+        findings
+            .extend(self.local_times(&self.local_columns(&look)).await?.as_ref().map(queuebox_sql::hazards::finding));
+        let partitions = self.db.rows_once(PARTITIONS, Args::new().bind(self.names.outbox())).await?;
+        findings.extend(findings::partitions(partitions.len()));
         // It would refuse the statements that show the rights.
         if is_read_only {
             return Ok(findings);
@@ -136,7 +143,7 @@ impl MysqlStore {
     }
 
     /// The one number that a statement gives.
-    async fn number(&self, sql: &str) -> Result<i64, Error> {
+    pub(crate) async fn number(&self, sql: &str) -> Result<i64, Error> {
         let rows = self.db.rows_once(sql, Args::new()).await?;
         rows.first().map_or(Ok(0), |row| RowReader::of(row).next())
     }

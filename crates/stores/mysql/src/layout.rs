@@ -30,6 +30,8 @@ pub struct Layout {
     pub key_collation: Option<String>,
     /// The columns that are sent as headers.
     pub header_columns: Vec<HeaderColumn>,
+    /// The time columns whose default is the time of the session.
+    pub local_columns: Vec<String>,
     /// `onSent: Delete`.
     pub deletes_sent: bool,
     /// MariaDB, not MySQL.

@@ -20,6 +20,7 @@ mod inbox;
 mod insert;
 mod lanes;
 mod layout;
+mod local_times;
 mod outbox;
 mod pauses;
 mod place;

@@ -10,6 +10,7 @@ use queuebox_sql::{
     server::Credentials,
     sqlx_pool::{Link, REASON_AFTER, SqlxPool, probe},
     statement,
+    tls_bridge::Protocol,
 };
 use sqlx::{
     ConnectOptions, Connection, Executor, PgConnection, Postgres, Row,
@@ -124,6 +125,10 @@ impl Db {
 
     /// A connection outside the pool.
     async fn connect(&self, mode: Mode) -> Result<PgConnection, Error> {
+        self.hosts.current().connect(Protocol::Postgres, |_| self.connect_once(mode)).await
+    }
+
+    async fn connect_once(&self, mode: Mode) -> Result<PgConnection, Error> {
         let options = options(self.hosts.current(), mode, self.config.statement_timeout)?;
         let opened = tokio::time::timeout(self.config.connect_timeout, Box::pin(options.connect())).await;
         opened.map_err(|_| Error::Timeout(self.config.connect_timeout))?.map_err(|error| self.connect_error(error))
@@ -183,7 +188,13 @@ impl Db {
 
     async fn pooled_conn(&self, mode: Mode, impatient: bool, reason_after: Option<Duration>) -> Result<Conn, Error> {
         let (refresh, reason) = (|| self.refresh_secrets(mode), || self.reason(mode));
-        let link = self.pool.get(impatient, reason_after, refresh, reason, |error| self.connect_error(error)).await?;
+        let get = |is_new_way| async move {
+            if is_new_way {
+                refresh()?;
+            }
+            self.pool.get(impatient, reason_after, refresh, reason, |error| self.connect_error(error)).await
+        };
+        let link = self.hosts.current().connect(Protocol::Postgres, get).await?;
         Ok(Conn { link, mode, tracking: self.tracking.clone() })
     }
 
@@ -302,7 +313,9 @@ fn advice(error: &sqlx::Error, database: &str, username: &str) -> String {
         ),
         Some("42501") => format!("; GRANT CONNECT ON DATABASE \"{database}\" TO \"{username}\""),
         Some(_) => String::new(),
-        None if matches!(error, sqlx::Error::Tls(_)) => format!("; check {fields}.tls"),
+        None if matches!(error, sqlx::Error::Tls(_)) || error.to_string().contains("invalid peer certificate") => {
+            format!("; check {fields}.tls")
+        }
         None => format!("; check that it is running, and {fields}.host and port (or urlFrom)"),
     }
 }
@@ -472,7 +485,9 @@ pub fn options(target: &Target, mode: Mode, statement_timeout: Duration) -> Resu
     if let Some(ca) = ca {
         options = options.ssl_root_cert_from_pem(ca.as_bytes().to_vec());
     }
-    if let (Some(cert), Some(key)) = (cert, key) {
+    if let Some(directory) = target.bridge().as_deref().and_then(std::path::Path::parent) {
+        options = options.socket(directory);
+    } else if let (Some(cert), Some(key)) = (cert, key) {
         options = options.ssl_client_cert_from_pem(cert.as_bytes()).ssl_client_key_from_pem(key.as_bytes());
     }
     if mode == Mode::Direct {

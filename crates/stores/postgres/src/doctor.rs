@@ -70,7 +70,8 @@ impl PostgresStore {
         if let Some(row) = self.db.rows(&self.sql(SERVER), Args::new()).await?.first() {
             self.examine_server(&mut RowReader::of(row), &mut findings)?;
         }
-        if let Err(Error::Misconfigured { code, detail }) = self.resolved_names().await {
+        let place = async { self.refuse_distributed(&self.resolved_names().await?).await };
+        if let Err(Error::Misconfigured { code, detail }) = place.await {
             let (what, fix) = detail.split_once("; ").unwrap_or((&detail, "set database.postgres.schema"));
             findings.push(failure(code, what.to_owned(), fix));
             return Ok(findings);
@@ -95,6 +96,8 @@ impl PostgresStore {
             findings.extend(self.examine_hazards().await?);
         }
         findings.push(rights);
+        findings.extend(self.local_times().await?.as_ref().map(queuebox_sql::hazards::finding));
+        findings.extend(self.partitions(&self.names).await?.and_then(|all| findings::partitions(all.len())));
         findings.extend(self.examine_applications().await?);
         findings.push(self.examine_indexes(&look, version).await?);
         findings.push(self.examine_plans(&look).await?);

@@ -170,6 +170,8 @@ impl PostgresStore {
     }
 
     async fn raise(&self, counter: &Counter) -> Result<(), Error> {
+        // If the outbox was distributed since the start, the highest number is from the range of another node.
+        self.refuse_distributed(&self.names).await?;
         let args = Args::new().bind(counter.name.as_str()).bind(counter.highest).bind(SEQUENCE_MARGIN);
         if !self.glance(&RAISE.into(), args).await?.is_empty() {
             tracing::warn!(sequence = counter.name, highest = counter.highest, "{SEQUENCE_RAISED}");
@@ -301,7 +303,7 @@ impl PostgresStore {
     }
 
     /// Runs one statement within [`LIMITS`].
-    async fn glance(&self, sql: &Arc<str>, args: Args) -> Result<Vec<PgRow>, Error> {
+    pub(crate) async fn glance(&self, sql: &Arc<str>, args: Args) -> Result<Vec<PgRow>, Error> {
         let mut tx = self.db.begin().await?;
         let rows = async {
             tx.batch(LIMITS).await?;

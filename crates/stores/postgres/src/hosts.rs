@@ -11,6 +11,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use queuebox_sql::tls_bridge::Protocol;
 use sqlx::{ConnectOptions, Connection};
 use tokio::time::{Instant, timeout};
 
@@ -117,8 +118,8 @@ impl Hosts {
 }
 
 async fn accepts_writes(target: &Target) -> Result<bool, Error> {
-    let options = options(target, Mode::Pooled, Duration::ZERO)?;
-    let mut conn = options.connect().await?;
+    let connect = |_| async { Ok::<_, Error>(options(target, Mode::Pooled, Duration::ZERO)?.connect().await?) };
+    let mut conn = target.connect(Protocol::Postgres, connect).await?;
     let is_writable = writable(&mut conn).await?;
     conn.close().await.ok();
     Ok(is_writable)

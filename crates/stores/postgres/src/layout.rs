@@ -25,6 +25,8 @@ pub struct Layout {
     pub header_columns: Vec<HeaderColumn>,
     /// Only one of `scheduled_at` and `created_at` has a time zone. No index can compare them as they are.
     pub has_mixed_times: bool,
+    /// At least one of the two has none.
+    pub has_times_without_zone: bool,
     /// The type of the topic, unless it is a text.
     pub topic_type: Option<String>,
     /// The type of the key, unless it is a text.

@@ -21,6 +21,7 @@ mod inbox_triggers;
 mod insert;
 mod lanes;
 mod layout;
+mod local_times;
 mod outbox;
 mod pauses;
 mod place;

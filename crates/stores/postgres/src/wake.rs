@@ -7,21 +7,22 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuebox_core::message::{Consumption, NewInboxRow};
+use queuebox_sql::tls_bridge::Protocol;
 use rand::RngExt;
 use sqlx::{
-    ConnectOptions, Executor,
-    postgres::{PgConnectOptions, PgListener, PgPoolOptions},
+    Executor,
+    postgres::{PgListener, PgPoolOptions},
 };
 use tokio::sync::{Notify, watch};
 
 use crate::{
-    PostgresStore,
+    PostgresStore, Target,
     applications::{POLL_INSTEAD, PREPARE_FAILS},
-    db::Args,
+    db::{Args, Mode, options},
     error::Error,
 };
 
-/// The channel on which the trigger notifies.
+/// The channel on which the trigger notifies. The payload is the schema of the outbox; commands of earlier builds send none.
 const CHANNEL: &str = "queuebox_outbox";
 const BACKOFF_FIRST: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -32,8 +33,9 @@ const QUIET: Duration = Duration::from_secs(30);
 const ANSWER: Duration = Duration::from_secs(10);
 
 /// What the trigger does for an insert.
-const WAKE_WORKERS: &str =
-    "SELECT pg_notify($1, '') FROM {worker} w WHERE w.idle AND w.lease_expires_at > clock_timestamp() LIMIT 1";
+const WAKE_WORKERS: &str = "
+SELECT pg_notify($1, n.nspname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+ WHERE c.oid = to_regclass('{outbox}') AND EXISTS (SELECT FROM {worker} w WHERE w.idle AND w.lease_expires_at > clock_timestamp())";
 
 /// Pull workers listen on this channel, for the name of their Source.
 const WAKE_HANDLERS: &str = "SELECT pg_notify('queuebox_inbox', source) FROM unnest($1::text[]) AS source";
@@ -80,15 +82,16 @@ pub enum WakeState {
     Down(String),
 }
 
-/// Makes connection options, secrets read anew.
-pub type MakeOptions = Arc<dyn Fn() -> Result<PgConnectOptions, Error> + Send + Sync>;
+/// Chooses the server for the next connection.
+pub type NextTarget = Arc<dyn Fn() -> Target + Send + Sync>;
 
 /// The listener and its listeners.
 pub struct Wake {
     notify: Arc<Notify>,
     state: watch::Sender<WakeState>,
     task: Mutex<Option<tokio::task::JoinHandle<()>>>,
-    options: Mutex<Option<MakeOptions>>,
+    /// The schema to listen for, and where.
+    options: Mutex<Option<(String, NextTarget)>>,
 }
 
 impl Wake {
@@ -123,8 +126,8 @@ impl Wake {
     }
 
     /// Listens from the first call of [`Wake::woken`] on.
-    pub fn want(&self, options: MakeOptions) {
-        *self.options.lock() = Some(options);
+    pub fn want(&self, schema: &str, target: NextTarget) {
+        *self.options.lock() = Some((schema.to_owned(), target));
     }
 
     /// Whether a notification is of use to this worker.
@@ -133,10 +136,10 @@ impl Wake {
     }
 
     fn listen_if_wanted(&self) {
-        let Some(options) = self.options.lock().clone() else { return };
+        let Some((schema, target)) = self.options.lock().clone() else { return };
         let mut task = self.task.lock();
         if task.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) {
-            *task = Some(tokio::spawn(listen(options, self.notify.clone(), self.state.clone())));
+            *task = Some(tokio::spawn(listen(schema, target, self.notify.clone(), self.state.clone())));
         }
     }
 
@@ -154,10 +157,11 @@ impl Drop for Wake {
     }
 }
 
-async fn listen(options: MakeOptions, notify: Arc<Notify>, state: watch::Sender<WakeState>) {
+async fn listen(schema: String, next_target: NextTarget, notify: Arc<Notify>, state: watch::Sender<WakeState>) {
     let mut pause = BACKOFF_FIRST;
     loop {
-        let error = match connect(&options).await {
+        let target = next_target();
+        let error = match target.connect(Protocol::Postgres, |_| connect(&target)).await {
             Ok(mut listener) => {
                 if state.send_replace(WakeState::Listening) != WakeState::Listening {
                     tracing::info!(channel = CHANNEL, "listening for inserted outbox rows");
@@ -167,7 +171,8 @@ async fn listen(options: MakeOptions, notify: Arc<Notify>, state: watch::Sender<
                 notify.notify_one();
                 loop {
                     match tokio::time::timeout(QUIET, listener.try_recv()).await {
-                        Ok(Ok(Some(_))) => notify.notify_one(),
+                        Ok(Ok(Some(signal))) if is_for(&schema, signal.payload()) => notify.notify_one(),
+                        Ok(Ok(Some(_))) => {}
                         Ok(Ok(None)) => break Error::Sql(sqlx::Error::Io(std::io::ErrorKind::ConnectionReset.into())),
                         Ok(Err(error)) => break error.into(),
                         Err(_) => {
@@ -192,14 +197,19 @@ async fn listen(options: MakeOptions, notify: Arc<Notify>, state: watch::Sender<
     }
 }
 
+fn is_for(schema: &str, payload: &str) -> bool {
+    payload == schema || payload.is_empty()
+}
+
 /// A listener needs a pool; this one has the one connection.
-async fn connect(options: &MakeOptions) -> Result<PgListener, Error> {
+async fn connect(target: &Target) -> Result<PgListener, Error> {
     let pool = PgPoolOptions::new()
         .max_connections(1)
         .acquire_timeout(Duration::from_secs(10))
         .max_lifetime(None)
         .idle_timeout(None)
-        .connect_lazy_with(options()?.disable_statement_logging());
+        // A listener needs none of the settings of the hot path.
+        .connect_lazy_with(options(target, Mode::Pooled, Duration::ZERO)?);
     let mut listener = PgListener::connect_with(&pool).await?;
     // Only the application sees that error, and it names neither QueueBox nor the way out.
     let allows_prepare = listener.fetch_optional("SELECT 1 WHERE current_setting('max_prepared_transactions') <> '0'");

@@ -109,6 +109,14 @@ pub fn indexes(missing: &[String]) -> Finding {
     warning("indexes", &detail, &format!("create the indexes:\n{};", missing.join(";\n")))
 }
 
+/// Warns of an outbox with so many partitions that each message costs much more.
+pub fn partitions(count: usize) -> Option<Finding> {
+    const PARTITIONS_MAX: usize = 16;
+    let detail = format!("the outbox has {count} partitions, and each statement of a worker visits all of them");
+    let fix = format!("keep at most {PARTITIONS_MAX}: use longer ranges, and drop those in which no message waits");
+    (count > PARTITIONS_MAX).then(|| warning("partitions", &detail, &fix))
+}
+
 /// Rows that no worker ever reads: table, state and their number.
 pub fn states(unknown: &[(String, String, i64)]) -> Finding {
     if unknown.is_empty() {

@@ -35,11 +35,26 @@ pub fn unserved_outbox(other: &str, own: &str, field: &str, is_blocking: bool) -
     hazard(HazardKind::OtherTables, is_blocking, &found, &fix)
 }
 
+/// The columns of the outbox that decide when a message is due.
+pub const TIMES: [&str; 2] = ["scheduled_at", "created_at"];
+
+/// It does not block, because the application may write UTC all the same. `statements` convert the columns.
+pub fn local_times(columns: &[String], statements: &str) -> Hazard {
+    let found = format!(
+        "the database is not on UTC, and the outbox has no time zone in {}: local times are read as UTC, so messages leave \
+         hours early or late",
+        columns.join(" and ")
+    );
+    let fix = format!("if they are local times, stop workers and writers, and run once: {statements}");
+    hazard(HazardKind::LocalTimes, false, &found, &fix)
+}
+
 /// A hazard as `queuebox doctor` prints it.
 pub fn finding(hazard: &Hazard) -> Finding {
     let check = match hazard.kind {
         HazardKind::RowsHidden => "policies",
         HazardKind::SharedInbox => "shared inbox",
+        HazardKind::LocalTimes => "local times",
         HazardKind::OtherTables => "other tables",
         HazardKind::SequenceBehind | HazardKind::SequenceUnordered => "sequence",
     };

@@ -5,16 +5,18 @@
 //! | Write statements | [`template`], [`names`], [`columns`], [`optional`] |
 //! | Know the tables | [`snapshot`], [`refresh`], [`fit`], [`constraints`] |
 //! | Read rows | [`rows`], [`payload`], [`header_columns`], [`unreadable`], [`loaded`], [`dead_keys`] |
-//! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`pool`] for other drivers, [`errors`] |
+//! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`tls_bridge`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`definitions`], [`takeover`], [`ownership`] |
 //! | Store received messages | [`admission`] |
 //! | List, change and delete finished rows | [`history`], [`finished`], [`edit`], [`retention`], [`cutoff`] |
 //! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
 //! | Stop waiting rows | [`cancel`], [`expiry`] |
-//! | `queuebox doctor` | [`findings`], [`hazards`] |
+//! | `queuebox doctor` | [`findings`], [`hazards`], [`distributed`] |
+//! | `queuebox trigger` | [`trigger`] |
 //!
 //! Invariants:
 //! - Nothing that came from a user is ever put into SQL unless it passed [`names::Names::check`]; values are always bound.
+//!   Only [`trigger`] quotes other names, which it has found in the catalog.
 //! - Code that needs `sqlx::AssertSqlSafe` calls [`statement`] instead.
 
 pub mod admission;
@@ -26,6 +28,7 @@ pub mod constraints;
 pub mod cutoff;
 pub mod dead_keys;
 pub mod definitions;
+pub mod distributed;
 pub mod edit;
 pub mod erasure;
 pub mod errors;
@@ -58,6 +61,8 @@ pub mod snapshot;
 pub mod sqlx_pool;
 pub mod takeover;
 pub mod template;
+pub mod tls_bridge;
+pub mod trigger;
 pub mod undelivered;
 pub mod unreadable;
 

@@ -7,6 +7,7 @@
 //! - `{key X}`: a key that is compared with a text. `{as_text X}`: an id as text. `{as_bytes X}`: a constant for a binary column.
 //! - `{readable X}`, `{as_number X}` and `{as_time X}`: values for [`Cells::text`], [`Cells::bigint`] and [`Cells::time`].
 //! - `{limit N}`, behind an order. `{unlocked}`, behind a table: reads it without waiting for writers.
+//!   `{unlocked INDEX}` also names the index, for a server that would scan the table instead.
 //! - `{only_member COLUMN | NAME}`: a JSON object with nothing but that member of the column, if it has it.
 
 use queuebox_core::{Fault, Uuid};
@@ -105,5 +106,30 @@ impl Statement {
             }
             self.template.push_str(text);
         }
+    }
+}
+
+/// Runs a query whose columns are `{readable}`; NULL becomes an empty text. The `values` repeat if it has more parameters.
+pub(crate) async fn texts<P: Portable, const N: usize>(
+    store: &P,
+    query: &str,
+    values: &[&str],
+) -> Result<Vec<[String; N]>, Fault> {
+    let mut statement = Statement::default();
+    statement.push::<P>(query, values.iter().cycle().map(|text| Value::Text((*text).to_owned())));
+    store.rows(TextColumns::<N>, statement).await
+}
+
+struct TextColumns<const N: usize>;
+
+impl<const N: usize> Decoder for TextColumns<N> {
+    type Row = [String; N];
+
+    fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error> {
+        let mut row = [const { String::new() }; N];
+        for text in &mut row {
+            *text = cells.text()?.unwrap_or_default();
+        }
+        Ok(row)
     }
 }

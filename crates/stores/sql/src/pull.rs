@@ -19,10 +19,10 @@ SELECT * FROM (
                   OR i.{i.aggregate_id} IN (SELECT i.{i.aggregate_id} {rows} {word dead} AND {holds})
                 THEN {word held} ELSE {word due} END AS kind,
            CASE WHEN i.{i.scheduled_at} > i.{i.created_at} THEN i.{i.scheduled_at} ELSE i.{i.created_at} END AS since, {columns}
-      {rows} {word pending} AND i.{i.scheduled_at} <= {now} ORDER BY i.{i.scheduled_at} {limit {bound}}) due
+      {pending_rows} {word pending} AND i.{i.scheduled_at} <= {now} ORDER BY i.{i.scheduled_at} {limit {bound}}) due
 UNION ALL SELECT * FROM (
     SELECT {word later} AS kind, i.{i.created_at} AS since, {columns}
-      {rows} {word pending} AND i.{i.scheduled_at} > {now} ORDER BY i.{i.scheduled_at} {limit {bound}}) later
+      {pending_rows} {word pending} AND i.{i.scheduled_at} > {now} ORDER BY i.{i.scheduled_at} {limit {bound}}) later
 UNION ALL SELECT * FROM (
     SELECT CASE WHEN {holds} THEN {word later} WHEN i.{i.lease_expires_at} > {now} THEN {word running}
                 WHEN i.{i.claim_token} IS NULL THEN {word due} ELSE {word abandoned} END AS kind,
@@ -34,7 +34,7 @@ UNION ALL SELECT * FROM (
 ) u GROUP BY u.kind, u.has_failed";
 
 const ROWS: &str =
-    "FROM {inbox} i {unlocked} WHERE i.{i.source} = {?} AND i.{i.consumption} = 'pull' AND i.{i.state} =";
+    "FROM {inbox} i {unlocked {index}} WHERE i.{i.source} = {?} AND i.{i.consumption} = 'pull' AND i.{i.state} =";
 const COLUMNS: &str = "CASE WHEN i.{i.attempt} > 0 THEN 1 ELSE 0 END AS has_failed, i.{i.created_at} AS created_at, {as_text i.{i.id}} AS id";
 /// The aggregate waits for this row, and no worker has it.
 const HOLDS: &str = "i.{i.claim_token} IS NULL AND i.{i.lease_expires_at} > {now}";
@@ -46,7 +46,18 @@ const LAST_ERROR: &str = "SELECT {readable i.{i.last_error}} FROM {inbox} i {unl
 /// # Errors
 /// The database failed.
 pub async fn count<P: Portable>(store: &P, source: &str, bound: u64) -> Result<PullBacklog, Fault> {
-    let text = fill(COUNT, &[("rows", ROWS), ("columns", COLUMNS), ("holds", HOLDS), ("bound", &bound.to_string())]);
+    let pending_rows = fill(ROWS, &[("index", "idx_inbox_pull_pending")]);
+    let text = fill(
+        COUNT,
+        &[
+            ("pending_rows", &pending_rows),
+            ("rows", ROWS),
+            ("index", ""),
+            ("columns", COLUMNS),
+            ("holds", HOLDS),
+            ("bound", &bound.to_string()),
+        ],
+    );
     let mut statement = Statement::default();
     statement.push::<P>(&text, std::iter::repeat(Value::Text(source.to_owned())));
     let mut backlog = PullBacklog::default();

@@ -24,6 +24,8 @@ pub struct Tls {
     pub cert: Option<Secret>,
     /// PEM of the client's key.
     pub key: Option<Secret>,
+    /// The ways to servers whose certificate the driver cannot read.
+    pub bridges: crate::tls_bridge::Bridges,
 }
 
 /// One way to a server.

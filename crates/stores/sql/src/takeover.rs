@@ -1,11 +1,12 @@
 //! Outbox tables of applications: what all stores say about their columns, and the script that completes them.
 
-use queuebox_core::ports::schema::Takeover;
+use queuebox_core::ports::schema::{Hazard, SCRIPT_WARNING, Takeover};
 
 use crate::{
     columns::ATTRIBUTES,
     names::{Names, camel_case, is_name},
     optional::OptionalColumns,
+    portable::{self, Portable},
     template::fill,
 };
 
@@ -164,6 +165,37 @@ impl Script {
         // Names in it come from the database, and may have line ends.
         for line in text.split(['\n', '\r']).filter(|line| !line.is_empty()) {
             self.0.push_str(&format!("-- {line}\n"));
+        }
+    }
+
+    fn warn(&mut self, text: &str) {
+        self.0.push_str(&format!("\n{SCRIPT_WARNING}{}\n", text.replace(['\n', '\r'], " ")));
+    }
+
+    /// Warns of something that the script leaves as it is.
+    pub fn hazard(&mut self, hazard: Option<Hazard>) {
+        if let Some(Hazard { detail, fix, .. }) = hazard {
+            self.warn(&format!("{detail}; {fix}; then print this script again"));
+        }
+    }
+
+    /// Warns if none of some old rows has the header of `--key-header`.
+    pub async fn check_key_header(&mut self, store: &impl Portable, takeover: &Takeover) {
+        const SOME_HEADERS: &str =
+            "SELECT {readable o.{o.headers}} FROM {outbox} o {unlocked} ORDER BY (SELECT NULL) {limit 1000}";
+        let Some(header) = &takeover.key_header else { return };
+        let rows: Vec<[String; 1]> = match portable::texts(store, SOME_HEADERS, &[]).await {
+            Ok(rows) => rows,
+            Err(fault) => {
+                return self.warn(&format!("cannot check that old rows have the header {header:?}: {}", fault.detail));
+            }
+        };
+        let objects = rows.iter().filter_map(|[text]| serde_json::from_str::<serde_json::Map<_, _>>(text).ok());
+        let similar: Vec<String> =
+            objects.flatten().map(|(name, _)| name).filter(|name| name.eq_ignore_ascii_case(header)).collect();
+        if !rows.is_empty() && !similar.contains(header) {
+            let hint = similar.first().map(|name| format!("; use --key-header {name}")).unwrap_or_default();
+            self.warn(&format!("none of {} old rows has the header {header:?}, so they get no key{hint}", rows.len()));
         }
     }
 

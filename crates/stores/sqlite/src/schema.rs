@@ -528,6 +528,19 @@ impl Schema for SqliteStore {
         self.takeover_script(takeover).await
     }
 
+    async fn trigger(&self, trigger: &queuebox_core::ports::schema::Trigger) -> Result<String, Fault> {
+        if !trigger.remove {
+            self.check().await?;
+        }
+        let count = |sql: String| async move {
+            let mut session = self.read(None).await?;
+            let rows = sqlx::query_scalar(queuebox_sql::statement(sql)).fetch_one(session.connection()).await;
+            session.commit().await?;
+            rows.map(i64::unsigned_abs).map_err(|error| classify(&error))
+        };
+        queuebox_sql::trigger::sqlite::script(self, self.names(), trigger, count).await
+    }
+
     async fn examine(&self) -> Result<Vec<Finding>, Fault> {
         let checked = self.check().await;
         let version = checked.as_ref().ok().map(|report| report.version);

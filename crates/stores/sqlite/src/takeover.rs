@@ -259,6 +259,7 @@ impl SqliteStore {
             self.names().outbox()
         );
 
+        script.check_key_header(self, takeover).await;
         script.section("Inserts wait until this has ended.", ["BEGIN IMMEDIATE".to_owned()]);
         script.section("The columns that QueueBox needs.", render(takeover::with_topic(takeover, "TEXT", columns)));
         script.numbering(&order, render(vec![numbering]));

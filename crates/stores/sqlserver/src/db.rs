@@ -20,6 +20,7 @@ use crate::{
     config::{SqlServerConfig, Target, TlsMode},
     error::{Error, classify},
     parameters::INSTANCE,
+    session_limit::SessionLimit,
     values::{Args, RowReader},
 };
 
@@ -46,7 +47,7 @@ impl Db {
     /// Opens nothing yet.
     pub fn new(config: Arc<SqlServerConfig>) -> Self {
         let (size, patience, timeout) = (config.pool_size, config.connect_timeout, config.statement_timeout);
-        Self { pool: Pool::new(Server { config }, size, patience), timeout }
+        Self { pool: Pool::new(Server { config, limit: Some(SessionLimit::new(size)) }, size, patience), timeout }
     }
 
     /// Open connections, idle ones, callers that wait.
@@ -196,7 +197,7 @@ async fn is_writable(connection: &mut Connection) -> Result<bool, Driver> {
 /// # Errors
 /// The server cannot be reached, or refuses the login.
 pub async fn connect(config: SqlServerConfig) -> Result<Connection, Fault> {
-    let mut connection = Server { config: Arc::new(config) }.open().await?;
+    let mut connection = Server { config: Arc::new(config), limit: None }.open().await?;
     // What an application has: above all, changed rows are counted.
     let defaults = "SET NOCOUNT, XACT_ABORT OFF; SET LOCK_TIMEOUT -1; SET DEADLOCK_PRIORITY NORMAL";
     let set = async { connection.simple_query(defaults).await?.into_results().await };
@@ -206,6 +207,7 @@ pub async fn connect(config: SqlServerConfig) -> Result<Connection, Fault> {
 
 /// Opens connections.
 struct Server {
+    limit: Option<SessionLimit>,
     config: Arc<SqlServerConfig>,
 }
 
@@ -225,7 +227,7 @@ impl Connector for Server {
             let detail = format!("Relay.spec.database.sqlserver.host must not contain a backslash: {INSTANCE}");
             return Err(Error::Misconfigured { code: "connection", detail });
         }
-        Box::pin(self.log_in(&credentials)).await.map_err(|error| {
+        let mut connection = Box::pin(self.log_in(&credentials)).await.map_err(|error| {
             let username = credentials.username.as_deref().unwrap_or_default();
             let mut advice = advice(&error, &target.database, username);
             if self.config.is_strict && error.code().is_none() {
@@ -238,7 +240,15 @@ impl Connector for Server {
                 advice,
                 error: Box::new(error),
             }
-        })
+        })?;
+        if let Some(limit) = &self.limit
+            && !Box::pin(limit.admits(&mut connection)).await.map_err(Error::Sql)?
+        {
+            let reason =
+                "too many earlier sessions of this worker hang on the server; look for a standby that does not respond";
+            return Err(Error::Sql(std::io::Error::other(reason).into()));
+        }
+        Ok(connection)
     }
 
     async fn is_usable(&self, connection: &mut Connection) -> bool {

@@ -50,6 +50,7 @@ impl SqlServerStore {
     pub(crate) async fn current_hazards(&self) -> Result<Vec<Hazard>, Error> {
         let mut found = self.hidden_rows().await?;
         found.extend(self.unserved_outboxes().await?);
+        found.extend(self.local_times().await?);
         if let Some((highest, current)) = self.counter_behind().await? {
             let size = highest.saturating_sub(current).saturating_add(SEQUENCE_MARGIN);
             match self.db.rows(&self.sql(RAISE), Args::new().number(size)).await {
@@ -65,6 +66,7 @@ impl SqlServerStore {
     pub(crate) async fn examine_hazards(&self) -> Result<Vec<Finding>, Error> {
         let mut found = self.hidden_rows().await?;
         found.extend(self.unserved_outboxes().await?);
+        found.extend(self.local_times().await?);
         found.extend(self.counter_behind().await?.map(|(highest, _)| self.sequence_hazard(highest)));
         Ok(found.iter().map(hazards::finding).collect())
     }
@@ -118,7 +120,7 @@ impl SqlServerStore {
     }
 
     /// No rows if the server refuses: the user may lack a right, and Babelfish lacks parts of the catalog.
-    async fn rows_if_allowed(&self, sql: &str, args: Args) -> Result<Vec<RowReader>, Error> {
+    pub(crate) async fn rows_if_allowed(&self, sql: &str, args: Args) -> Result<Vec<RowReader>, Error> {
         match self.db.rows(sql, args).await {
             Ok(rows) => Ok(rows.into_iter().map(RowReader::of).collect()),
             Err(error) if error.code().is_some() && !error.is_conflict() => Ok(Vec::new()),

@@ -31,7 +31,7 @@ impl Portable for SqlServerStore {
         ("as_bytes", "CONVERT(VARBINARY(MAX), {1})"),
         ("readable", "{1}"),
         ("limit", "OFFSET 0 ROWS FETCH NEXT {1} ROWS ONLY"),
-        ("unlocked", "WITH (READUNCOMMITTED)"),
+        ("unlocked", "{peek {1}}"),
         ("as_number", "{1}"),
         ("as_time", "{1}"),
         (

@@ -70,6 +70,9 @@ UPDATE {worker} SET idle = idle WHERE worker = ?1 AND token = ?2 AND lease_expir
 IF @@ROWCOUNT = 0 THROW 51001, 'the lease of this worker has ended', 1;
 COMMIT TRANSACTION;";
 
+/// Workers run well without this index, so it is looked for by itself.
+pub const PULL_INDEX: &str = "idx_inbox_pull_pending";
+
 const SKIP_LOCKED: &str = "ROWLOCK, READPAST, READCOMMITTEDLOCK";
 
 /// The collation of tables that QueueBox makes.
@@ -78,11 +81,12 @@ pub const BINARY: &str = "Latin1_General_100_BIN2";
 /// Types of keys that are not text. Each value has one text, and that text gives the value back.
 pub const KEY_TYPES: [&str; 5] = ["uniqueidentifier", "bigint", "int", "smallint", "tinyint"];
 
-/// [`HeaderColumn::value`] in this dialect.
-fn header_value(HeaderColumn { column, .. }: &HeaderColumn) -> String {
+/// The text of [`HeaderColumn::value`] in this dialect. The subquery converts it, because it cannot return the type `text`.
+fn header_value(column: &HeaderColumn) -> String {
+    let [own, parents] = ["o", "p"].map(|alias| header_text(column, &format!("{alias}.{}", column.column)));
     format!(
-        "CASE WHEN o.{{o.parent_id}} IS NULL THEN o.{column} \
-         ELSE (SELECT TOP (1) p.{column} FROM {{outbox}} p {{peek}} WHERE p.{{o.id}} = o.{{o.parent_id}}) END"
+        "CASE WHEN o.{{o.parent_id}} IS NULL THEN {own} \
+         ELSE (SELECT TOP (1) {parents} FROM {{outbox}} p {{peek}} WHERE p.{{o.id}} = o.{{o.parent_id}}) END"
     )
 }
 
@@ -90,7 +94,15 @@ fn header_value(HeaderColumn { column, .. }: &HeaderColumn) -> String {
 fn header_text(column: &HeaderColumn, value: &str) -> String {
     match column.type_name.as_str() {
         "uniqueidentifier" => format!("LOWER(CONVERT(NVARCHAR(36), {value}))"),
-        "binary" | "varbinary" => format!("CONVERT(NVARCHAR(4000), {value}, 2)"),
+        "binary" | "varbinary" | "money" | "smallmoney" => format!("CONVERT(NVARCHAR(4000), {value}, 2)"),
+        // The catalog calls a `rowversion` a `timestamp`.
+        "timestamp" | "rowversion" | "image" => {
+            format!("CONVERT(NVARCHAR(4000), CONVERT(VARBINARY(2000), {value}), 2)")
+        }
+        "datetime" | "smalldatetime" => format!("CONVERT(NVARCHAR(4000), {value}, 126)"),
+        "float" | "real" => format!("CONVERT(NVARCHAR(4000), {value}, 3)"),
+        // These fail instead of being cut.
+        "xml" | "geometry" | "geography" => format!("CONVERT(NVARCHAR(4000), CONVERT(NVARCHAR(MAX), {value}))"),
         _ => format!("CONVERT(NVARCHAR(4000), {value})"),
     }
 }
@@ -105,12 +117,16 @@ pub struct Features {
     pub has_indexes: bool,
     /// The outbox has the index of dead letters by key.
     pub has_dead_key_index: bool,
+    /// The inbox has the index of waiting pull messages.
+    pub has_pull_index: bool,
     /// Reads see the last commit and never wait (`READ_COMMITTED_SNAPSHOT`).
     pub has_versions: bool,
     /// The server is Babelfish, a PostgreSQL that speaks the protocol: hints do not lock, and texts are UTF-8. Tests run on it.
     pub is_babelfish: bool,
     /// Indexes can be built while the table is written.
     pub builds_online: bool,
+    /// Such a build can wait for its locks without holding up others.
+    pub has_low_priority: bool,
     /// `outbox.sequence` is an identity column, as it may be in a table made manually.
     pub has_identity: bool,
     /// The inbox has `updated_at`, as that of the original QueueBox 0.9 has.
@@ -130,9 +146,11 @@ impl Default for Features {
         Self {
             has_indexes: true,
             has_dead_key_index: false,
+            has_pull_index: false,
             has_versions: false,
             is_babelfish: false,
             builds_online: false,
+            has_low_priority: false,
             has_identity: false,
             has_inbox_updated_at: false,
             forwarded_attempts: None,
@@ -154,9 +172,7 @@ impl Features {
             "has_key" if self.key_type.is_some() => {
                 format!("[o].{{o.key}} = TRY_CONVERT({}, k.name)", self.key_type?)
             }
-            "header_columns" => {
-                self.header_columns.iter().map(|it| header_text(it, &header_value(it))).collect::<Vec<_>>().join(", ")
-            }
+            "header_columns" => self.header_columns.iter().map(header_value).collect::<Vec<_>>().join(", "),
             "copied_headers" if self.header_columns.is_empty() => format!("{argument}.{{o.headers}}"),
             "copied_headers" => {
                 let json = |it: &HeaderColumn| {
@@ -180,7 +196,8 @@ impl Features {
     }
 
     fn hints(&self, index: &str, locking: Option<&str>) -> String {
-        let index = (self.has_indexes && !index.is_empty()).then(|| format!("INDEX ({index})"));
+        let exists = if index == PULL_INDEX { self.has_pull_index } else { self.has_indexes };
+        let index = (exists && !index.is_empty()).then(|| format!("INDEX ({index})"));
         let hints: Vec<&str> = index.as_deref().into_iter().chain(locking).collect();
         if hints.is_empty() { String::new() } else { format!("WITH ({})", hints.join(", ")) }
     }
@@ -300,7 +317,7 @@ mod tests {
         let sql = templates.render("{queues {whole} | {read} | {has_key}}");
         assert!(sql.contains("o.[topic], LOWER(CONVERT(NVARCHAR(255), o.[key])), "), "{sql}");
         assert!(sql.contains("WHERE [o].[key] = TRY_CONVERT(int, k.name) AND"), "{sql}");
-        assert!(sql.contains("THEN o.[id] ELSE (SELECT TOP (1) p.[id] FROM [outbox] p"), "{sql}");
+        assert!(sql.contains("ELSE (SELECT TOP (1) CONVERT(NVARCHAR(4000), p.[id]) FROM [outbox] p"), "{sql}");
     }
 
     #[test]

@@ -4,7 +4,13 @@ use queuebox_core::{pattern::Pattern, template::Vocabulary};
 
 use crate::{check::Case, checked::Route, spec::relay::RouteSpec};
 
+/// The limits of the schema, which refuses longer lists.
+const ROUTES_MAX: usize = 256;
+const TOPICS_MAX: usize = 64;
+
 pub(super) fn routes(case: &Case<'_>, specs: &[RouteSpec]) -> Vec<Route> {
+    // Comparing each pattern with all earlier ones takes quadratic time.
+    let are_few = specs.len() <= ROUTES_MAX && specs.iter().all(|spec| spec.topics.len() <= TOPICS_MAX);
     let mut routes: Vec<Route> = Vec::new();
     for (index, spec) in specs.iter().enumerate() {
         let at = format!("spec.routes[{index}]");
@@ -13,7 +19,9 @@ pub(super) fn routes(case: &Case<'_>, specs: &[RouteSpec]) -> Vec<Route> {
             let at = format!("{at}.topics[{place}]");
             match Pattern::parse(topic) {
                 Ok(pattern) => {
-                    warn_if_hidden(case, &at, &pattern, &routes);
+                    if are_few {
+                        warn_if_hidden(case, &at, &pattern, &routes);
+                    }
                     topics.push(pattern);
                 }
                 Err(error) => case.error(&at, error.to_string()),
@@ -24,8 +32,9 @@ pub(super) fn routes(case: &Case<'_>, specs: &[RouteSpec]) -> Vec<Route> {
             check_condition(case, &format!("{at}.when"), when);
         }
         let destinations = spec.destinations.clone().unwrap_or_default();
+        let mut named = std::collections::HashSet::new();
         for (place, name) in destinations.iter().enumerate() {
-            if !name.is_empty() && destinations[..place].contains(name) {
+            if !name.is_empty() && !named.insert(name) {
                 case.error(&format!("{at}.destinations[{place}]"), format!("duplicate value {name:?}"));
             }
         }

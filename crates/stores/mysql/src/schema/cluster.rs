@@ -5,12 +5,17 @@
 
 use std::time::Duration;
 
-use queuebox_core::Uuid;
+use queuebox_core::{Uuid, ports::schema::NEEDS_USER};
 use tokio::time::sleep;
 
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 
 const MODE: &str = "SHOW GLOBAL VARIABLES WHERE variable_name IN ('wsrep_on', 'group_replication_single_primary_mode')";
+
+const GALERA: &str = "SHOW GLOBAL VARIABLES WHERE variable_name = 'wsrep_on' AND value = 'ON'";
+
+/// A table with up to this many rows is changed within moments.
+const SMALL_TABLE: u32 = 10_000;
 
 const HAS_TABLE: &str = "
 SELECT 1 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = 'queuebox_migration_lock'";
@@ -38,6 +43,28 @@ impl MysqlStore {
             }
         }
         Ok(false)
+    }
+
+    pub(super) async fn is_galera(&self) -> Result<bool, Error> {
+        Ok(self.rows_if_allowed(GALERA).await?.is_some_and(|rows| !rows.is_empty()))
+    }
+
+    /// Galera commits nothing, in any database, while it changes a table. So a user must choose the time for a large one.
+    pub(super) async fn refuse_large_changes(&self, statements: &[String]) -> Result<(), Error> {
+        for table in [self.names.outbox(), self.names.inbox()] {
+            let further_row = format!("SELECT 1 FROM `{table}` LIMIT 1 OFFSET {SMALL_TABLE}");
+            if statements.iter().any(|sql| sql.contains(&format!("ALTER TABLE `{table}`")))
+                && self.look().await?.has(table)
+                && !self.db.rows_once(&further_row, Args::new()).await?.is_empty()
+            {
+                let detail = format!(
+                    "you to run \"queuebox migrate\" at a quiet time: {table} has more than {SMALL_TABLE} rows, and Galera \
+                     stops all writes of the cluster while it changes a table"
+                );
+                return Err(Error::Misconfigured { code: NEEDS_USER, detail });
+            }
+        }
+        Ok(())
     }
 
     /// Once the table exists, every migrator uses it: the mode of a group can change while one of them runs.

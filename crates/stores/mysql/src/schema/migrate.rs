@@ -78,6 +78,9 @@ impl MysqlStore {
     pub(super) async fn migrate_all(&self, options: MigrateOptions) -> Result<Migrated, Error> {
         let has_own_names = own_tables::are_wanted(&self.names, options)?;
         self.prepare().await?;
+        if options.is_automatic && self.is_galera().await? {
+            self.refuse_large_changes(&self.statements_to_migrate(options).await?).await?;
+        }
         let mut conn = self.migrators_lock().await?;
         let needs_lease = self.needs_cluster_lock().await?
             && (has_own_names || !self.plan(options).await.is_ok_and(|plan| plan.steps.is_empty()));

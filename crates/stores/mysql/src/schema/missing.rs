@@ -30,6 +30,9 @@ impl MysqlStore {
         for table in ["outbox", "inbox"].into_iter().filter(|table| !look.has(table)) {
             missing.push(without_check_names(&self.creation(&format!("{{{table}}}"))));
         }
+        if !look.has("inbox") {
+            missing.push(with_placeholders(&one_line(super::PULL_INDEX_17), "{inbox}"));
+        }
         if !look.has("outbox") {
             missing.extend(self.later_indexes());
         }

@@ -31,6 +31,7 @@ use crate::{
     error::Error,
 };
 
+const PULL_INDEX_17: &str = include_str!("../../migrations/0017_pull_aggregates.sql");
 const INDEXES_15: &str = include_str!("../../migrations/0015_indexes.sql");
 
 /// The migrations of MySQL and MariaDB. They begin with the file of number 14 (contract 2.5).
@@ -49,12 +50,7 @@ pub static CATALOG: Catalog = Catalog {
             sql: include_str!("../../migrations/0016_bytes_and_attempts.sql"),
             min_reader: 14,
         },
-        Migration {
-            version: 17,
-            name: "pull_aggregates",
-            sql: include_str!("../../migrations/0017_pull_aggregates.sql"),
-            min_reader: 14,
-        },
+        Migration { version: 17, name: "pull_aggregates", sql: PULL_INDEX_17, min_reader: 14 },
         Migration {
             version: 18,
             name: "expiry_and_health",
@@ -244,6 +240,17 @@ impl Schema for MysqlStore {
         Ok(self.takeover_script(takeover).await?)
     }
 
+    async fn trigger(&self, trigger: &queuebox_core::ports::schema::Trigger) -> Result<String, Fault> {
+        if !trigger.remove {
+            self.check().await?;
+        }
+        queuebox_sql::trigger::mysql::script(self, &self.names, trigger).await
+    }
+
+    async fn unsupported_server(&self) -> Option<Finding> {
+        queuebox_sql::distributed::recognize(&self.shown("SELECT VERSION()", 0).await?)
+    }
+
     async fn examine(&self) -> Result<Vec<Finding>, Fault> {
         Ok(self.examine_all().await?)
     }
@@ -251,6 +258,10 @@ impl Schema for MysqlStore {
     async fn hazards(&self) -> Result<Vec<queuebox_core::ports::schema::Hazard>, Fault> {
         queuebox_sql::refresh::follow_migrations(self).await;
         let mut hazards = self.current_hazards().await?;
+        if self.local_times(&self.tables.get().layout.local_columns).await?.is_some() {
+            // The defaults may have been changed since the check.
+            hazards.extend(self.local_times(&self.local_columns(&self.look().await?)).await?);
+        }
         hazards.extend(queuebox_sql::ownership::find_sharer(self, &self.names).await);
         Ok(hazards)
     }

@@ -74,6 +74,8 @@ impl MysqlStore {
         let counts_up = look.row_id(&self.names).is_some_and(|id| id.base_type().ends_with("int"));
         let order = takeover::order(takeover, &self.names, exists, counts_up).map_err(refuse)?;
 
+        script.hazard(self.local_times(&self.local_columns(&look)).await?);
+        script.check_key_header(self, takeover).await;
         let begin = "Run this in one session, as a user who may change the table. Inserts wait until it is unlocked.";
         script.section(begin, render(vec!["LOCK TABLES {outbox} WRITE".to_owned()]));
         script.section("The columns that QueueBox needs.", render(self.new_columns(&look, takeover)));

@@ -82,6 +82,7 @@ impl MysqlStore {
         let key_collation = merging.map(|(_, collation)| collation).filter(|name| queuebox_sql::names::is_name(name));
         let attempts = look.column(&self.names, "outbox", "max_attempts");
         Layout {
+            local_columns: self.local_columns(look),
             deletes_sent: self.config.on_sent_delete,
             is_mariadb: server.is_mariadb,
             has_indexes: super::missing_indexes(look).is_empty(),

@@ -130,6 +130,7 @@ impl Look {
 
 impl PostgresStore {
     pub(crate) async fn look(&self, names: &Names) -> Result<Look, Error> {
+        self.refuse_distributed(names).await?;
         let mut look = Look { tables: Tables::case_sensitive(), ..Look::default() };
         let text = |template: &str| -> Arc<str> { names.render(template, &[]).into() };
         for row in &self.db.rows(&text(COLUMNS), Args::new()).await? {

@@ -14,7 +14,7 @@ use queuebox_sql::{
     own_tables,
 };
 
-use super::CATALOG;
+use super::{CATALOG, partitions::Replacement};
 use crate::{
     PostgresStore,
     db::{Args, Conn, Mode},
@@ -75,7 +75,8 @@ fn printed(names: &Names, template: &str) -> String {
 /// go on and record the migration.
 fn stepping_back(sql: String) -> String {
     let code = one_line(&sql);
-    if code.contains("CONCURRENTLY") || !["ALTER TABLE", "CREATE INDEX", " TRIGGER "].iter().any(|it| code.contains(it))
+    if code.contains("CONCURRENTLY")
+        || !["ALTER TABLE", "CREATE INDEX", "DROP INDEX", " TRIGGER "].iter().any(|it| code.contains(it))
     {
         return sql;
     }
@@ -174,8 +175,17 @@ impl PostgresStore {
             return self.own_table_statements(&names).await;
         }
         let plan = self.plan(&names, options).await?;
-        let statements = plan.statements(HISTORY_TABLE).into_iter().map(|sql| printed(&names, &sql));
-        Ok(if plan.from.is_some() { statements.map(stepping_back).collect() } else { statements.collect() })
+        let mut statements = Vec::new();
+        for template in plan.statements(HISTORY_TABLE) {
+            let sql = printed(&names, &template);
+            match self.for_partitions(&names, &sql).await? {
+                Some(Replacement { builds, locking }) => {
+                    statements.extend(builds.into_iter().map(|(_, sql)| sql).chain([locking]))
+                }
+                None => statements.push(sql),
+            }
+        }
+        Ok(if plan.from.is_some() { statements.into_iter().map(stepping_back).collect() } else { statements })
     }
 
     /// The outbox gets a counter of its own, so that it can be dropped without the other outboxes of the schema.
@@ -223,6 +233,11 @@ impl PostgresStore {
                     tracing::debug!(version = file.version, "a table is in use, retrying the migration");
                     tokio::time::sleep(pauses.pause()).await;
                 }
+                // The server lacks a feature, which is no outage.
+                Err(error) if error.code().as_deref() == Some("0A000") => {
+                    let detail = format!("migration {} cannot run on these tables: {error}", file.version);
+                    return Err(Error::Misconfigured { code: "migrations", detail });
+                }
                 done => return done,
             }
         }
@@ -264,12 +279,25 @@ impl PostgresStore {
         }
     }
 
-    /// An index that an earlier try left behind half-built is there, but serves nobody: it goes first. `index` is empty for a
-    /// statement that builds none.
+    /// `index` is empty for a statement that builds none.
     async fn run_outside(&self, names: &Names, index: &str, sql: &str) -> Result<(), Error> {
-        let name = names.render(&format!("{{schema}}\"{index}\""), &[]).trim().to_owned();
+        let Some(Replacement { builds, locking }) = self.for_partitions(names, sql).await? else {
+            let name = names.render(&format!("{{schema}}\"{index}\""), &[]);
+            return self.run_concurrently(Some(name.trim()).filter(|_| !index.is_empty()), sql).await;
+        };
+        for (index, build) in &builds {
+            self.run_concurrently(Some(index), build).await?;
+        }
+        let mut tx = self.db.begin().await?;
+        tx.batch(&names.render(END_AUTOVACUUM, &[])).await?;
+        tx.batch(LOCK_TIMEOUT).await?;
+        tx.batch_unbounded(&locking).await?;
+        tx.commit().await
+    }
+
+    /// An index that an earlier try left behind half-built is there, but serves nobody: it goes first.
+    async fn run_concurrently(&self, built_index: Option<&str>, sql: &str) -> Result<(), Error> {
         let pooled = self.db.mode().await? == Mode::Pooled;
-        let built_index = Some(name.as_str()).filter(|_| !index.is_empty());
         let rows = self.db.rows(&INVALID_INDEX.into(), Args::new().bind(built_index)).await?;
         let is_invalid = rows.first().map_or(Ok(0i64), |row| RowReader::of(row).next())? > 0;
         let mut conn = self.db.conn().await?;
@@ -277,7 +305,7 @@ impl PostgresStore {
             conn.batch("SET statement_timeout = 0; SET lock_timeout = 0").await?;
         }
         let built = async {
-            if is_invalid {
+            if let Some(name) = built_index.filter(|_| is_invalid) {
                 conn.batch_unbounded(&format!("DROP INDEX CONCURRENTLY IF EXISTS {name}")).await?;
             }
             conn.batch_unbounded(sql).await

@@ -143,15 +143,19 @@ impl PostgresStore {
     }
 
     /// The statements of the base version that make a table (`{outbox}`, …) and what belongs to it, each on one line, as a template with
-    /// the columns' own names.
+    /// the columns' own names. The inbox also gets its later indexes.
     pub(super) fn statements_of(&self, look: &Look, table: &str) -> Vec<String> {
         let is_outbox = table == "{outbox}";
         let mut statements = Vec::new();
         if is_outbox && !look.sequence_taken {
             statements.push("CREATE SEQUENCE {sequence} AS BIGINT CACHE 1".to_owned());
         }
-        for (_, sql) in Migration::statements(CATALOG.fresh.sql) {
-            let sql = one_line(sql);
+        let later = CATALOG.steps.iter().filter(|file| file.version > CATALOG.base());
+        let later = later
+            .flat_map(|file| Migration::statements(file.sql))
+            .filter(|(words, _)| words.starts_with("outside idx_inbox_"));
+        for (_, sql) in Migration::statements(CATALOG.fresh.sql).into_iter().chain(later) {
+            let sql = one_line(sql).replace("INDEX CONCURRENTLY", "INDEX");
             let made = sql.starts_with(&format!("CREATE TABLE {table} ")) || sql.contains(&format!(" ON {table} ("));
             if made {
                 statements.push(self.names.with_own_indexes(&with_placeholders(&sql, table)));

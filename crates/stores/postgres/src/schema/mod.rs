@@ -1,15 +1,17 @@
 //! Tables, migrations and the check at start (contract 2.3 to 2.7).
 
+mod citus;
 mod grants;
 pub(crate) mod indexes;
 mod look;
 mod migrate;
 mod missing;
 mod optional;
+mod partitions;
 mod takeover;
 mod types;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use queuebox_core::{
@@ -31,7 +33,7 @@ pub use self::migrate::creation_statements;
 use crate::{
     PostgresStore, Target,
     config::WakeUp,
-    db::{Mode, options},
+    db::{Args, Mode},
     error::Error,
     hosts::Hosts,
     layout::Layout,
@@ -136,8 +138,7 @@ impl PostgresStore {
             WakeUp::Auto(None) => (self.db.hosts.clone(), Hosts::current),
             WakeUp::Auto(Some(target)) => (Hosts::new(target), Hosts::take_turn),
         };
-        // Nothing of what the hot path sets is wanted there, and a listener runs no statement.
-        self.wake.want(Arc::new(move || options(choose(&hosts), Mode::Pooled, Duration::ZERO)));
+        self.wake.want(self.schema_of(look), Arc::new(move || choose(&hosts).clone()));
     }
 
     async fn check_all(&self) -> Result<SchemaReport, Fault> {
@@ -225,6 +226,18 @@ impl Schema for PostgresStore {
         Ok(self.takeover_script(takeover).await?)
     }
 
+    async fn trigger(&self, trigger: &queuebox_core::ports::schema::Trigger) -> Result<String, Fault> {
+        if !trigger.remove {
+            self.check().await?;
+        }
+        queuebox_sql::trigger::postgres::script(self, &self.names, trigger).await
+    }
+
+    async fn unsupported_server(&self) -> Option<Finding> {
+        let rows = self.db.rows(&"SELECT version()".into(), Args::new()).await.ok()?;
+        queuebox_sql::distributed::recognize(sqlx::Row::try_get(rows.first()?, 0).ok()?)
+    }
+
     async fn examine(&self) -> Result<Vec<Finding>, Fault> {
         Ok(self.examine_all().await?)
     }
@@ -232,6 +245,9 @@ impl Schema for PostgresStore {
     async fn hazards(&self) -> Result<Vec<Hazard>, Fault> {
         queuebox_sql::refresh::follow_migrations(self).await;
         let mut hazards = self.current_hazards().await?;
+        if self.tables.get().layout.has_times_without_zone {
+            hazards.extend(self.local_times().await?);
+        }
         hazards.extend(queuebox_sql::ownership::find_sharer(self, &self.names).await);
         Ok(hazards)
     }

@@ -79,6 +79,8 @@ impl PostgresStore {
         let is_column = |sql: &String| sql.starts_with("ALTER TABLE {outbox}") || sql.contains("_sequence_seq\"");
         let (columns, others): (Vec<String>, Vec<String>) = missing.into_iter().partition(is_column);
 
+        script.hazard(self.local_times().await?);
+        script.check_key_header(self, takeover).await;
         let begin = "Run this as the owner of the table. Inserts wait until it has ended.";
         script.section(begin, ["BEGIN".to_owned()]);
         script.section(

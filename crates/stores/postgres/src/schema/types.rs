@@ -73,6 +73,7 @@ impl PostgresStore {
             is_partitioned: look.is_partitioned("outbox"),
             header_columns: look.header_columns(&self.names),
             has_mixed_times: has_zone("scheduled_at") != has_zone("created_at"),
+            has_times_without_zone: !has_zone("scheduled_at") || !has_zone("created_at"),
             topic_type: unless_text("topic"),
             key_type: unless_text("key"),
             headers_type: unless_text("headers"),

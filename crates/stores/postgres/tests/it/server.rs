@@ -167,6 +167,24 @@ mod capture_wakes {
         h.execute(&format!("DROP ROLE {role}")).await;
     }
 
+    /// The signals are sent together, and the store takes them in order. Had the foreign one woken the first waiter, the
+    /// own one would wake the second.
+    #[tokio::test]
+    async fn a_signal_of_another_schema_wakes_no_worker() {
+        let h = PostgresHarness::start(Setup::default()).await;
+        let store = h.open();
+        store.check().await.unwrap();
+        store.woken().await;
+        let mut waiters = [store.woken(), store.woken()];
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        assert!(waiters.iter_mut().all(|waiter| waiter.as_mut().poll(&mut context).is_pending()));
+        h.execute("NOTIFY queuebox_outbox, 'other'; NOTIFY queuebox_outbox, 'public'").await;
+        let [first, mut second] = waiters;
+        first.await;
+        h.execute("SELECT 1").await;
+        assert!(second.as_mut().poll(&mut context).is_pending());
+    }
+
     #[tokio::test]
     async fn a_cut_listen_comes_back_and_says_so() {
         let h = PostgresHarness::start(Setup::default()).await;

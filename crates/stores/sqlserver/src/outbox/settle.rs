@@ -90,8 +90,8 @@ UPDATE o
 DELETE o --if delete
   FROM @found f JOIN {outbox} o WITH (FORCESEEK, ROWLOCK) ON o.{o.id} = f.id WHERE o.{o.state} = N'sent'; --if delete
 DELETE p --if delete
-  FROM {outbox} p WITH (ROWLOCK) --if delete
- WHERE p.{o.id} IN (SELECT f.parent_id FROM @found f) AND p.{o.state} = N'sent' --if delete
+  FROM @found f JOIN {outbox} p WITH (FORCESEEK, ROWLOCK) ON p.{o.id} = f.parent_id --if delete
+ WHERE p.{o.state} = N'sent' --if delete
    AND NOT EXISTS (SELECT 1 FROM {outbox} c WHERE c.{o.parent_id} = p.{o.id} AND c.{o.state} IN (N'pending', N'processing')); --if delete{commit}
 SELECT f.id FROM @found f";
 

@@ -22,6 +22,13 @@ use crate::{
 /// may wait twice this long.
 const LOCK_TIMEOUT: &str = "SET LOCK_TIMEOUT 100";
 
+/// An online build needs a lock at its end too, and is lost if it does not get it.
+const ONLINE: &str = "WITH (ONLINE = ON)";
+const LOW_PRIORITY: &str =
+    "WITH (ONLINE = ON (WAIT_AT_LOW_PRIORITY (MAX_DURATION = 60 MINUTES, ABORT_AFTER_WAIT = SELF)))";
+/// Without low priority, the time-out of a build doubles with each loss, at most this often.
+const DOUBLINGS_MAX: u32 = 6;
+
 /// Begins a printed script. `sqlcmd` turns off quoted identifiers, which a filtered index needs. An error ends the script.
 const SETTINGS: [&str; 2] = ["SET QUOTED_IDENTIFIER ON", "SET XACT_ABORT ON"];
 
@@ -138,7 +145,8 @@ impl SqlServerStore {
             return Ok(statements);
         }
         let statements = statements.iter().map(|sql| printed(&self.templates, sql));
-        let statements = statements.map(|sql| if plan.from.is_some() { stepping_back(&sql) } else { sql });
+        let statements = statements
+            .map(|sql| if plan.from.is_some() { stepping_back(&self.with_patience(&sql, DOUBLINGS_MAX)) } else { sql });
         Ok(SETTINGS.map(str::to_owned).into_iter().chain(statements).collect())
     }
 
@@ -188,14 +196,28 @@ impl SqlServerStore {
         self.run_patiently(file, &inside, true).await
     }
 
+    /// Gives an online build more time for its locks than [`LOCK_TIMEOUT`]. Other statements stay as they are.
+    fn with_patience(&self, sql: &str, losses: u32) -> String {
+        if !sql.contains(ONLINE) {
+            sql.to_owned()
+        } else if self.templates.features().has_low_priority {
+            format!("SET LOCK_TIMEOUT -1;\n{}", sql.replace(ONLINE, LOW_PRIORITY))
+        } else {
+            format!("SET LOCK_TIMEOUT {};\n{sql}", 100 << losses.min(DOUBLINGS_MAX))
+        }
+    }
+
     async fn run_patiently(&self, file: &Migration, statements: &[&str], is_last: bool) -> Result<(), Error> {
-        let (mut told, mut pauses) = (false, LOCK_PAUSES);
+        let (mut losses, mut pauses) = (0, LOCK_PAUSES);
         loop {
-            match self.run_once(file, statements, is_last).await {
+            match self.run_once(file, statements, is_last, losses).await {
                 Err(error) if error.is_conflict() => {}
                 done => return done,
             }
-            if !std::mem::replace(&mut told, true) {
+            losses += 1;
+            if statements.iter().any(|sql| sql.contains(ONLINE)) {
+                tracing::warn!(version = file.version, losses, "a table is in use, building its index again");
+            } else if losses == 1 {
                 tracing::info!(version = file.version, "a table is in use, retrying the migration");
             }
             tokio::time::sleep(pauses.pause()).await;
@@ -203,14 +225,14 @@ impl SqlServerStore {
     }
 
     /// On a connection that is closed afterwards: what an error left open is rolled back then.
-    async fn run_once(&self, file: &Migration, statements: &[&str], is_last: bool) -> Result<(), Error> {
+    async fn run_once(&self, file: &Migration, statements: &[&str], is_last: bool, losses: u32) -> Result<(), Error> {
         let mut conn = self.db.conn().await?;
         conn.lift_limits();
         let done = async {
             conn.batch(LOCK_TIMEOUT).await?;
             conn.batch("BEGIN TRANSACTION").await?;
             for sql in statements {
-                conn.batch(sql).await?;
+                conn.batch(&self.with_patience(sql, losses)).await?;
             }
             if is_last {
                 let (version, min_reader) = (file.version, file.min_reader);

@@ -142,6 +142,6 @@ mod tests {
             store.addition("outbox", "headers"),
             "ALTER TABLE {outbox} ADD {o.headers} NVARCHAR(MAX) NOT NULL DEFAULT N'{}'"
         );
-        assert_eq!(store.creation("{outbox}").len(), 15);
+        assert_eq!(store.creation("{outbox}").len(), 16);
     }
 }

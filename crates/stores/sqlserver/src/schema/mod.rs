@@ -96,6 +96,8 @@ impl SqlServerStore {
             features.has_versions = server.has_versions;
             features.is_babelfish = server.is_babelfish;
             features.builds_online = server.builds_online;
+            // Only 2019 lacks it. Azure has it, although its version is 12.
+            features.has_low_priority = !server.is_babelfish && !server.version.starts_with("15.");
         });
         Ok(server)
     }
@@ -168,6 +170,7 @@ impl SqlServerStore {
                 .find(|name| key.is_some_and(|key| key.type_name.eq_ignore_ascii_case(name))),
             header_columns: look.header_columns(&self.names),
             has_indexes: HINTED_INDEXES.into_iter().all(|index| look.has_index(index)),
+            has_pull_index: look.has_index(crate::template::PULL_INDEX),
             has_dead_key_index: look.has_index(DEAD_KEY_INDEX),
             has_identity: self.has_identity(&look),
             has_inbox_updated_at: updated_at.is_some_and(|column| column.type_name.starts_with("datetime")),

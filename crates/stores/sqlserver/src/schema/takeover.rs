@@ -75,6 +75,8 @@ impl SqlServerStore {
         let counts_up = look.outbox_columns().any(|(name, id)| name == takeover::ROW_ID && id.is_identity);
         let order = takeover::order(takeover, &self.names, exists, counts_up).map_err(refuse)?;
 
+        script.hazard(self.local_times().await?);
+        script.check_key_header(self, takeover).await;
         let begin = ["SET XACT_ABORT ON", "SET QUOTED_IDENTIFIER ON", "BEGIN TRANSACTION"];
         script.section(
             "Run this as a user who may change the tables. Inserts wait until it has ended.",

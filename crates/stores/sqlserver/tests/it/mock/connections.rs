@@ -69,3 +69,16 @@ async fn a_named_instance_as_host_is_refused() {
     assert!(fault.detail.contains("sqlserver.host") && fault.detail.contains("named instance"), "{fault}");
     assert!(mock.logins().is_empty());
 }
+
+#[tokio::test]
+async fn a_session_beyond_the_limit_runs_no_statement() {
+    let full = Answer::rows(vec![vec![super::server::text("full")]]);
+    for (answer, is_admitted) in [(full, false), (Answer::OK, true), (Answer::Error(229), true)] {
+        let mock = Mock::start(
+            move |request| if request.sql.contains("queuebox session") { answer.clone() } else { Answer::OK },
+        );
+        let pinged = SqlServerStore::open(mock.config()).unwrap().ping().await;
+        assert_eq!((pinged.is_ok(), mock.requests("Updateability").len()), (is_admitted, usize::from(is_admitted)));
+        assert!(pinged.err().is_none_or(|fault| fault.class == Class::Transient && fault.detail.contains("standby")));
+    }
+}

@@ -371,3 +371,39 @@ async fn a_lock_is_named_as_far_as_the_user_sees_it() {
         assert_eq!(SqlServerStore::open(mock.config()).unwrap().blocker(Waiter::Worker).await, wanted);
     }
 }
+
+#[tokio::test]
+async fn an_online_build_waits_at_low_priority_or_longer_after_each_loss() {
+    for (version, edition, expected) in
+        [("15.0.1", 3, "TIMEOUT 200;"), ("16.0.1", 3, "LOW_PRIORITY"), ("12.0.1", 5, "LOW_PRIORITY")]
+    {
+        let mock = Mock::start(move |request| match &request.sql {
+            sql if sql.contains("@@VERSION") => {
+                Answer::rows(vec![vec![text(""), text(version), Number(edition), Number(1), Number(150)]])
+            }
+            sql if sql.contains("idx_inbox_pull_blocked") && sql.contains("TIMEOUT 100;") => Answer::Error(1222),
+            _ => Database::version_14().answer(request),
+        });
+        SqlServerStore::open(mock.config()).unwrap().migrate(MigrateOptions::default()).await.unwrap();
+        let build = mock.requests("idx_inbox_pull_blocked").pop().unwrap().sql;
+        assert!(build.contains(expected), "{build}");
+    }
+}
+
+#[tokio::test]
+async fn a_local_default_is_named_with_its_conversion() {
+    let mock = Mock::start(|request| match &request.sql {
+        sql if sql.contains("TZOFFSET") => Answer::rows(vec![vec![text("[due]"), text("[df_due]"), Number(60)]]),
+        _ => Database::version_14().answer(request),
+    });
+    let hazards = SqlServerStore::open(mock.config()).unwrap().hazards().await.unwrap();
+    assert!(hazards[0].fix.contains("SET [due] = DATEADD(MINUTE, -60, [due])"), "{hazards:?}");
+}
+
+#[tokio::test]
+async fn the_count_of_pull_messages_names_its_index() {
+    let (mock, store) = Database::version_14().open(|_| {});
+    store.check().await.unwrap();
+    store.pull_backlog("orders", 10).await.unwrap();
+    assert_eq!(mock.requests("WITH (INDEX (idx_inbox_pull_pending), READUNCOMMITTED)").len(), 1);
+}

@@ -1,0 +1,36 @@
+//! Finds time columns whose default is the local time of a server that is not on UTC.
+
+use queuebox_core::ports::schema::Hazard;
+use queuebox_sql::hazards;
+
+use crate::{MysqlStore, doctor::ZONE_OFFSET, error::Error, schema::Look};
+
+impl MysqlStore {
+    /// The quoted names of the columns whose default is the time of the session.
+    pub(crate) fn local_columns(&self, look: &Look) -> Vec<String> {
+        let is_local = |name: &&str| {
+            let column = look.column(&self.names, "outbox", name).filter(|column| column.base_type() == "datetime");
+            let default = column.and_then(|column| column.default.as_deref()).unwrap_or_default().to_lowercase();
+            ["current_timestamp", "now(", "sysdate("].iter().any(|now| default.trim_start_matches('(').starts_with(now))
+        };
+        hazards::TIMES
+            .into_iter()
+            .filter(is_local)
+            .map(|name| format!("`{}`", self.names.outbox_column(name)))
+            .collect()
+    }
+
+    pub(crate) async fn local_times(&self, columns: &[String]) -> Result<Option<Hazard>, Error> {
+        if columns.is_empty() || self.number(ZONE_OFFSET).await? == 0 {
+            return Ok(None);
+        }
+        let each = |change: fn(&String) -> String| columns.iter().map(change).collect::<Vec<_>>().join(", ");
+        let sql = format!(
+            "UPDATE `{0}` SET {1}; ALTER TABLE `{0}` {2}",
+            self.names.outbox(),
+            each(|column| format!("{column} = CONVERT_TZ({column}, @@global.time_zone, '+00:00')")),
+            each(|column| format!("ALTER COLUMN {column} SET DEFAULT (UTC_TIMESTAMP(6))")),
+        );
+        Ok(Some(hazards::local_times(columns, &sql)))
+    }
+}
