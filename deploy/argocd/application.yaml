@@ -50,7 +50,7 @@ spec:
     retry:
       limit: 20
       backoff: {duration: 5s, factor: 2, maxDuration: 30s}
-      # A revert need not wait for the retries of a bad commit.
+      # A revert need not wait for the retries of a bad commit. This field needs Argo CD 3.2 or later.
       refresh: true
     syncOptions:
       - SkipDryRunOnMissingResource=true

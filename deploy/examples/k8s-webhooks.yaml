@@ -5,6 +5,8 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: hooks}
 spec:
+  # One worker takes the webhooks while the other is evicted.
+  replicas: 2
   database:
     postgres:
       host: shop-db.data.svc

@@ -212,12 +212,13 @@ groups:
           summary: "Every worker of Relay {{ $labels.relay }} in {{ $labels.namespace }} waits for database connections"
           description: "Raise database.poolSize, or look for slow statements."
       - alert: QueueBoxRetentionStopped
-        expr: time() - max by (namespace, relay, table) (queuebox_cleanup_last_run_timestamp > 0) > 86400
+        # The time is 0 until a cleanup has succeeded.
+        expr: time() - max by (namespace, relay, table) (queuebox_cleanup_last_run_timestamp) > 86400
         for: 1h
         labels: {severity: warning}
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxretentionstopped
-          summary: "Retention of table {{ $labels.table }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} has not run for a day"
+          summary: "Retention of table {{ $labels.table }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} has not succeeded for a day, or since its workers started"
       - alert: QueueBoxVersionsDiffer
         expr: count by (namespace, relay) (count by (namespace, relay, version) (queuebox_info)) > 1
         for: 1h

@@ -281,6 +281,16 @@ fn lanes(lease: &LeaseState) -> Vec<Cause> {
             why,
         ));
     }
+    for impaired in &lease.health.impaired {
+        let cause = |what| {
+            Cause::new(CauseKind::WorkerImpaired, format!("Worker {} {what}", impaired.worker), &impaired.trouble)
+        };
+        found.push(if impaired.is_aside {
+            cause("has left its lanes to others").counted()
+        } else {
+            cause("failing where others succeed")
+        });
+    }
     if let Some(reason) = &lease.stand_by {
         found.push(Cause::new(CauseKind::StandingBy, "Worker standing by", reason));
     }

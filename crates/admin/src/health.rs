@@ -1,6 +1,6 @@
 //! Health checks and components (contract 12.1): what is up, what is down, and why.
 //!
-//! Invariants: liveness depends on nothing else. No check takes longer than three seconds. Readiness of pods is sticky,
+//! Invariants: liveness depends on no server. No check takes longer than three seconds. Readiness of pods is sticky,
 //! so that a database that fails later never takes every pod out of the Service at once.
 
 use axum::{
@@ -38,9 +38,9 @@ impl Component {
     }
 }
 
-/// `/livez`: the process responds.
+/// `/livez`: the process responds, and none of its tasks is stuck.
 pub(crate) async fn live() -> Response {
-    process(Component::up(None))
+    process(queuebox_supervisor::stuck().map_or(Component::up(None), Component::down))
 }
 
 /// `/readyz` and `/startupz`.

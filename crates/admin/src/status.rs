@@ -146,6 +146,7 @@ fn destinations(parts: &ManagementParts, state: &WorkerState, missing: &[UsedRef
         let failing = found.and_then(|found| found.failing);
         let held = found.and_then(causes::held_because).as_deref().map(redact);
         let last_error = found.and_then(|found| Some(found.last_failure.as_ref()?.0.clone()));
+        let unproven = state.lease.health.unproven.contains(&destination.name);
         let state = causes::destination_state(destination, found);
         let is_held = matches!(state, DestinationState::Down | DestinationState::Throttled | DestinationState::Paused);
         DestinationStatus {
@@ -168,6 +169,7 @@ fn destinations(parts: &ManagementParts, state: &WorkerState, missing: &[UsedRef
             limited_by: found.and_then(|found| found.limited_by).map(|limit| limit.field().to_owned()),
             window: found.map(|found| crate::flow::window(&found.flow)).unwrap_or_default(),
             recent: Some(parts.rates.recent(&destination.name, &parts.metrics)),
+            unproven,
         }
     };
     parts.relay.destinations.iter().map(view).collect()

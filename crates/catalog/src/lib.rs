@@ -121,6 +121,12 @@ impl<'a> Catalog<'a> {
         })
     }
 
+    /// Another connector for the Destination of this name, with connections of its own.
+    pub fn destination(&self, name: &str) -> Option<Arc<dyn queuebox_core::ports::Destination>> {
+        let destination = self.relay.destinations.iter().find(|it| it.name == name)?;
+        Some(destination::build(destination, self.relay, &self.secrets).ok()?.port)
+    }
+
     fn forward(&self, inbox: &checked::Forwarding) -> forward::RelayConfig {
         let topics: HashMap<_, _> =
             self.relay.sources.iter().filter_map(|source| Some((source.name.clone(), source.topic.clone()?))).collect();

@@ -1,6 +1,32 @@
 //! The log on standard error.
 
+mod queue;
+mod repeats;
+
+use std::{
+    backtrace::{Backtrace, BacktraceStatus},
+    io::Write as _,
+    sync::{
+        LazyLock, Once,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+
+use tracing::level_filters::LevelFilter;
+use tracing_subscriber::{layer::SubscriberExt as _, util::SubscriberInitExt as _};
+
+use self::{queue::LogQueue, repeats::Repeats};
 use crate::one_line::OneLine;
+
+/// How often skipped and dropped lines are reported.
+const REPORT_EVERY: Duration = Duration::from_secs(10);
+/// How long the end of the process waits for the log.
+const FLUSH_MAX: Duration = Duration::from_secs(5);
+
+static QUEUE: LazyLock<LogQueue> = LazyLock::new(LogQueue::default);
+static REPEATS: LazyLock<Repeats> = LazyLock::new(Repeats::default);
+static STARTED: Once = Once::new();
 
 /// The options of the log, which every command takes.
 #[derive(Debug, clap::Args)]
@@ -61,12 +87,54 @@ fn log_filter(given: Option<&str>, usual: &str) -> tracing_subscriber::EnvFilter
 /// Starts the log. `usual` is its filter, unless the options give one.
 pub fn start(options: &LogOptions, usual: &str) {
     let filter = log_filter(options.log.as_deref(), usual);
-    let log =
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| OneLine(std::io::stderr())).with_target(false);
+    // Users who ask for details get every line.
+    let repeats = filter.max_level_hint().is_some_and(|level| level <= LevelFilter::INFO).then_some(&*REPEATS);
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| OneLine(&*QUEUE)).with_target(false);
+    let is_terminal = std::io::IsTerminal::is_terminal(&std::io::stderr());
     match options.log_format {
-        LogFormat::Text => log.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).init(),
-        LogFormat::Json => log.json().flatten_event(true).init(),
+        LogFormat::Text => log.with_ansi(is_terminal).finish().with(repeats).init(),
+        LogFormat::Json => log.json().flatten_event(true).finish().with(repeats).init(),
     }
+    STARTED.call_once(|| drop(std::thread::spawn(write_lines)));
+    // The usual hook would wait for a stalled pipe, and the supervisor would never hear of the panic.
+    std::panic::set_hook(Box::new(|panic| {
+        let trace = Some(Backtrace::capture()).filter(|trace| trace.status() == BacktraceStatus::Captured);
+        QUEUE.push(format!("queuebox {panic}\n{}", trace.map(|it| it.to_string()).unwrap_or_default()).as_bytes());
+    }));
+}
+
+fn write_lines() {
+    let (mut reported, mut report_at, mut works) = (0, Instant::now() + REPORT_EVERY, false);
+    loop {
+        works |= QUEUE.write_next(&mut std::io::stderr(), report_at.saturating_duration_since(Instant::now()));
+        if Instant::now() >= report_at {
+            report_at = Instant::now() + REPORT_EVERY;
+            REPEATS.report();
+            let count = QUEUE.dropped() - reported;
+            if std::mem::take(&mut works) && count > 0 {
+                tracing::warn!(count, "lines of the log were dropped, because it could not be written");
+                reported += count;
+            }
+        }
+    }
+}
+
+/// The number of lines that were dropped since the last call.
+pub(crate) fn newly_dropped() -> u64 {
+    static COUNTED: AtomicU64 = AtomicU64::new(0);
+    let dropped = QUEUE.dropped();
+    dropped.saturating_sub(COUNTED.fetch_max(dropped, Relaxed))
+}
+
+/// Writes what is left of the log, and then `last_words`.
+pub(crate) fn finish(last_words: &str) {
+    if !STARTED.is_completed() {
+        let _ = std::io::stderr().write_all(last_words.as_bytes());
+        return;
+    }
+    REPEATS.report();
+    QUEUE.push(last_words.as_bytes());
+    QUEUE.wait_until_written(FLUSH_MAX);
 }
 
 #[cfg(test)]
@@ -104,6 +172,34 @@ mod tests {
             tracing::debug!("detail");
         });
         String::from_utf8(written.0.lock().unwrap().clone()).unwrap()
+    }
+
+    #[test]
+    fn repeated_failures_are_counted_until_they_become_rare() {
+        let written = Written::default();
+        let writer = written.clone();
+        let log =
+            tracing_subscriber::fmt().with_ansi(false).with_writer(move || writer.clone()).finish().with(&*REPEATS);
+        let fail =
+            |destination: &str, times: u32| (0..times).for_each(|it| tracing::warn!(destination, "failure {it}"));
+        let lines = || {
+            REPEATS.report();
+            let text = String::from_utf8(std::mem::take(&mut *written.0.lock().unwrap())).unwrap();
+            text.lines().map(str::to_owned).collect::<Vec<_>>()
+        };
+        tracing::subscriber::with_default(log, || {
+            fail("broken", 1_000);
+            fail("other", 1);
+            let first = lines();
+            assert!(
+                first[10].contains("other") && first[11].ends_with(r#"failure 999 connector="broken" count=990"#),
+                "{first:?}"
+            );
+            for (times, expected) in [(500, 1), (2, 1), (2, 2)] {
+                fail("broken", times);
+                assert_eq!(lines().len(), expected);
+            }
+        });
     }
 
     #[test]

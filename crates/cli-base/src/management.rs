@@ -72,9 +72,11 @@ pub fn router(parts: Parts) -> (Router, watch::Sender<Readiness>) {
     let schema_report = Arc::new(OnceLock::new());
     let _ = schema_report.set(parts.schema);
     let sources = sources(&parts.relay, parts.pollers);
-    let worker = parts.worker.clone();
+    let (worker, log_dropped) = (parts.worker.clone(), parts.metrics.log_dropped.clone());
     let parts = ManagementParts {
         state: Arc::new(move || {
+            // Each scrape takes a snapshot first.
+            log_dropped.inc_by(crate::log::newly_dropped());
             let mut state = parts.worker.state();
             state.hazards.extend(parts.shared_inbox.clone());
             state.migration = parts.migration.as_ref().and_then(|migration| migration.borrow().describe());
@@ -113,7 +115,7 @@ pub fn router(parts: Parts) -> (Router, watch::Sender<Readiness>) {
         config: parts.config,
     };
     // Ends with the worker.
-    tokio::spawn(watch_causes(parts.clone()));
+    queuebox_supervisor::spawn("causes", || true, watch_causes(parts.clone()));
     (queuebox_admin::router(parts), ready)
 }
 

@@ -2,7 +2,7 @@
 
 use std::{process::ExitCode, time::Duration};
 
-use crate::{manifests, output};
+use crate::{log, manifests, output};
 
 /// How long the end of the process waits for running threads.
 const THREADS_MAX: Duration = Duration::from_secs(1);
@@ -19,11 +19,20 @@ pub fn main(command: impl Future<Output = anyhow::Result<()>>) -> ExitCode {
     // Several crates use TLS. Without a default provider the first handshake would panic.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     match tokio::runtime::Runtime::new() {
-        Ok(runtime) => run_to_the_end(runtime, async { exit_code(command.await) }),
+        Ok(runtime) => exit_code(run_to_the_end(runtime, supervised(Box::pin(command)))),
         Err(error) => {
             eprintln!("queuebox: cannot start threads: {error}");
             ExitCode::FAILURE
         }
+    }
+}
+
+/// Ends the command like a crash when one of its tasks has failed. Other workers then recover its lanes.
+async fn supervised(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    tokio::select! {
+        biased;
+        failure = queuebox_supervisor::failure() => anyhow::bail!("{failure}; please report this bug with the log"),
+        outcome = command => outcome,
     }
 }
 
@@ -36,9 +45,12 @@ fn run_to_the_end<T>(runtime: tokio::runtime::Runtime, command: impl Future<Outp
 
 fn exit_code(outcome: anyhow::Result<()>) -> ExitCode {
     match outcome {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => {
+            log::finish("");
+            ExitCode::SUCCESS
+        }
         Err(error) => {
-            eprintln!("queuebox: {}", output::printable(&without_secrets(&chain(&error))));
+            log::finish(&format!("queuebox: {}\n", output::printable(&without_secrets(&chain(&error)))));
             ExitCode::from(if error.is::<manifests::WrongUsage>() { 2 } else { 1 })
         }
     }
@@ -69,6 +81,13 @@ pub(crate) fn without_secrets(error: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_task_that_ends_unexpectedly_ends_the_command() {
+        queuebox_supervisor::spawn("dispatcher", || false, async {});
+        let error = supervised(std::future::pending()).await.unwrap_err();
+        assert!(error.to_string().starts_with("the task \"dispatcher\" ended unexpectedly"), "{error}");
+    }
 
     #[test]
     fn busy_thread_does_not_keep_the_process() {

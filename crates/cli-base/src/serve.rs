@@ -17,7 +17,7 @@ use queuebox_catalog::{BrokerSource, Catalog, HttpSourceParts, Sources};
 use queuebox_core::ports::{Source, Store};
 use queuebox_engine::{
     metrics::Metrics,
-    worker::{Worker, WorkerConfig, lease_manager::fresh_seed},
+    worker::{Worker, WorkerConfig, health::HealthOptions, lease_manager::fresh_seed, spawn_until},
 };
 use queuebox_http::DataPort;
 use tokio::{
@@ -30,7 +30,11 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 pub use self::database::{aws_login_fix, forwards, lacking_column};
-use self::{kept_secrets::KeptSecrets, ports::Ports, rollout::checks::Checks};
+use self::{
+    kept_secrets::KeptSecrets,
+    ports::Ports,
+    rollout::{checks::Checks, others::OtherWorkers, tables::TableCheck},
+};
 use crate::{
     management,
     manifests::{self, Loaded, RunOptions},
@@ -125,19 +129,21 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
     let ports = Ports::open(relay, options.usual_address()).await?;
     let parts = Parts::build(&loaded, &ports)?;
     let refusing = ports.refuse_while_starting()?;
+    let others = other_workers(options, relay).map(|address| OtherWorkers::new(&address, relay)).transpose()?;
+    let tables = others.as_ref().map(|others| TableCheck::new(others, parts.worker.relay.relay_uid.clone()));
     let opening = async {
         if *waits_for_secrets {
             secrets::wait(relay, references, secrets, &ports.startup).await;
         }
-        database::open(relay, secrets, &ports.startup, *waits_for_secrets).await
+        database::open(relay, secrets, &ports.startup, *waits_for_secrets, tables).await
     };
     let database = tokio::select! {
         database = opening => database?,
         () = signals.next() => bail!(STOPPED_EARLY),
     };
     let prepared = Prepared { loaded, parts, database };
-    let worker = match other_workers(options, &prepared.loaded.relay) {
-        Some(others) => rollout::prove(&prepared, &others, &ports.startup, signals).await?,
+    let worker = match others {
+        Some(others) => Some(rollout::prove(&prepared, &others, &ports.startup, signals).await?),
         None => None,
     };
     drop(refusing);
@@ -155,6 +161,7 @@ fn other_workers(options: &RunOptions, relay: &Relay) -> Option<String> {
 /// What is built from the manifests. Nothing of it runs or connects yet.
 struct Parts {
     worker: WorkerConfig,
+    checks: Arc<Checks>,
     sources: Sources,
     listener: TcpListener,
     admin_auth: Option<AdminAuth>,
@@ -163,7 +170,8 @@ struct Parts {
 }
 
 impl Parts {
-    fn build(Loaded { relay, secrets, version, cluster, .. }: &Loaded, ports: &Ports) -> anyhow::Result<Self> {
+    fn build(loaded: &Loaded, ports: &Ports) -> anyhow::Result<Self> {
+        let Loaded { relay, secrets, version, cluster, .. } = loaded;
         let catalog = Catalog::new(relay, secrets.clone());
         let mut sources = catalog.sources()?;
         if ports::is_one_port(relay) {
@@ -173,6 +181,7 @@ impl Parts {
         let traces = Traces::of_environment(relay, &host_name())?;
         worker.tracer = traces.as_ref().map(Traces::spans);
         Ok(Self {
+            checks: Arc::new(Checks::new(loaded, worker.relay.clone())),
             worker,
             sources,
             listener: ports.data_listener()?,
@@ -188,6 +197,16 @@ struct Prepared {
     loaded: Loaded,
     parts: Parts,
     database: database::Usable,
+}
+
+impl Prepared {
+    fn start_worker(&self, is_candidate: bool) -> Worker {
+        let Self { loaded, parts, database } = self;
+        let template = loaded.waits_for_secrets.then(|| rollout::template(&host_name(), &loaded.version));
+        let health = HealthOptions { check: Some(parts.checks.clone()), template, is_candidate };
+        let store = database.database.store.clone();
+        Worker::start_with(parts.worker.clone(), health, store, parts.metrics.clone(), fresh_seed())
+    }
 }
 
 /// A running Relay.
@@ -219,16 +238,16 @@ struct Serving {
 
 impl Server {
     /// Fails only for two sources with one path, which the check of the manifests refuses. `started` is the worker of
-    /// a trial.
+    /// a rollout check.
     fn launch(prepared: Prepared, started: Option<Worker>, ports: &Ports) -> anyhow::Result<Self> {
+        let worker = started.unwrap_or_else(|| prepared.start_worker(false));
         let Prepared { loaded, parts, database } = prepared;
-        let checks = if loaded.waits_for_secrets { Checks::new(&loaded).router() } else { axum::Router::new() };
+        let checks = if loaded.waits_for_secrets { parts.checks.clone().router() } else { axum::Router::new() };
         let Loaded { relay, secrets, references, version, .. } = loaded;
-        let Parts { worker, mut sources, listener, admin_auth, metrics, traces } = parts;
+        let Parts { mut sources, listener, admin_auth, metrics, traces, .. } = parts;
         let database::Usable { database, schema, shared_inbox, migration } = database;
         let (store, drain_timeout) = (database.store.clone(), relay.drain_timeout);
 
-        let worker = started.unwrap_or_else(|| Worker::start(worker, store.clone(), metrics.clone(), fresh_seed()));
         let (stop_polling, mut tasks) = (CancellationToken::new(), Vec::new());
         let pollers = start_pollers(sources.brokers, &worker, &stop_polling, &mut tasks);
 
@@ -240,8 +259,8 @@ impl Server {
         let view = worker.watch();
         sources.port.workers = Arc::new(move || view.workers());
         let (port, stop) = (Arc::new(DataPort::new(sources.port, routes)?), CancellationToken::new());
-        let task =
-            tokio::spawn(port.clone().serve(listener, stop.clone().cancelled_owned(), relay.http.shutdown_delay));
+        let serving = port.clone().serve(listener, stop.clone().cancelled_owned(), relay.http.shutdown_delay);
+        let task = spawn_until("data port", &stop, serving);
 
         let console = management::console_access(&relay, &secrets, ports.management.ip().is_loopback());
         let has_console = !matches!(console, ConsoleAccess::Off);
@@ -322,7 +341,11 @@ fn start_pollers(
         }
         let source = worker.leased(&name, source);
         pollers.push((name, source.clone()));
-        tasks.push(tokio::spawn(worker.receive(source, intake, Box::pin(stop.clone().cancelled_owned()))));
+        tasks.push(spawn_until(
+            "source",
+            stop,
+            worker.receive(source, intake, Box::pin(stop.clone().cancelled_owned())),
+        ));
     }
     pollers
 }

@@ -47,6 +47,7 @@ metrics! {
     CLAIMS_LOST = "queuebox_claims_lost_total" "counter" ["component"] "Messages that another process changed during their delivery, so that they may repeat";
     CRASHES = "queuebox_crashes_total" "counter" ["component"] "Worker crashes, counted once for each message in delivery";
     PROCESS_ERRORS = "queuebox_outbox_process_errors_total" "counter" [] "Internal errors during a delivery";
+    LOG_DROPPED = "queuebox_log_lines_dropped_total" "counter" [] "Lines of the log that could not be written";
     POLL = "queuebox_outbox_poll_duration_seconds" "histogram" [] "Duration of one database poll";
     PROCESSING = "queuebox_outbox_processing_duration_seconds" "histogram" [] "Time from reading a message to its outcome";
     PUBLISH = "queuebox_outbox_publish_duration_seconds" "histogram" ["destination_type"] "Duration of one delivery attempt";
@@ -116,6 +117,7 @@ pub struct Metrics {
     pub claims_lost: IntCounterVec,
     pub crashes: IntCounterVec,
     pub process_errors: IntCounter,
+    pub log_dropped: IntCounter,
     pub poll: Histogram,
     pub processing: Histogram,
     pub publish: HistogramVec,
@@ -218,6 +220,7 @@ impl Metrics {
             claims_lost: to.counters(CLAIMS_LOST)?,
             crashes: to.counters(CRASHES)?,
             process_errors: to.counter(PROCESS_ERRORS)?,
+            log_dropped: to.counter(LOG_DROPPED)?,
             poll: to.histogram(POLL, &POLLS)?,
             processing: to.histogram(PROCESSING, &DURATIONS)?,
             publish: to.histograms(PUBLISH, &DURATIONS)?,

@@ -9,6 +9,7 @@ use serde::Deserialize;
 
 const STORES: [&str; 4] = ["queuebox-postgres", "queuebox-sqlite", "queuebox-mysql", "queuebox-sqlserver"];
 const CONNECTORS: [&str; 5] = ["queuebox-http", "queuebox-rabbitmq", "queuebox-kafka", "queuebox-nats", "queuebox-aws"];
+const SUPERVISOR: &str = "queuebox-supervisor";
 
 /// What tests may use in addition, in every crate.
 const FOR_TESTS: [&str; 2] = ["queuebox-testkit", "queuebox-conformance"];
@@ -58,16 +59,12 @@ fn may_see(krate: &str) -> Option<BTreeSet<&'static str>> {
     let core = "queuebox-core";
     let seen: Vec<&'static str> = match krate {
         // The client library is published alone.
-        "queuebox-core" | "queuebox-pages" | "queuebox-testkit" | "queuebox-inbox" | "xtask" => vec![],
+        "queuebox-core" | "queuebox-pages" | "queuebox-testkit" | "queuebox-inbox" | "xtask" | SUPERVISOR => vec![],
         "queuebox-inbox-contract" => vec!["queuebox-inbox"],
-        "queuebox-api"
-        | "queuebox-engine"
-        | "queuebox-sql"
-        | "queuebox-conformance"
-        | "queuebox-connect"
-        | "queuebox-tls" => vec![core],
-        krate if STORES.contains(&krate) => vec![core, "queuebox-sql"],
-        krate if CONNECTORS.contains(&krate) => vec![core, "queuebox-connect", "queuebox-tls"],
+        "queuebox-api" | "queuebox-sql" | "queuebox-conformance" | "queuebox-connect" | "queuebox-tls" => vec![core],
+        "queuebox-engine" => vec![core, SUPERVISOR],
+        krate if STORES.contains(&krate) => vec![core, SUPERVISOR, "queuebox-sql"],
+        krate if CONNECTORS.contains(&krate) => vec![core, SUPERVISOR, "queuebox-connect", "queuebox-tls"],
         // The engine only for the types that it is configured with: the catalog turns manifests into them.
         "queuebox-catalog" => {
             [&[core, "queuebox-api", "queuebox-engine", "queuebox-sql"][..], &STORES, &CONNECTORS].concat()
@@ -75,6 +72,7 @@ fn may_see(krate: &str) -> Option<BTreeSet<&'static str>> {
         // `./dev run` waits for all of these to compile.
         "queuebox-cli-base" => vec![
             core,
+            SUPERVISOR,
             "queuebox-admin",
             "queuebox-api",
             "queuebox-catalog",
@@ -82,9 +80,9 @@ fn may_see(krate: &str) -> Option<BTreeSet<&'static str>> {
             "queuebox-http",
             "queuebox-lab",
         ],
-        "queuebox-admin" => vec![core, "queuebox-api", "queuebox-engine", "queuebox-pages"],
+        "queuebox-admin" => vec![core, SUPERVISOR, "queuebox-api", "queuebox-engine", "queuebox-pages"],
         // What users write is all that it knows of QueueBox: workers are seen through their management port.
-        "queuebox-operator" => vec!["queuebox-api", "queuebox-pages"],
+        "queuebox-operator" => vec![SUPERVISOR, "queuebox-api", "queuebox-pages"],
         // The real engine on real databases, without manifests.
         "queuebox-lab" => [&[core, "queuebox-engine"][..], &STORES].concat(),
         _ => return None,

@@ -7,6 +7,8 @@ mod kubernetes_page;
 mod layer;
 mod node;
 mod outages;
+#[cfg(target_os = "linux")]
+mod partitions;
 mod plugin;
 mod prober;
 mod relays;

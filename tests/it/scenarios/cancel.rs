@@ -151,6 +151,7 @@ async fn messages_of_another_relay_cause_a_warning_on_sqlite() {
     let reminder = OutboxRow::new("reminder", 1).set("scheduled_at", &world.db.in_seconds(3600));
     world.db.insert(reminder.set("created_at", &world.db.in_seconds(-60))).await;
     assert!(!run(&world, "doctor").await.1.contains("last served"));
+    std::fs::remove_dir_all(world.write_manifests(1, 2)).unwrap();
     let world = world.named("staging");
     says(&world, "doctor", WARNING).await;
     world.start().await.process.wait_output(WARNING, PATIENCE).await;

@@ -1,6 +1,7 @@
 //! What users rely on, one module per topic.
 
 mod aws;
+mod broken_log;
 mod broker_clusters;
 mod broker_faults;
 mod broker_logins;

@@ -54,8 +54,61 @@ async fn traffic(world: &World) -> Infallible {
 
 #[tokio::test]
 async fn only_what_worked_before_blocks_a_new_worker_on_postgres() {
+    only_what_worked_before_blocks(world().await).await;
+}
+
+/// Workers then ask each other, as they do next to those of an earlier release.
+#[tokio::test]
+async fn connections_are_compared_without_the_column_health_on_postgres() {
+    let world = world().await;
+    pod(&world, None, &[]).ready().await;
+    world.db.execute("DELETE FROM queuebox_worker").await;
+    world.db.execute("ALTER TABLE queuebox_worker DROP COLUMN health").await;
+    only_what_worked_before_blocks(world).await;
+}
+
+#[tokio::test]
+async fn a_worker_on_other_tables_waits_until_the_old_database_is_gone_on_postgres() {
+    let (world, other) = (world().await, world().await);
+    let database = behind_a_proxy(&world).await;
+    let old = pod(&world, None, &[]);
+    old.ready().await;
+    world.spread_over(1).await;
+    let new = pod(&other, Some(&old), &[]);
+    assert!(cause(&new, "RolloutBlocked").await.starts_with("the running workers use other tables"));
+    assert_eq!(other.db.count("SELECT count(*) FROM pg_tables WHERE tablename = 'outbox'").await, 0);
+    database.lead_to(testkit::free_port());
+    database.cut();
+    new.ready().await;
+    world.finish().await;
+    other.finish().await;
+}
+
+#[tokio::test]
+async fn a_pod_outwaits_an_outage_of_its_database_on_postgres() {
+    let world = world().await.relay(json!({"database": {"startupTimeout": "1s"}}));
+    let database = behind_a_proxy(&world).await;
+    database.lead_to(testkit::free_port());
+    let worker = pod(&world, None, &[]);
+    let tries = || async { (worker.process.output().matches("retrying").count() > 4).then_some(()) };
+    testkit::eventually("it has tried for longer than startupTimeout", PATIENCE, tries).await;
+    assert_eq!(worker.get("/livez").await.status, 200);
+    database.lead_to(reqwest::Url::parse(&world.db.address).unwrap().port().unwrap());
+    worker.ready().await;
+    world.finish().await;
+}
+
+async fn behind_a_proxy(world: &World) -> testkit::Proxy {
+    let mut url = reqwest::Url::parse(&world.db.address).unwrap();
+    let proxy = testkit::Proxy::to(url.port().unwrap()).await;
+    url.set_port(Some(proxy.port())).unwrap();
+    std::fs::write(secret(world, "url"), url.as_str()).unwrap();
+    proxy
+}
+
+async fn only_what_worked_before_blocks(world: World) {
     let closed = json!({"http": {"url": format!("http://127.0.0.1:{}", testkit::free_port())}});
-    let world = world().await.destination("broken", closed.clone()).routes(&[("**", &["receiver", "broken"])]);
+    let world = world.destination("broken", closed.clone()).routes(&[("**", &["receiver", "broken"])]);
     let old = pod(&world, None, &[]);
     old.ready().await;
     // The commit that names another Secret also prunes the old one.

@@ -1103,6 +1103,12 @@ spec:
                     maximum: 1000000
                     minimum: 1
                 type: object
+              maxAge:
+                description: "A message that has been due for longer becomes a dead letter instead of being sent. Default: no limit."
+                maxLength: 32
+                type: string
+                pattern: >-
+                  ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
               nats:
                 description: Publishes messages to a NATS subject.
                 x-kubernetes-validations:

@@ -773,6 +773,10 @@ spec:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
+                          firstDueAt:
+                            maxLength: 63
+                            pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                            type: string
                           headers:
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
@@ -1702,7 +1706,9 @@ spec:
                         type: object
                     type: object
                   startupTimeout:
-                    description: How long a starting worker waits for the database. Default 60s.
+                    description: >-
+                      How long a starting worker waits for the database. Default 60s. In a cluster it
+                      waits without a limit.
                     maxLength: 32
                     type: string
                     pattern: >-
@@ -2799,6 +2805,24 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                     maxItems: 64
+                  hostAliases:
+                    description: Additional entries of /etc/hosts, as in a pod.
+                    items:
+                      properties:
+                        hostnames:
+                          items:
+                            maxLength: 65536
+                            type: string
+                          type: array
+                          maxItems: 64
+                        ip:
+                          maxLength: 65536
+                          type: string
+                      required:
+                      - ip
+                      type: object
+                    type: array
+                    maxItems: 64
                   image:
                     description: Image of the workers.
                     minLength: 1
@@ -3250,6 +3274,31 @@ spec:
                     rule: has(self.destinations) != (has(self.drop) && self.drop)
                 maxItems: 256
                 type: array
+              service:
+                description: The Service that receives webhooks. It exists if the Relay has an http Source.
+                type: object
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                      maxLength: 2048
+                    description: Annotations of the Service, such as those of a cloud's load balancer.
+                    type: object
+                    maxProperties: 64
+                  labels:
+                    additionalProperties:
+                      type: string
+                      maxLength: 2048
+                    description: Additional labels of the Service.
+                    type: object
+                    maxProperties: 64
+                  type:
+                    description: How a Service is exposed.
+                    enum:
+                    - ClusterIP
+                    - NodePort
+                    - LoadBalancer
+                    type: string
               wakeUp:
                 description: How idle workers notice new messages.
                 type: object

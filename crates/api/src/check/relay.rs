@@ -62,6 +62,9 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
     }
     check_scaling(case, &spec);
     check_pod(case, spec.pod.as_ref());
+    if case.target == super::Target::Cluster && spec.database.as_ref().is_some_and(|it| it.startup_timeout.is_some()) {
+        case.warning("spec.database.startupTimeout", "has no effect in a cluster, where workers wait without a limit");
+    }
     let outbox = outbox(case, spec.outbox.as_ref());
     let inbox = inbox(case, spec.inbox.as_ref());
     let database = database(case, spec.database.as_ref());
@@ -129,6 +132,9 @@ impl Draft {
         let env = self.spec.pod.as_ref().and_then(|pod| pod.env.as_ref()).map(|it| &it.0);
         let variables: Vec<String> = list::<EnvVar>(env).unwrap_or_default().into_iter().map(|it| it.name).collect();
         super::ignored::proxy_variables(case, &variables, destinations);
+        if self.spec.service.is_some() && sources.iter().all(|source| source.connector.kind() != "http") {
+            case.warning("spec.service", "has no effect: the Relay has no http Source");
+        }
         let pushing = sources.iter().find(|source| source.consumption == Consumption::Push);
         if let Some(source) = pushing.filter(|_| parts.routes.is_empty()) {
             case.warning(

@@ -5,6 +5,7 @@
 mod database;
 mod pod;
 mod ports;
+mod service;
 mod tables;
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
@@ -13,7 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-pub use self::{database::*, pod::*, ports::*, tables::*};
+pub use self::{database::*, pod::*, ports::*, service::*, tables::*};
 use super::{common::TransformSpec, status::RelayStatus};
 use crate::{
     crd::{relay_rules, rule},
@@ -66,6 +67,8 @@ pub struct RelaySpec {
     pub disruption: Option<DisruptionSpec>,
     /// The NetworkPolicy of the worker pods.
     pub network_policy: Option<NetworkPolicySpec>,
+    /// The Service that receives webhooks. It exists if the Relay has an http Source.
+    pub service: Option<ServiceSpec>,
     /// Settings of the worker pods, such as image and resources.
     pub pod: Option<PodSpec>,
     /// Time that a worker has to finish its deliveries when it stops, at most 15m. Default 30s.

@@ -68,6 +68,8 @@ pub enum CauseKind {
     SecretDeleted,
     /// Lanes still belong to another worker.
     WaitingForLanes,
+    /// A Destination fails for one worker and works for another.
+    WorkerImpaired,
     /// Another Relay or other workers own all lanes.
     StandingBy,
     /// Another process delivers messages of this worker's lanes.

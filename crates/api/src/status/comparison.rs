@@ -1,4 +1,5 @@
-//! The rule of a rollout: what works for the running workers must work for a new one, before that one is ready.
+//! The rollout check next to workers that keep no record in the database: the connections that work for them must work
+//! for a new worker, before that one is ready.
 //!
 //! A new worker applies it to itself. It does no I/O, so that the operator's seeded worlds run it too.
 
@@ -10,8 +11,6 @@ use super::{DestinationState, DestinationStatus, SourceState, WorkerStatus};
 
 /// A difference that lasts this long is confirmed. A later outage of the running workers no longer excuses it.
 pub const CONFIRMED_AFTER: Duration = Duration::from_secs(15);
-/// A Destination whose attempts have failed for less still works.
-const FAILING_AFTER: Duration = Duration::from_secs(5);
 /// How long running workers are looked for. The DNS of a cluster usually caches their addresses for 30 seconds.
 const SEARCH_MAX: Duration = Duration::from_secs(35);
 /// The same after a confirmed difference, so that Kubernetes can replace an evicted pod with one that works.
@@ -55,16 +54,10 @@ pub struct RunningWorker {
 }
 
 impl RunningWorker {
-    /// Whether most of its recent attempts at a Destination have succeeded, and they still do.
-    pub fn delivers_to(&self, name: &str) -> bool {
-        self.accepting(name).and_then(|it| it.recent).is_some_and(|it| it.delivered > it.failed)
-    }
-
     fn accepting(&self, name: &str) -> Option<&DestinationStatus> {
-        self.status.destinations.iter().find(|it| it.name == name).filter(|it| match it.state {
-            DestinationState::Up | DestinationState::Throttled => true,
-            DestinationState::Failing => it.failing_for_seconds < FAILING_AFTER.as_secs_f64(),
-            _ => false,
+        let found = self.status.destinations.iter().find(|it| it.name == name);
+        found.filter(|it| {
+            matches!(it.state, DestinationState::Up | DestinationState::Throttled | DestinationState::Failing)
         })
     }
 
@@ -160,7 +153,7 @@ mod tests {
         for (case, destination, failures, expected) in [
             ("idle", up.clone(), connects.clone(), true),
             ("one failed attempt", failing(1), connects.clone(), true),
-            ("broken before", failing(60), connects.clone(), false),
+            ("one bad message", failing(60), connects.clone(), true),
             ("fails for both", up.clone(), Some(failure()), false),
             ("added", json!({"name": "other", "state": "Up"}), connects.clone(), false),
             ("paused", json!({"name": "out", "state": "Paused"}), connects, false),

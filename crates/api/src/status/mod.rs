@@ -353,6 +353,9 @@ pub struct DestinationStatus {
     pub window: WindowStatus,
     /// Its attempts of the last ten minutes. Earlier releases don't report them.
     pub recent: Option<RecentAttempts>,
+    /// No message has reached it since the rollout that started this worker.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unproven: bool,
 }
 
 /// Numbers of attempts at one Destination.

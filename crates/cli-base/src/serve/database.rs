@@ -7,6 +7,7 @@ use queuebox_admin::StartupRouter;
 use queuebox_api::{
     SecretResolver,
     checked::{DatabaseLogin, DatabaseServer, Relay, Source},
+    status::CONFIRMED_AFTER,
 };
 use queuebox_catalog::{Opened, open_store};
 use queuebox_core::{
@@ -21,7 +22,10 @@ use queuebox_core::{
 };
 use tokio::time::Instant;
 
-use super::migration::{self, Migration};
+use super::{
+    migration::{self, Migration},
+    rollout::tables::TableCheck,
+};
 use crate::last_relay;
 
 /// A database that a worker can run on.
@@ -36,36 +40,51 @@ pub(super) struct Usable {
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 /// Pause after a refused login.
 const LOGIN_PAUSE: Duration = Duration::from_secs(10);
+/// The code of the fault while the running workers use other tables, and the pause after it.
+const OTHER_TABLES: &str = "other_tables";
+const OTHER_TABLES_PAUSE: Duration = Duration::from_secs(3);
 
 /// Opens the database, waiting up to `startupTimeout` for it. Then migrates and checks it.
 ///
-/// A pod `waits_for_login` as long as it takes. If it ended, a corrected password would wait for the kubelet's back-off
-/// of up to five minutes.
+/// A pod waits as long as it takes. If it ended, the kubelet's back-off would outlast an outage or a wrong password by up
+/// to five minutes.
 pub(super) async fn open(
     relay: &Relay,
     secrets: &Arc<dyn SecretResolver>,
     startup: &StartupRouter,
-    waits_for_login: bool,
+    is_pod: bool,
+    mut tables: Option<TableCheck<'_>>,
 ) -> anyhow::Result<Usable> {
-    let mut begun = Instant::now();
+    let (begun, mut differs_since) = (Instant::now(), None);
     let mut backoff = BACKOFF;
     loop {
-        let fault = match try_open(relay, secrets, startup).await {
+        let fault = match try_open(relay, secrets, startup, tables.as_mut()).await {
             Ok(opened) => return Ok(opened),
             Err(fault) => fault,
         };
-        if waits_for_login && fault.code == "login" {
+        if is_pod && fault.code == "login" {
             startup.wait_for_login(&fault.detail);
             tracing::warn!("database refuses the login, retrying: {}", fault.detail);
             tokio::time::sleep(LOGIN_PAUSE).await;
-            begun = Instant::now();
+            continue;
+        }
+        if fault.code == OTHER_TABLES {
+            if differs_since.is_none() {
+                tracing::warn!("not ready, leaving the work to the running workers: {}", fault.detail);
+            }
+            if differs_since.get_or_insert_with(Instant::now).elapsed() >= CONFIRMED_AFTER {
+                startup.block_rollout(&fault.detail);
+            } else {
+                startup.report_step(&fault.detail);
+            }
+            tokio::time::sleep(OTHER_TABLES_PAUSE).await;
             continue;
         }
         if fault.class == Class::Misconfigured {
             bail!("{}", fault.detail);
         }
         let (pause, limit) = (backoff.pause(), relay.database.startup_timeout);
-        if begun.elapsed() + pause >= limit {
+        if !is_pod && begun.elapsed() + pause >= limit {
             bail!(
                 "no connection to the database within database.startupTimeout ({}): {}",
                 queuebox_api::format_duration(limit),
@@ -88,11 +107,18 @@ pub(super) async fn try_open(
     relay: &Relay,
     secrets: &Arc<dyn SecretResolver>,
     startup: &StartupRouter,
+    tables: Option<&mut TableCheck<'_>>,
 ) -> Result<Usable, Fault> {
     let database = open_store(relay, secrets).await?;
     let store = database.store.clone();
     let opened = async {
         store.ping().await?;
+        if let Some(tables) = tables
+            && tables.differs(&*store).await
+        {
+            let why = "the running workers use other tables, whose messages would stay behind: check spec.database";
+            return Err(Fault::transient(OTHER_TABLES, why));
+        }
         if let Some(server) = store.unsupported_server().await {
             tracing::warn!("{}", server.detail);
         }

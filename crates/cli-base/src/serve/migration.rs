@@ -72,7 +72,7 @@ impl Migration {
 pub(super) async fn start(store: &Arc<dyn Store>, report: impl Fn(&str)) -> Result<Option<Migration>, Fault> {
     let patience = if store.check().await.is_ok() { UPGRADE_PATIENCE } else { CREATION_PATIENCE };
     let (begun, (sender, mut state)) = (Instant::now(), watch::channel(MigrationState::Running));
-    let task = AbortOnDropHandle::new(tokio::spawn(run(store.clone(), sender)));
+    let task = AbortOnDropHandle::new(queuebox_supervisor::spawn("migration", || true, run(store.clone(), sender)));
     loop {
         let has_ended = matches!(timeout(LOOK_EVERY, state.changed()).await, Ok(Err(_)));
         let now = state.borrow_and_update().clone();

@@ -37,7 +37,8 @@ impl Ports {
         } else {
             let listener = listen(asked[1], "http.managementPort").await?;
             let address = listener.local_addr()?;
-            (Some(AbortOnDropHandle::new(tokio::spawn(serve(listener, startup.router())))), address)
+            let task = queuebox_supervisor::spawn("management port", || false, serve(listener, startup.router()));
+            (Some(AbortOnDropHandle::new(task)), address)
         };
         Ok(Self { data, management, startup, data_socket, usual, asked, management_task: task })
     }

@@ -29,7 +29,7 @@ pub(super) async fn prepare(options: &RunOptions, ports: &Ports) -> anyhow::Resu
     }
     secrets::check(&loaded.relay, &loaded.references, &loaded.secrets, false)?;
     let parts = Parts::build(&loaded, ports)?;
-    let database = database::try_open(&loaded.relay, &loaded.secrets, &ports.startup).await?;
+    let database = database::try_open(&loaded.relay, &loaded.secrets, &ports.startup, None).await?;
     Ok(Prepared { loaded, parts, database })
 }
 

@@ -63,6 +63,28 @@ pub async fn registration_can_be_repeated<H: StoreHarness>() {
     assert!(!seen(&w, &fence).await.unwrap().live);
 }
 
+/// A worker has a record from its registration on. On older tables it works without one.
+pub async fn health_is_recorded_where_the_table_has_its_column<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    if w.store.check().await.unwrap().version < 18 {
+        w.h.execute("ALTER TABLE queuebox_worker ADD health TEXT").await;
+    }
+    let fence = w.worker("relay").await;
+    assert_eq!(seen(&w, &fence).await.unwrap().health.as_deref(), Some(""));
+    let record = r#"{"topics": ["\u00e4'"]}"#.repeat(4_000);
+    for _ in 0..2 {
+        w.store.set_health(&fence, &record).await.unwrap();
+    }
+    assert_fenced("set_health", w.store.set_health(&Fence { token: Uuid::new_v4(), ..fence.clone() }, "{}").await);
+    assert!(seen(&w, &fence).await.unwrap().health == Some(record));
+
+    w.h.execute("ALTER TABLE queuebox_worker DROP COLUMN health").await;
+    w.store.check().await.unwrap();
+    let fence = w.worker("relay").await;
+    w.store.set_health(&fence, "{}").await.unwrap();
+    assert_eq!(seen(&w, &fence).await.unwrap().health, None);
+}
+
 /// The number of lanes is part of the hash's name.
 pub async fn lanes_are_numbered_and_named<H: StoreHarness>() {
     let w = World::<H>::start().await;

@@ -166,8 +166,13 @@ impl<H: StoreHarness> World<H> {
 
     /// Registers a worker of the Relay.
     pub async fn register(&self, fence: &Fence, relay: &str) -> Result<(), Fault> {
-        let new =
-            Registration { fence: fence.clone(), relay_uid: relay.into(), config: "1/abc".into(), lease_ms: LEASE_MS };
+        let new = Registration {
+            fence: fence.clone(),
+            relay_uid: relay.into(),
+            config: "1/abc".into(),
+            health: String::new(),
+            lease_ms: LEASE_MS,
+        };
         self.store.register(&new).await
     }
 

@@ -199,6 +199,8 @@ impl Socket {
 
     /// Takes over a handle. A socket that arrives after [`Self::close`] is closed.
     fn keep(&self, stream: TcpStream) {
+        // Closing resets the connection. Otherwise the kernel would go on sending its messages, after later ones.
+        let _ = socket2::SockRef::from(&stream).set_linger(Some(std::time::Duration::ZERO));
         let mut state = self.stream.lock();
         if let State::Closed = *state {
             let _ = stream.shutdown(Shutdown::Both);

@@ -44,6 +44,8 @@ pub struct Registration {
     pub config: String,
     /// Length of its lease in milliseconds.
     pub lease_ms: u64,
+    /// Its first record, see [`Lanes::set_health`].
+    pub health: String,
 }
 
 /// Another worker, as seen in the database.
@@ -61,6 +63,8 @@ pub struct WorkerRow {
     pub live: bool,
     /// What is left of its lease.
     pub lease_left_ms: u64,
+    /// Its record, see [`Lanes::set_health`]. Workers of earlier releases write none.
+    pub health: Option<String>,
 }
 
 /// A lane, as seen in the database.
@@ -117,6 +121,10 @@ pub trait Lanes: Send + Sync + 'static {
     /// Extends the worker's lease, and that of each outbox row it has claimed, to now + `lease_ms`. An ended lease is never
     /// renewed: [`crate::Class::Fenced`].
     async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault>;
+
+    /// Records what works for the worker, as ASCII text that only the engine understands. Does nothing if the table
+    /// has no column `health`.
+    async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault>;
 
     /// The name under which the lanes of a table are stored. The lease of a source is lane 0 of another name.
     fn scope_name(&self, table: Scope) -> &str;

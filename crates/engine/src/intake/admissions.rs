@@ -123,7 +123,8 @@ impl Admissions {
         let (queue, requests) = mpsc::unbounded_channel();
         let budget = Arc::new(Semaphore::new(limits.queued_bytes_max.min(Semaphore::MAX_PERMITS)));
         let storing = Storing::default();
-        tokio::spawn(Flusher { inbox: inbox.clone(), limits, stored, direct, storing: storing.clone() }.run(requests));
+        let flusher = Flusher { inbox: inbox.clone(), limits, stored, direct, storing: storing.clone() };
+        queuebox_supervisor::spawn("intake", || true, flusher.run(requests));
         Self { inbox, queue, budget, limits, storing }
     }
 

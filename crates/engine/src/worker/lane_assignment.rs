@@ -33,6 +33,8 @@ pub struct Me<'a> {
     pub lane_hash: &'a str,
     /// 64, or 1.
     pub lane_count: u8,
+    /// The workers that have [stepped aside](super::health), and so have no share.
+    pub aside: &'a [&'a str],
 }
 
 /// The plan of `me`. `keep`: lanes of mine that must not be given away (those in recovery).
@@ -52,9 +54,10 @@ pub fn plan(survey: &LaneOwnership, me: Me<'_>, keep: LaneSet) -> Plan {
         return Plan::default();
     };
     let owned = owned_by(survey, &live);
-    let shares = shares(usize::from(me.lane_count), &owned);
+    let serving: Vec<usize> = (0..live.len()).filter(|index| !me.aside.contains(&live[*index])).collect();
+    let shares = shares(usize::from(me.lane_count), &owned, serving);
     let share = |index: usize| shares[index];
-    let stand_by = (shares[my_index] == 0 && owned[my_index].is_empty()).then(|| {
+    let stand_by = (shares[my_index] == 0 && owned[my_index].is_empty() && !me.aside.contains(&me.worker)).then(|| {
         format!(
             "other workers own all lanes ({} lanes for {} workers); this worker takes over when one of them stops",
             me.lane_count,
@@ -75,12 +78,11 @@ pub fn plan(survey: &LaneOwnership, me: Me<'_>, keep: LaneSet) -> Plan {
 }
 
 /// Lanes that each worker should own. Those that are left over after division go to the workers that own most, then by name.
-fn shares(lanes: usize, owned: &[Vec<Lane>]) -> Vec<usize> {
-    let mut ranked: Vec<usize> = (0..owned.len()).collect();
-    ranked.sort_by_key(|index| std::cmp::Reverse(owned[*index].len()));
-    let mut shares = vec![lanes / owned.len(); owned.len()];
-    for index in ranked.into_iter().take(lanes % owned.len()) {
-        shares[index] += 1;
+fn shares(lanes: usize, owned: &[Vec<Lane>], mut serving: Vec<usize>) -> Vec<usize> {
+    serving.sort_by_key(|index| std::cmp::Reverse(owned[*index].len()));
+    let mut shares = vec![0; owned.len()];
+    for (rank, index) in serving.iter().enumerate() {
+        shares[*index] = lanes / serving.len() + usize::from(rank < lanes % serving.len());
     }
     shares
 }
@@ -193,11 +195,12 @@ mod tests {
             lane_hash: hash.to_owned(),
             live,
             lease_left_ms: 1_000,
+            health: None,
         }
     }
 
     fn me(name: &str) -> Me<'_> {
-        Me { worker: name, relay_uid: "r", lane_hash: "h/64", lane_count: 64 }
+        Me { worker: name, relay_uid: "r", lane_hash: "h/64", lane_count: 64, aside: &[] }
     }
 
     fn owned(lanes: std::ops::Range<u8>, by: &str) -> Vec<LaneRow> {

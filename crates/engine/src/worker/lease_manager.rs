@@ -35,6 +35,7 @@ use tokio::{
 
 pub(crate) use self::renewal::LocalLease;
 pub use self::status::{LaneOwner, LeaseState};
+use super::health::HealthMonitor;
 use crate::{
     config::RelayConfig,
     forward::InboxAssignment,
@@ -76,6 +77,8 @@ pub(super) struct Parts {
     pub state: watch::Sender<LeaseState>,
     /// Resolves to the deadline when the worker is to stop.
     pub stop: watch::Receiver<Option<Instant>>,
+    /// Compares this worker with the others.
+    pub health: HealthMonitor,
     /// Seed of names and jitter.
     pub seed: u64,
 }
@@ -178,7 +181,7 @@ impl LeaseManager {
             tracing::warn!(worker = live.fence.worker, "lease lost, registering again: {why}");
             let (answer, deliveries) = oneshot::channel();
             let _ = self.parts.commands.send(Command::LeaseLost(answer));
-            self.former = Some(former::Former::new(live.fence.worker, deliveries));
+            self.former = Some(former::Former::new(live.fence, deliveries));
             self.parts.lease.send_replace(None);
             self.parts.holding.send_replace(None);
             self.parts.state.send_modify(|state| {
@@ -186,6 +189,7 @@ impl LeaseManager {
                 state.outbox_lanes = 0;
                 state.lanes = (0, 0);
                 state.lane_owners.clear();
+                state.health.impaired.clear();
                 state.claimed_elsewhere = 0;
             });
         }
@@ -230,12 +234,19 @@ impl LeaseManager {
             relay_uid: self.parts.config.relay_uid.clone(),
             config: self.version.clone(),
             lease_ms: millis(length),
+            health: self.parts.health.text().to_owned(),
         };
         if let Err(fault) = self.parts.store.register(&registration).await {
             self.unconfirmed = Some(fence).filter(|_| !fault.is_fenced());
             return Err(fault);
         }
-        self.parts.lease.send_replace(Some(LocalLease::new(sent_at, length)));
+        let lease = LocalLease::new(sent_at, length);
+        if Instant::now() >= lease.start_until {
+            // The lease may just have begun in the database. Repeating the registration renews it for both sides.
+            self.unconfirmed = Some(fence);
+            return Err(Fault::transient("timeout", "the database confirmed the registration too late"));
+        }
+        self.parts.lease.send_replace(Some(lease));
         let live = Live {
             fence: fence.clone(),
             survey_at: sent_at,
@@ -272,11 +283,15 @@ impl LeaseManager {
         live.survey_at = Instant::now() + pause;
         let fence = live.fence.clone();
         let store = self.parts.store.clone();
-        let (outbox, inbox) = (store.survey(Scope::Outbox).await?, store.survey(Scope::Inbox).await?);
+        let (mut outbox, inbox) = (store.survey(Scope::Outbox).await?, store.survey(Scope::Inbox).await?);
         if !outbox.workers.iter().any(|worker| worker.worker == fence.worker && worker.live) {
             return Err(Fault::fenced("the worker's row was deleted or its lease has expired"));
         }
-        self.compare_configs(&outbox);
+        if let Some(former) = &self.former {
+            former.retire_if_live(&*store, &mut outbox).await;
+        }
+        self.record_health(&fence, &outbox).await?;
+        self.compare_configs(&outbox, &fence.worker);
         let _ = self.parts.commands.send(Command::Alone(outbox.workers.iter().filter(|it| it.live).count() == 1));
         self.read_pauses().await?;
         self.outbox_lanes(&outbox).await?;

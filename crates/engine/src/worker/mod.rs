@@ -12,6 +12,7 @@
 
 mod count_pace;
 mod hazards;
+pub mod health;
 mod held_keys;
 mod lane_assignment;
 pub mod lease_manager;
@@ -23,7 +24,7 @@ pub mod watchdog;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
+use futures::{FutureExt as _, future::BoxFuture};
 use queuebox_core::{
     message::Consumption,
     ports::{Intake, MessageHistory, Scope, Source, Store, schema::Hazard},
@@ -37,6 +38,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::lease_manager::LocalLease;
 use self::{
+    health::{Admission, HealthMonitor, HealthOptions},
     lease_manager::{LeaseManager, LeaseState},
     source_watch::SourceStalls,
     watchdog::{ForwardWatchdog, OutboxStall, OutboxWatchdog},
@@ -147,12 +149,30 @@ impl Findings {
     }
 }
 
-/// Spawns a task that only reads, so that a stop need not wait for its statement.
-fn spawn_watcher(stop: &CancellationToken, watcher: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+/// Spawns a task that must run until `stop`. If it ends earlier, the process ends.
+pub fn spawn_until(
+    name: &'static str,
+    stop: &CancellationToken,
+    task: impl Future<Output = ()> + Send + 'static,
+) -> JoinHandle<()> {
     let stop = stop.clone();
-    tokio::spawn(async move {
-        stop.run_until_cancelled(watcher).await;
-    })
+    queuebox_supervisor::spawn(name, move || stop.is_cancelled(), task)
+}
+
+/// Spawns a task that only reads, so that a stop need not wait for its statement.
+fn spawn_watcher(
+    name: &'static str,
+    stop: &CancellationToken,
+    watcher: impl Future<Output = ()> + Send + 'static,
+) -> JoinHandle<()> {
+    spawn_until(name, stop, stop.clone().run_until_cancelled_owned(watcher).map(drop))
+}
+
+/// Runs `task` once the worker has passed its rollout check, so that the settings of a blocked rollout delete nothing.
+async fn once_admitted(mut lease: watch::Receiver<LeaseState>, task: impl Future<Output = ()>) {
+    if lease.wait_for(|state| state.health.admission == Admission::Admitted).await.is_ok() {
+        task.await;
+    }
 }
 
 impl WorkerView {
@@ -209,6 +229,17 @@ pub struct Worker {
 impl Worker {
     /// Starts every task. The schema was checked before. `seed` decides names, jitter and ids.
     pub fn start(config: WorkerConfig, store: Arc<dyn Store>, metrics: Arc<Metrics>, seed: u64) -> Self {
+        Self::start_with(config, HealthOptions::default(), store, metrics, seed)
+    }
+
+    /// [`start`](Self::start) with options for the comparison with other workers.
+    pub fn start_with(
+        config: WorkerConfig,
+        health: HealthOptions,
+        store: Arc<dyn Store>,
+        metrics: Arc<Metrics>,
+        seed: u64,
+    ) -> Self {
         let ids = Arc::new(Ids::new(seed, jiff::Timestamp::now().as_microsecond()));
         let wake = Arc::new(Notify::new());
         let stored = Arc::new(Notify::new());
@@ -243,6 +274,8 @@ impl Worker {
             tail: tail.clone(),
             tracer: config.tracer.clone(),
             rests_alone,
+            health,
+            stop_tasks: stop_tasks.clone(),
             seed,
         };
         let (stop_at, stopping) = watch::channel(None);
@@ -288,13 +321,14 @@ impl Worker {
             stop: stop_tasks.clone(),
         };
         let mut side_tasks = vec![
-            tokio::spawn(maintenance.run()),
-            spawn_watcher(&stop_tasks, hazards::watch_hazards(store.clone(), findings.hazards.clone())),
-            spawn_watcher(&stop_tasks, outbox_watchdog.run()),
-            spawn_watcher(&stop_tasks, sweeper.run()),
+            spawn_until("maintenance", &stop_tasks, maintenance.run()),
+            spawn_watcher("hazards", &stop_tasks, hazards::watch_hazards(store.clone(), findings.hazards.clone())),
+            spawn_watcher("outbox watchdog", &stop_tasks, outbox_watchdog.run()),
+            spawn_watcher("expiry", &stop_tasks, sweeper.run()),
         ];
-        side_tasks.extend(forward_watchdog.map(|watchdog| spawn_watcher(&stop_tasks, watchdog.run())));
-        side_tasks.extend(relay.map(|relay| tokio::spawn(relay.run())));
+        side_tasks
+            .extend(forward_watchdog.map(|watchdog| spawn_watcher("forward watchdog", &stop_tasks, watchdog.run())));
+        side_tasks.extend(relay.map(|relay| spawn_until("forward", &stop_tasks, relay.run())));
         let mut retention = Vec::new();
         for (table, keep) in config.retention {
             let (failure, seen) = watch::channel(None);
@@ -305,9 +339,8 @@ impl Worker {
             let clock = crate::retention::clock_of(store.clone());
             // The alert needs the series also if no cleanup ever succeeds.
             metrics.cleanup_last.with_label_values(&[table_name(table)]);
-            side_tasks.push(tokio::spawn(
-                Retention { table, keep, history, clock, holding, ids, observer, failure, stop }.run(),
-            ));
+            let task = Retention { table, keep, history, clock, holding, ids, observer, failure, stop }.run();
+            side_tasks.push(spawn_until("retention", &stop_tasks, once_admitted(spine.lease.clone(), task)));
         }
         let storing = admissions.storing();
         let view = WorkerView {
@@ -321,7 +354,7 @@ impl Worker {
             findings,
         };
         let waits = waits::watch_waits(store.clone(), view.clone(), config.relay.outbox.gauge_interval);
-        side_tasks.push(spawn_watcher(&stop_tasks, waits));
+        side_tasks.push(spawn_watcher("database waits", &stop_tasks, waits));
         Self {
             relay: config.relay,
             store,
@@ -335,6 +368,20 @@ impl Worker {
             view,
             main_tasks: spine.tasks,
             side_tasks,
+        }
+    }
+
+    /// Resolves when the worker has passed its rollout check. Until then, `report` gets each change of its state.
+    pub fn admitted<R: Fn(&LeaseState)>(&self, report: R) -> impl Future<Output = ()> + use<R> {
+        let mut lease = self.view.lease.clone();
+        async move {
+            let is_admitted = |state: &LeaseState| {
+                report(state);
+                state.health.admission == Admission::Admitted
+            };
+            if lease.wait_for(is_admitted).await.is_err() {
+                std::future::pending::<()>().await;
+            }
         }
     }
 
@@ -398,6 +445,8 @@ impl Worker {
 
     /// Ends every task where it stands, as a crash would: nothing is settled, nothing is given back.
     pub fn abort(self) {
+        // A task may notice the end of another one before its own, which must not count as a failure.
+        self.stop_tasks.cancel();
         for task in self.main_tasks.iter().chain(&self.side_tasks) {
             task.abort();
         }
@@ -433,6 +482,8 @@ struct Wiring {
     tail: Tail,
     tracer: Tracer,
     rests_alone: watch::Sender<bool>,
+    health: HealthOptions,
+    stop_tasks: CancellationToken,
     seed: u64,
 }
 
@@ -447,8 +498,10 @@ impl Wiring {
         let (commands_out, commands) = mpsc::unbounded_channel();
         let (reports_out, reports) = mpsc::unbounded_channel();
         let (lease_out, lease) = watch::channel(None);
-        let (lease_state_out, lease_state) = watch::channel(LeaseState::default());
         let (dispatcher_out, dispatcher) = watch::channel(DispatcherState::default());
+        let health = HealthMonitor::new(self.relay.clone(), self.health, dispatcher.clone());
+        let (lease_state_out, lease_state) =
+            watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });
         let dispatcher_task = Dispatcher::new(dispatcher::Parts {
             config: self.relay.clone(),
             store: self.store.clone(),
@@ -461,6 +514,7 @@ impl Wiring {
             wake,
             state: dispatcher_out,
             rests_alone: self.rests_alone.clone(),
+            attempts: health.attempts(),
             seed: self.seed.wrapping_add(1),
         });
         let lease_task = LeaseManager::new(lease_manager::Parts {
@@ -475,13 +529,17 @@ impl Wiring {
             inbox_in_use,
             state: lease_state_out,
             stop,
+            health,
             seed: self.seed,
         });
         Spine {
             commands: commands_out,
             lease: lease_state,
             dispatcher,
-            tasks: vec![tokio::spawn(lease_task.run()), tokio::spawn(dispatcher_task.run())],
+            tasks: vec![
+                spawn_until("lease manager", &self.stop_tasks, lease_task.run()),
+                spawn_until("dispatcher", &self.stop_tasks, dispatcher_task.run()),
+            ],
         }
     }
 }

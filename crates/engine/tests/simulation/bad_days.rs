@@ -47,9 +47,10 @@ fn commit(database: &Database, row: Row) -> Uuid {
 async fn assert_sent_within(limit: Duration, database: &Database, id: Uuid) {
     let began = Instant::now();
     while database.lock().find(id).unwrap().state != State::Sent {
-        assert!(began.elapsed() < limit, "not sent within {limit:?}");
+        assert!(began.elapsed() < limit * 5, "not sent at all");
         sleep(Duration::from_millis(10)).await;
     }
+    assert!(began.elapsed() <= limit, "sent after {:?} instead of {limit:?}", began.elapsed());
 }
 
 async fn commit_after(length: u64, database: &Database) -> Uuid {

@@ -49,6 +49,7 @@ pub struct Row {
 
 #[derive(Debug, Clone)]
 struct Worker {
+    pub health: String,
     token: Uuid,
     relay_uid: String,
     config: String,

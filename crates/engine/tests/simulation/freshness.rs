@@ -131,7 +131,8 @@ async fn backlog_of_a_paused_destination_expires_in_few_scans() {
     assert_eq!(count(&database, State::Dead), 0);
     sleep(6 * SECOND).await;
     assert_eq!(count(&database, State::Dead), 20_000);
-    assert!(database.lock().scanned < 4 * 20_000);
+    let scanned = database.lock().scanned;
+    assert!(scanned < 4 * 20_000, "{scanned} rows scanned");
     worker.abort();
 }
 

@@ -10,6 +10,7 @@ mod database;
 mod faults;
 mod flow;
 mod freshness;
+mod health;
 mod limits;
 mod rest;
 mod room;

@@ -120,7 +120,7 @@ async fn resting_worker_shares_its_lanes_with_one_that_joins() {
     let idle = Idle::start(true).await;
     let fence = Fence { worker: "other".to_owned(), token: Uuid::from_u128(1) };
     let (relay_uid, config) = ("relay".to_owned(), "1/same".to_owned());
-    idle.database.register(&Registration { fence, relay_uid, config, lease_ms: 600_000 });
+    idle.database.register(&Registration { fence, relay_uid, config, health: String::new(), lease_ms: 600_000 });
     idle.notifications.notify_one();
     sleep(Duration::from_millis(900)).await;
     assert!(idle.worker.state().lease.lanes.0 < 64);

@@ -332,6 +332,7 @@ impl Lanes for Line {
     }
 
     async fn register(&self, new: &Registration) -> Result<(), Fault> {
+        self.answers("register").await;
         self.call(|database| {
             database.register(new);
             Ok(())
@@ -341,7 +342,13 @@ impl Lanes for Line {
 
     async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {
         self.answers("renew").await;
-        self.call(|database| database.renew(fence, lease_ms)).await
+        let renewed = self.call(|database| database.renew(fence, lease_ms)).await;
+        self.answers("response to renew").await;
+        renewed
+    }
+
+    async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
+        self.call(|database| database.set_health(fence, health)).await
     }
 
     fn scope_name(&self, table: Scope) -> &str {

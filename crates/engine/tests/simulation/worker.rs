@@ -23,7 +23,7 @@ use queuebox_engine::{
     intake::AdmissionLimits,
     metrics::Metrics,
     outbox::SharedLimit,
-    worker::{Worker, WorkerConfig},
+    worker::{Worker, WorkerConfig, health::HealthOptions},
 };
 use tokio::time::{Instant, sleep};
 
@@ -51,6 +51,15 @@ pub fn start(store: Line, destination: Option<Arc<dyn Destination>>) -> Worker {
 pub fn start_with(
     store: Line,
     destination: Option<Arc<dyn Destination>>,
+    change: impl FnOnce(&mut RelayConfig),
+) -> Worker {
+    start_with_health(store, destination, HealthOptions::default(), change)
+}
+
+pub fn start_with_health(
+    store: Line,
+    destination: Option<Arc<dyn Destination>>,
+    health: HealthOptions,
     change: impl FnOnce(&mut RelayConfig),
 ) -> Worker {
     let schedule = RetrySchedule {
@@ -111,7 +120,7 @@ pub fn start_with(
         sources: Vec::new(),
         tracer: None,
     };
-    Worker::start(config, Arc::new(store), Arc::new(Metrics::new("sim").unwrap()), 1)
+    Worker::start_with(config, health, Arc::new(store), Arc::new(Metrics::new("sim").unwrap()), 1)
 }
 
 /// The paused clock moves only while every task waits: a loop that spins would keep this world from ending.
@@ -172,6 +181,7 @@ async fn lane_that_moved_unnoticed_is_let_go() {
         fence: other.clone(),
         relay_uid: "relay".to_owned(),
         config: "1/same".to_owned(),
+        health: String::new(),
         lease_ms: 60_000,
     };
     database.register(&registration);

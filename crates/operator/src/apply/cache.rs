@@ -200,7 +200,11 @@ impl Cache {
         }
         let mut tasks = JoinSet::new();
         for (kind, scope) in watches {
-            tasks.spawn(self.clone().watch(client.clone(), kind, scope));
+            tasks.spawn(queuebox_supervisor::supervise(
+                "watch",
+                || false,
+                self.clone().watch(client.clone(), kind, scope),
+            ));
         }
         tasks
     }

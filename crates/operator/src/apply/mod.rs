@@ -22,6 +22,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use futures::StreamExt;
 use kube::client::ClientBuilder;
 use queuebox_api::Kind;
+use queuebox_supervisor::supervise;
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
@@ -114,12 +115,12 @@ pub async fn run_in(config: kube::Config, options: Options, stop: CancellationTo
     let mut tasks = JoinSet::new();
     let router = serve::router(parts).into_make_service_with_connect_info::<SocketAddr>();
     let served = stop.clone();
-    tasks.spawn(async move {
+    tasks.spawn(supervise("port", is_cancelled(&stop), async move {
         let ended = axum::serve(listener, router).with_graceful_shutdown(served.cancelled_owned()).await;
         if let Err(error) = ended {
             tracing::error!(%error, "the operator's port failed");
         }
-    });
+    }));
     let (mut synced, counted) = (cache.synced(), metrics.clone());
     tasks.spawn(async move {
         if synced.wait_for(|synced| *synced).await.is_ok() {
@@ -136,7 +137,7 @@ pub async fn run_in(config: kube::Config, options: Options, stop: CancellationTo
         let competing = competing.clone();
         AbortOnDropHandle::new(tokio::spawn(async move {
             if let Some(election) = &mut election {
-                election.run(competing).await;
+                supervise("leader election", is_cancelled(&competing), election.run(competing)).await;
             }
             election
         }))
@@ -151,7 +152,7 @@ pub async fn run_in(config: kube::Config, options: Options, stop: CancellationTo
         Intervals { reconcile: options.poll_interval, report: options.report_interval },
     ));
     let operator = Operator { client, options, cache, samples, metrics, reconciler, leads };
-    operator.work(&stop).await;
+    supervise("operator", is_cancelled(&stop), operator.work(&stop)).await;
     // The next leader must not meet a write of this process, so the Lease is released last.
     competing.cancel();
     if let Ok(Some(election)) = election.await {
@@ -187,8 +188,6 @@ impl Operator {
             tokio::select! {
                 () = &mut leading => break,
                 () = lost(&mut leads) => {}
-                // These run forever, unless one panics.
-                _ = watches.join_next() => tracing::error!("a watch ended, restarting all watches"),
             }
             until.cancel();
             leading.await;
@@ -212,7 +211,8 @@ impl Operator {
         let mut controllers = JoinSet::new();
         for kind in Kind::ALL {
             let changes = self.cache.follow(kind).take_until(until.clone().cancelled_owned());
-            controllers.spawn(controller::run(kind, changes, self.reconciler.clone()));
+            let controller = controller::run(kind, changes, self.reconciler.clone());
+            controllers.spawn(supervise("controller", is_cancelled(&until), controller));
         }
         tokio::select! {
             () = self.poll() => {}
@@ -232,6 +232,11 @@ impl Operator {
             self.metrics.polls.inc();
         }
     }
+}
+
+fn is_cancelled(token: &CancellationToken) -> impl FnOnce() -> bool + use<> {
+    let token = token.clone();
+    move || token.is_cancelled()
 }
 
 /// Another process may lead from now on. This never happens without an election.

@@ -37,7 +37,7 @@ pub struct Parts {
 pub fn router(parts: Parts) -> Router {
     let page = if parts.has_console { super::console::router() } else { Router::new() };
     Router::new()
-        .route("/livez", get(|| async { Json(json!({"status": "healthy"})) }))
+        .route("/livez", get(live))
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics))
         .route("/v1/namespaces/{namespace}/relays/{name}/backlog", get(backlog))
@@ -49,6 +49,13 @@ pub fn router(parts: Parts) -> Router {
 
 fn error(status: StatusCode, text: &str) -> Response {
     (status, Json(json!({"error": text}))).into_response()
+}
+
+async fn live() -> Response {
+    match queuebox_supervisor::stuck() {
+        Some(why) => error(StatusCode::SERVICE_UNAVAILABLE, &why),
+        None => Json(json!({"status": "healthy"})).into_response(),
+    }
 }
 
 /// Ready once all lists are complete. A replica that stands by is as ready as the leader.

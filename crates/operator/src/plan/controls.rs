@@ -3,7 +3,7 @@
 
 use queuebox_api::spec::{
     common::NameRef,
-    relay::{AutoscalingSpec, DisruptionSpec, NetworkPolicySpec},
+    relay::{AutoscalingSpec, DisruptionSpec, NetworkPolicySpec, ServiceSpec},
 };
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
@@ -27,6 +27,9 @@ pub struct Controls {
     /// Of a Relay.
     #[serde(deserialize_with = "or_default")]
     pub network_policy: NetworkPolicySpec,
+    /// Of a Relay.
+    #[serde(deserialize_with = "or_default")]
+    pub service: ServiceSpec,
     #[serde(deserialize_with = "or_default")]
     admin: Admin,
     #[serde(deserialize_with = "or_default")]

@@ -65,7 +65,14 @@ impl RelayView<'_> {
         if let Some(health) = self.common_delivery() {
             return health;
         }
-        let states = self.fresh(now).flat_map(|sample| &sample.status.destinations).filter(|it| it.name == name);
+        // No message waits for a worker that has left its lanes to others.
+        let is_aside =
+            |it: &Sample| it.status.lanes.outbox == 0 && it.status.cause(CauseKind::WorkerImpaired).is_some();
+        let states = self
+            .fresh(now)
+            .filter(|it| !is_aside(it))
+            .flat_map(|sample| &sample.status.destinations)
+            .filter(|it| it.name == name);
         let states: Vec<_> = states.collect();
         if states.is_empty() {
             return Health::Unchanged;

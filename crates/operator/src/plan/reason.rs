@@ -11,6 +11,8 @@ pub const SECRET_KEY_MISSING: &str = "SecretKeyMissing";
 pub const CHECK_WARNINGS: &str = "CheckWarnings";
 pub const SECRET_DELETED: &str = "SecretDeleted";
 pub const UNPROVEN: &str = "Unproven";
+pub const WORKER_IMPAIRED: &str = "WorkerImpaired";
+pub const FAILING_SINCE_ROLLOUT: &str = "FailingSinceRollout";
 pub const NO_WARNINGS: &str = "NoWarnings";
 
 // Ready, Reconciling and Stalled.

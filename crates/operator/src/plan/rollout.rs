@@ -1,8 +1,11 @@
 //! The progress of a rollout of workers.
 
-use jiff::Timestamp;
+use std::collections::BTreeSet;
 
-use super::{cause::Cause, deployment::DeploymentView, reason, workers::RelayView};
+use jiff::Timestamp;
+use queuebox_api::status::DestinationState;
+
+use super::{cause::Cause, deployment::DeploymentView, names, reason, workers::RelayView};
 
 /// A rollout.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +88,22 @@ impl RelayView<'_> {
         self.configuration.is_some()
             && !self.is_proven()
             && self.deployment.as_ref().is_some_and(|it| it.replicas() == 0)
+    }
+
+    /// Names the Destinations that no message has reached since the last rollout, or those of them that have failed.
+    pub fn unproven_deliveries(&self, now: Timestamp) -> Option<Cause> {
+        let id = self.deployment.as_ref()?.annotation(names::TEMPLATE_ANNOTATION)?;
+        let is_new = |name: &String| self.new_pods.iter().any(|pod| pod.metadata.name.as_ref() == Some(name));
+        let reports = self.fresh(now).filter(|it| is_new(&it.pod)).flat_map(|it| &it.status.destinations);
+        let (failing, untried): (Vec<_>, Vec<_>) =
+            reports.filter(|it| it.unproven).partition(|it| it.failures > 0 || it.state == DestinationState::Down);
+        let (reason, what, found) = if failing.is_empty() {
+            (reason::UNPROVEN, "no message has reached", untried)
+        } else {
+            (reason::FAILING_SINCE_ROLLOUT, "every attempt has failed at", failing)
+        };
+        let names = Vec::from_iter(found.iter().map(|it| it.name.as_str()).collect::<BTreeSet<_>>()).join(", ");
+        (!found.is_empty()).then(|| Cause::new(reason, format!("{what} Destination {names} since rollout {id}")))
     }
 
     /// Whether all pods of a new configuration are ready, but none of them has reported yet.

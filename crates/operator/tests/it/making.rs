@@ -310,3 +310,30 @@ async fn an_outdated_plan_is_not_written() {
     let after = world.get("deployments", "shop-relay").await.unwrap();
     assert_eq!(after["metadata"].get("ownerReferences"), None);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_service_for_webhooks_becomes_public() {
+    let world = World::new().await;
+    world.shop().await;
+    let labels = json!({"team": "shop", "queuebox.io/relay": "other"});
+    let service = json!({"type": "LoadBalancer", "labels": labels, "annotations": {"lb.example/scheme": "public"}});
+    let aliases = json!([{"ip": "192.0.2.7", "hostnames": ["erp.example"]}]);
+    world.apply("Relay", "shop", shop_relay(json!({"service": service, "pod": {"hostAliases": aliases}}))).await;
+    let _operator = world.operator().await;
+    let is_public = |it: &Value| {
+        let Value::Object(annotations) = &it["metadata"]["annotations"] else { panic!("{it}") };
+        let has_label = it["metadata"]["labels"]["team"] == "shop";
+        [it["spec"]["type"] == "LoadBalancer", has_label, annotations.contains_key("lb.example/scheme")]
+    };
+    let data = world.existing("services", "shop-relay").await;
+    assert_eq!((is_public(&data), &data["metadata"]["labels"]["queuebox.io/relay"]), ([true; 3], &json!("shop")));
+    assert_eq!(Vec::from_iter(data["spec"]["ports"].as_array().unwrap().iter().map(|it| &it["targetPort"])), ["data"]);
+    assert_eq!(is_public(&world.existing("services", "shop-relay-management").await), [false; 3]);
+    assert_eq!(world.existing("deployments", "shop-relay").await["spec"]["template"]["spec"]["hostAliases"], aliases);
+
+    world.apply("Relay", "shop", shop_relay(json!({}))).await;
+    eventually("the Service is private again", PATIENCE, || async {
+        (is_public(&world.get("services", "shop-relay").await?) == [false; 3]).then_some(())
+    })
+    .await;
+}

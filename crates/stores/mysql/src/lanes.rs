@@ -6,6 +6,8 @@
 //! A takeover locks the dead owner's row and writes a new token into it. The lock waits for every statement of the old owner that holds
 //! its fence; the new token makes every later one fail.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use queuebox_core::{
     Fault, LaneSet,
@@ -28,8 +30,12 @@ pub const LANE_HASH: &str = "crc32/64";
 
 /// A worker whose reply was lost registers again with the same name and token.
 const REGISTER: &str = "
-INSERT INTO {worker} (worker, token, relay_uid, config, lane_hash, lease_expires_at)
-VALUES (?, ?, ?, ?, ?, TIMESTAMPADD(MICROSECOND, ?, UTC_TIMESTAMP(6)))
+INSERT INTO {worker} (worker, token, relay_uid, config, lane_hash,
+       health, --if health
+       lease_expires_at)
+VALUES (?, ?, ?, ?, ?,
+       ?, --if health
+       TIMESTAMPADD(MICROSECOND, ?, UTC_TIMESTAMP(6)))
     ON DUPLICATE KEY UPDATE lease_expires_at = CASE WHEN token = ? AND lease_expires_at > UTC_TIMESTAMP(6)
                                                     THEN TIMESTAMPADD(MICROSECOND, ?, UTC_TIMESTAMP(6)) ELSE lease_expires_at END";
 
@@ -59,7 +65,16 @@ UPDATE {worker} w STRAIGHT_JOIN
  WHERE w.worker = ?";
 
 const WORKERS: &str = "
-SELECT w.worker, w.relay_uid, w.config, w.lane_hash, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), w.lease_expires_at) FROM {worker} w";
+SELECT w.worker, w.relay_uid, w.config, w.lane_hash, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), w.lease_expires_at)
+       , w.health --if health
+  FROM {worker} w";
+
+const HAS_HEALTH: &str = "
+SELECT 1 FROM information_schema.columns
+ WHERE table_schema = DATABASE() AND table_name = 'queuebox_worker' AND column_name = 'health'";
+
+const SET_HEALTH: &str =
+    "UPDATE {worker} SET health = ? WHERE worker = ? AND token = ? AND lease_expires_at > UTC_TIMESTAMP(6)";
 
 const LANES: &str = "SELECT l.lane, l.worker, l.term FROM {lane} l WHERE l.scope = ? ORDER BY l.lane";
 
@@ -117,6 +132,19 @@ fn names(rows: &[sqlx::mysql::MySqlRow]) -> Result<Vec<String>, Error> {
 }
 
 impl MysqlStore {
+    async fn has_health(&self) -> Result<bool, Error> {
+        self.tables
+            .health_column
+            .exists(Box::pin(async { Ok(!self.db.rows(&self.sql(HAS_HEALTH), Args::new()).await?.is_empty()) }))
+            .await
+    }
+
+    /// Renders a template whose lines depend on the column `health`.
+    fn health_sql(&self, template: &'static str, has_health: bool) -> Arc<str> {
+        let words: &[&str] = if has_health { &["health"] } else { &[] };
+        self.tables.get().statement(&[template], has_health.into(), |tables| tables.render(template, words))
+    }
+
     async fn register_worker(&self, new: &Registration) -> Result<(), Error> {
         let lease_us = lease_us(new.lease_ms);
         let args = Args::new()
@@ -124,11 +152,11 @@ impl MysqlStore {
             .uuid(new.fence.token)
             .bind(new.relay_uid.as_str())
             .bind(new.config.as_str())
-            .bind(LANE_HASH)
-            .bind(lease_us)
-            .uuid(new.fence.token)
-            .bind(lease_us);
-        self.db.write(&self.sql(REGISTER), args).await?;
+            .bind(LANE_HASH);
+        let has_health = self.has_health().await?;
+        let args = if has_health { args.bind(new.health.as_str()) } else { args };
+        let args = args.bind(lease_us).uuid(new.fence.token).bind(lease_us);
+        self.db.write(&self.health_sql(REGISTER, has_health), args).await?;
         self.check_fence(&new.fence).await?;
         for worker in names(&self.db.rows(&self.sql(ENDED), Args::new()).await?)? {
             match self.db.write(&self.sql(REMOVE_ENDED), Args::new().bind(worker)).await {
@@ -166,12 +194,22 @@ impl MysqlStore {
         // Lanes first: a worker that one of them names is registered already.
         let lanes = lane_rows(&self.db.rows(&self.sql(LANES), Args::new().bind(scope)).await?)?;
         let mut survey = LaneOwnership { lanes, ..LaneOwnership::default() };
-        for row in &self.db.rows(&self.sql(WORKERS), Args::new()).await? {
+        let has_health = self.has_health().await?;
+        for row in &self.db.rows(&self.health_sql(WORKERS, has_health), Args::new()).await? {
             let mut cells = RowReader::of(row);
             let (worker, relay_uid, config, lane_hash) = (cells.next()?, cells.next()?, cells.next()?, cells.next()?);
             let left_us: i64 = cells.next()?;
             let lease_left_ms = u64::try_from(left_us / 1_000).unwrap_or_default();
-            survey.workers.push(WorkerRow { worker, relay_uid, config, lane_hash, live: left_us > 0, lease_left_ms });
+            let health = if has_health { cells.next()? } else { None };
+            survey.workers.push(WorkerRow {
+                worker,
+                relay_uid,
+                config,
+                lane_hash,
+                live: left_us > 0,
+                lease_left_ms,
+                health,
+            });
         }
         Ok(survey)
     }
@@ -272,6 +310,15 @@ impl Lanes for MysqlStore {
 
     async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {
         Ok(self.renew_worker(fence, lease_ms).await?)
+    }
+
+    async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
+        if !self.has_health().await? {
+            return Ok(());
+        }
+        let args = Args::new().bind(health).bind(fence.worker.as_str()).uuid(fence.token);
+        let written = self.db.write(&self.sql(SET_HEALTH), args).await?;
+        if written.rows_affected() == 0 { Err(Error::Fenced.into()) } else { Ok(()) }
     }
 
     fn scope_name(&self, table: Scope) -> &str {

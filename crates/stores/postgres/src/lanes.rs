@@ -6,6 +6,8 @@
 //! owner that holds its fence; the new token makes every later one fail, also one that read the row before its lease ended and
 //! was slow to lock it: an update that is waited for is looked at again, a lock alone is not.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use queuebox_core::{
     Fault, LaneSet,
@@ -27,8 +29,12 @@ pub const LANE_HASH: &str = "hashtextextended/64";
 
 /// A worker whose reply was lost registers again with the same name and token.
 const REGISTER: &str = "
-INSERT INTO {worker} AS w (worker, token, relay_uid, config, lane_hash, lease_expires_at)
-VALUES ($1, $2, $3, $4, $5, clock_timestamp() + $6::bigint * interval '1 millisecond')
+INSERT INTO {worker} AS w (worker, token, relay_uid, config, lane_hash,
+       health, --if health
+       lease_expires_at)
+VALUES ($1, $2, $3, $4, $5,
+       $7, --if health
+       clock_timestamp() + $6::bigint * interval '1 millisecond')
     ON CONFLICT (worker) DO UPDATE SET lease_expires_at = excluded.lease_expires_at
  WHERE w.token = excluded.token AND w.lease_expires_at > clock_timestamp()
 RETURNING 1";
@@ -58,12 +64,19 @@ WITH renewed AS (
 )
 SELECT 1 FROM renewed";
 
+const HAS_HEALTH: &str = "SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass('{worker}') AND attname = 'health'";
+
+const SET_HEALTH: &str = "
+UPDATE {worker} SET health = $3 WHERE worker = $1 AND token = $2 AND lease_expires_at > clock_timestamp() RETURNING 1";
+
 const SURVEY: &str = "
 SELECT w.worker, w.relay_uid, w.config, w.lane_hash, w.lease_expires_at > clock_timestamp(),
-       (extract(epoch FROM w.lease_expires_at - clock_timestamp()) * 1000)::bigint, NULL::integer, NULL::bigint
+       (extract(epoch FROM w.lease_expires_at - clock_timestamp()) * 1000)::bigint, NULL::integer, NULL::bigint,
+       w.health --if health
+       NULL::text --unless health
   FROM {worker} w
 UNION ALL
-SELECT l.worker, NULL, NULL, NULL, NULL, NULL, l.lane, l.term FROM {lane} l WHERE l.scope = $1";
+SELECT l.worker, NULL, NULL, NULL, NULL, NULL, l.lane, l.term, NULL FROM {lane} l WHERE l.scope = $1";
 
 /// One taker of a scope at a time: two Relays that start together must not both get lanes.
 const SCOPE_LOCK: &str =
@@ -81,6 +94,18 @@ SELECT w.relay_uid FROM {worker} w
 const STRANGERS: &str = "
 SELECT count(*) FROM {lane} l JOIN {worker} w ON w.worker = l.worker
  WHERE l.scope = $1 AND w.lease_expires_at > clock_timestamp() AND (w.relay_uid <> $2 OR w.lane_hash <> $3)";
+
+/// A statement keeps its locks while it waits for a worker that is cut off. No time-out ends that wait behind a pooler,
+/// whose own connection is fine. This ends the sessions of workers that have been in such a statement since before the
+/// lease of a dead owner ended. If that hits a live worker on a slow line, it repeats its statement.
+const END_LOST_SESSIONS: &str = "
+SELECT pg_terminate_backend(a.pid) FROM pg_stat_activity a
+ WHERE a.datname = current_database() AND a.usename = session_user AND a.application_name = 'queuebox'
+   AND a.state = 'active' AND a.wait_event_type = 'Client' AND a.backend_xid IS NOT NULL
+   AND a.query_start < clock_timestamp() - interval '1 s'
+   AND a.query_start < (SELECT max(w.lease_expires_at) FROM {worker} w
+                         WHERE w.worker = ANY ($1::text[]) AND w.lease_expires_at <= clock_timestamp())
+   AND a.pid IN (SELECT l.pid FROM pg_locks l WHERE l.relation = to_regclass('{worker}') AND l.mode <> 'AccessShareLock')";
 
 /// Waits until every statement of the dead owners has ended, then lets none of them begin.
 const LOCK_OWNERS: &str = "
@@ -139,6 +164,19 @@ WITH fence AS MATERIALIZED (
 SELECT 1 FROM fence";
 
 impl PostgresStore {
+    async fn has_health(&self) -> Result<bool, Error> {
+        self.tables
+            .health_column
+            .exists(Box::pin(async { Ok(!self.db.rows(&self.sql(HAS_HEALTH), Args::new()).await?.is_empty()) }))
+            .await
+    }
+
+    /// Renders a template whose lines depend on the column `health`.
+    fn health_sql(&self, template: &'static str, has_health: bool) -> Arc<str> {
+        let words: &[&str] = if has_health { &["health"] } else { &[] };
+        self.tables.get().statement(&[template], has_health.into(), |tables| tables.render(template, words))
+    }
+
     async fn register_worker(&self, new: &Registration) -> Result<(), Error> {
         let args = Args::new()
             .bind(new.fence.worker.as_str())
@@ -147,7 +185,9 @@ impl PostgresStore {
             .bind(new.config.as_str())
             .bind(LANE_HASH)
             .bind(i64::try_from(new.lease_ms).unwrap_or(i64::MAX));
-        if self.db.rows(&self.sql(REGISTER), args).await?.is_empty() {
+        let has_health = self.has_health().await?;
+        let args = if has_health { args.bind(new.health.as_str()) } else { args };
+        if self.db.rows(&self.health_sql(REGISTER, has_health), args).await?.is_empty() {
             return Err(Error::Fenced);
         }
         self.db.rows(&self.sql(SWEEP), Args::new()).await?;
@@ -163,7 +203,7 @@ impl PostgresStore {
 
     async fn survey_scope(&self, scope: &str) -> Result<LaneOwnership, Error> {
         let mut survey = LaneOwnership::default();
-        for row in &self.db.rows(&self.sql(SURVEY), Args::new().bind(scope)).await? {
+        for row in &self.db.rows(&self.health_sql(SURVEY, self.has_health().await?), Args::new().bind(scope)).await? {
             let mut cells = RowReader::of(row);
             let worker: Option<String> = cells.next()?;
             let (relay_uid, config, lane_hash): (Option<String>, Option<String>, Option<String>) =
@@ -179,6 +219,7 @@ impl PostgresStore {
                     lane_hash: lane_hash.unwrap_or_default(),
                     live: live.unwrap_or_default(),
                     lease_left_ms: lease_left_ms.and_then(|left| u64::try_from(left).ok()).unwrap_or_default(),
+                    health: cells.next()?,
                 }),
             }
         }
@@ -190,6 +231,7 @@ impl PostgresStore {
         if wanted.is_empty() {
             return Ok(LaneSet::EMPTY);
         }
+        self.end_lost_sessions(wanted).await;
         let mut tx = self.db.begin().await?;
         match self.take_within(&mut tx, fence, scope, wanted).await {
             Ok(lanes) => tx.commit().await.map(|()| lanes),
@@ -197,6 +239,19 @@ impl PostgresStore {
                 tx.rollback().await;
                 Err(error)
             }
+        }
+    }
+
+    /// The takeover goes on without this where the role may not end sessions.
+    async fn end_lost_sessions(&self, wanted: &[Take]) {
+        let owners: Vec<&str> = wanted.iter().filter_map(|take| take.owner.as_deref()).collect();
+        if owners.is_empty() {
+            return;
+        }
+        match self.db.rows(&self.sql(END_LOST_SESSIONS), Args::new().bind(owners)).await.map_err(Fault::from) {
+            Ok(ended) if ended.is_empty() => {}
+            Ok(ended) => tracing::warn!(sessions = ended.len(), "ended database sessions of a lost worker"),
+            Err(fault) => tracing::warn!("cannot look for database sessions of a lost worker: {fault}"),
         }
     }
 
@@ -311,6 +366,14 @@ impl Lanes for PostgresStore {
 
     async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {
         Ok(self.renew_worker(fence, lease_ms).await?)
+    }
+
+    async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
+        if !self.has_health().await? {
+            return Ok(());
+        }
+        let args = Args::new().bind(fence.worker.as_str()).bind(fence.token).bind(health);
+        if self.db.rows(&self.sql(SET_HEALTH), args).await?.is_empty() { Err(Error::Fenced.into()) } else { Ok(()) }
     }
 
     fn scope_name(&self, table: Scope) -> &str {

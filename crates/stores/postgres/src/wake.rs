@@ -139,7 +139,11 @@ impl Wake {
         let Some((schema, target)) = self.options.lock().clone() else { return };
         let mut task = self.task.lock();
         if task.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) {
-            *task = Some(tokio::spawn(listen(schema, target, self.notify.clone(), self.state.clone())));
+            *task = Some(queuebox_supervisor::spawn(
+                "notifications",
+                || true,
+                listen(schema, target, self.notify.clone(), self.state.clone()),
+            ));
         }
     }
 

@@ -40,6 +40,7 @@ mod forwarded_attempts;
 pub mod hanging;
 pub mod hazards;
 pub mod header_columns;
+pub mod health_column;
 pub mod history;
 mod insert;
 pub mod loaded;

@@ -12,6 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::{
     Names, columns,
     fit::Fit,
+    health_column::HealthColumn,
     optional::{self, OptionalColumns},
     template::expand,
 };
@@ -87,6 +88,8 @@ impl<L: TableLayout> Snapshot<L> {
 pub struct CurrentTables<L> {
     snapshot: RwLock<Arc<Snapshot<L>>>,
     checking: tokio::sync::Mutex<()>,
+    /// Whether workers can record their health.
+    pub health_column: HealthColumn,
 }
 
 impl<L: TableLayout> CurrentTables<L> {
@@ -100,7 +103,11 @@ impl<L: TableLayout> CurrentTables<L> {
             checked: None,
             statements: Mutex::default(),
         };
-        Self { snapshot: RwLock::new(Arc::new(snapshot)), checking: tokio::sync::Mutex::default() }
+        Self {
+            snapshot: RwLock::new(Arc::new(snapshot)),
+            checking: tokio::sync::Mutex::default(),
+            health_column: HealthColumn::default(),
+        }
     }
 
     /// The snapshot for one operation.
@@ -141,6 +148,7 @@ pub struct Check<'t, L> {
 impl<L> Check<'_, L> {
     /// Makes its findings the current snapshot.
     pub fn finish(self, layout: L, optional: OptionalColumns, fit: Fit, checked: Checked) {
+        self.tables.health_column.forget();
         let mut current = self.tables.snapshot.write();
         let names = current.names.clone();
         *current =

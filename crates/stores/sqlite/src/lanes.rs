@@ -1,5 +1,7 @@
 //! Workers and the one lane of each table (contract 2.7, 5.2). A second process finds the lane taken and stands by.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use queuebox_core::{
     Fault, Lane, LaneSet,
@@ -41,7 +43,14 @@ UPDATE {outbox} SET {o.lease_expires_at} = ?1, {o.updated_at} = ?2
  WHERE {o.state} = 'processing' AND {o.claim_token} = ?3";
 
 const WORKERS: &str = "
-SELECT worker, relay_uid, config, lane_hash, lease_expires_at > ?1, lease_expires_at FROM {worker} ORDER BY worker";
+SELECT worker, relay_uid, config, lane_hash, lease_expires_at > ?1, lease_expires_at,
+       health --if health
+       NULL --unless health
+  FROM {worker} ORDER BY worker";
+
+const HAS_HEALTH: &str = "SELECT EXISTS (SELECT 1 FROM pragma_table_xinfo('queuebox_worker') WHERE name = 'health')";
+
+const SET_HEALTH: &str = "UPDATE {worker} SET health = ?1 WHERE worker = ?2";
 
 const LANES: &str = "
 SELECT lane, worker, term FROM {lane} WHERE scope = ?1 ORDER BY lane";
@@ -80,6 +89,30 @@ const REMOVE: &str = "
 DELETE FROM {worker} WHERE worker = ?1 AND token = ?2";
 
 impl SqliteStore {
+    async fn has_health(&self) -> Result<bool, Fault> {
+        self.inner
+            .tables
+            .health_column
+            .exists(Box::pin(async {
+                let mut session = self.read(None).await?;
+                sqlx::query_scalar(HAS_HEALTH).fetch_one(session.connection()).await.map_err(|error| classify(&error))
+            }))
+            .await
+    }
+
+    /// Renders a template whose lines depend on the column `health`.
+    fn health_sql(&self, template: &'static str, has_health: bool) -> sqlx::AssertSqlSafe<Arc<str>> {
+        let words: &[&str] = if has_health { &["health"] } else { &[] };
+        queuebox_sql::statement(
+            self.inner.tables.get().statement(&[template], has_health.into(), |tables| tables.render(template, words)),
+        )
+    }
+
+    async fn write_health(&self, session: &mut Session, fence: &Fence, health: &str) -> Result<(), Fault> {
+        let query = sqlx::query(self.sql(SET_HEALTH)).bind(health).bind(&fence.worker);
+        query.execute(session.connection()).await.map(drop).map_err(|error| classify(&error))
+    }
+
     async fn take_one(
         &self,
         session: &mut Session,
@@ -119,6 +152,7 @@ impl Lanes for SqliteStore {
 
     async fn register(&self, new: &Registration) -> Result<(), Fault> {
         self.vouch_for(new.fence.token).await?;
+        let has_health = self.has_health().await?;
         let mut session = self.write(None).await?;
         let lease = session.later(lease_us(new.lease_ms));
         let run = async {
@@ -136,6 +170,9 @@ impl Lanes for SqliteStore {
         };
         if run.await.map_err(|error| classify(&error))?.rows_affected() == 0 {
             return Err(lost(&new.fence));
+        }
+        if has_health {
+            self.write_health(&mut session, &new.fence, &new.health).await?;
         }
         session.commit().await
     }
@@ -165,16 +202,26 @@ impl Lanes for SqliteStore {
         session.commit().await
     }
 
+    async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
+        if !self.has_health().await? {
+            return Ok(());
+        }
+        let mut session = self.write(Some(fence)).await?;
+        self.write_health(&mut session, fence, health).await?;
+        session.commit().await
+    }
+
     fn scope_name(&self, table: Scope) -> &str {
         self.names().table(table)
     }
 
     async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
         self.look_for_the_dead().await?;
+        let has_health = self.has_health().await?;
         let mut session = self.read(None).await?;
         let now_us = session.now_us;
         let run = async {
-            let workers = sqlx::query(self.sql(WORKERS))
+            let workers = sqlx::query(self.health_sql(WORKERS, has_health))
                 .bind(session.now.clone())
                 .fetch_all(session.connection())
                 .await?
@@ -186,6 +233,7 @@ impl Lanes for SqliteStore {
                         config: row.try_get(2)?,
                         lane_hash: row.try_get(3)?,
                         live: row.try_get(4)?,
+                        health: row.try_get(6)?,
                         lease_left_ms: ticks::parse(row.try_get::<&str, _>(5)?)
                             .and_then(|ends| u64::try_from((ends - now_us) / 1_000).ok())
                             .unwrap_or_default(),

@@ -39,6 +39,18 @@ DELETE w
   FROM {worker} w WITH (ROWLOCK, READPAST, READCOMMITTEDLOCK)
  WHERE w.lease_expires_at <= SYSUTCDATETIME() AND w.worker <> ?1 AND NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.worker = w.worker)";
 
+/// Comes before [`REGISTER`], which then finds the row.
+const INSERT_WITH_HEALTH: &str = "
+INSERT INTO {worker} (worker, token, relay_uid, config, lane_hash, health, lease_expires_at)
+SELECT ?1, ?2, ?4, ?5, ?6, ?7, {lease_end} WHERE NOT EXISTS (SELECT 1 FROM {worker} w WHERE w.worker = ?1);";
+
+const HAS_HEALTH: &str =
+    "SELECT 1 FROM sys.columns c WHERE c.object_id = OBJECT_ID(N'{worker}') AND c.name = N'health'";
+
+const SET_HEALTH: &str = "
+UPDATE {worker} SET health = ?3 WHERE worker = ?1 AND token = ?2 AND lease_expires_at > SYSUTCDATETIME();
+IF @@ROWCOUNT = 0 THROW 51001, 'the lease of this worker has ended', 1;";
+
 const RENEW: &str = "
 BEGIN TRANSACTION;
 UPDATE {worker} SET lease_expires_at = {lease_end} WHERE worker = ?1 AND token = ?2 AND lease_expires_at > SYSUTCDATETIME();
@@ -52,6 +64,10 @@ COMMIT TRANSACTION";
 const SURVEY: &str = "
 SELECT l.lane, l.worker, l.term FROM {lane} l WHERE l.scope = ?1 ORDER BY l.lane;
 SELECT w.worker, w.relay_uid, w.config, w.lane_hash, w.lease_expires_at, SYSUTCDATETIME() FROM {worker} w";
+
+const SURVEY_WITH_HEALTH: &str = "
+SELECT l.lane, l.worker, l.term FROM {lane} l WHERE l.scope = ?1 ORDER BY l.lane;
+SELECT w.worker, w.relay_uid, w.config, w.lane_hash, w.lease_expires_at, SYSUTCDATETIME(), w.health FROM {worker} w";
 
 /// Lanes that have no row yet. Two takers that make them at the same time: one is told of a duplicate, and finds the rows.
 const MAKE_LANES: &str = "
@@ -113,13 +129,26 @@ fn lanes_of(rows: Vec<Row>) -> Result<LaneSet, Error> {
 }
 
 impl SqlServerStore {
+    async fn has_health(&self) -> Result<bool, Error> {
+        self.templates
+            .tables
+            .health_column
+            .exists(Box::pin(async { Ok(!self.db.rows(&self.sql(HAS_HEALTH), Args::new()).await?.is_empty()) }))
+            .await
+    }
+
     async fn register_worker(&self, new: &Registration) -> Result<(), Error> {
         let args = fence_args(&new.fence)
             .number(new.lease_ms)
             .text(new.relay_uid.as_str())
             .text(new.config.as_str())
             .text(LANE_HASH);
-        match self.db.results(&self.sql(REGISTER), args).await {
+        let (statement, args) = if self.has_health().await? {
+            (self.templates.render(&[INSERT_WITH_HEALTH, REGISTER].concat()).into(), args.text(new.health.as_str()))
+        } else {
+            (self.sql(REGISTER), args)
+        };
+        match self.db.results(&statement, args).await {
             // Somebody registers with the same name right now.
             Err(error) if error.is_duplicate() => {}
             done => drop(done?),
@@ -128,7 +157,9 @@ impl SqlServerStore {
     }
 
     async fn survey_scope(&self, scope: &str) -> Result<LaneOwnership, Error> {
-        let mut results = self.db.results(&self.sql(SURVEY), Args::new().text(scope)).await?.into_iter();
+        let has_health = self.has_health().await?;
+        let statement = self.sql(if has_health { SURVEY_WITH_HEALTH } else { SURVEY });
+        let mut results = self.db.results(&statement, Args::new().text(scope)).await?.into_iter();
         let mut survey = LaneOwnership::default();
         for row in results.next().unwrap_or_default() {
             let mut cells = RowReader::of(row);
@@ -139,7 +170,16 @@ impl SqlServerStore {
             let (worker, relay_uid, config, lane_hash) = (cells.next()?, cells.next()?, cells.next()?, cells.next()?);
             let (Ticks(ends), Ticks(now)) = (cells.next()?, cells.next()?);
             let lease_left_ms = u64::try_from(us(ends - now) / 1_000).unwrap_or_default();
-            survey.workers.push(WorkerRow { worker, relay_uid, config, lane_hash, live: ends > now, lease_left_ms });
+            let health = if has_health { cells.next()? } else { None };
+            survey.workers.push(WorkerRow {
+                worker,
+                relay_uid,
+                config,
+                lane_hash,
+                live: ends > now,
+                lease_left_ms,
+                health,
+            });
         }
         Ok(survey)
     }
@@ -173,6 +213,14 @@ impl Lanes for SqlServerStore {
 
     async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {
         self.db.results(&self.sql(RENEW), fence_args(fence).number(lease_ms)).await?;
+        Ok(())
+    }
+
+    async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
+        if !self.has_health().await? {
+            return Ok(());
+        }
+        self.db.results(&self.sql(SET_HEALTH), fence_args(fence).text(health)).await?;
         Ok(())
     }
 

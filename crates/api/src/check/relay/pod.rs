@@ -1,6 +1,6 @@
 //! Rules of `spec.pod`.
 
-use k8s_openapi::api::core::v1::{EnvVar, Volume, VolumeMount};
+use k8s_openapi::api::core::v1::{EnvVar, HostAlias, Volume, VolumeMount};
 
 use super::pod_fields::{as_in_pod, check_unique};
 use crate::{check::Case, checked::PodSpec};
@@ -22,6 +22,11 @@ pub(super) fn check_pod(case: &Case<'_>, pod: Option<&PodSpec>) {
     let volumes: Vec<Volume> = as_in_pod(case, "extraVolumes", pod.extra_volumes.as_ref().map(|it| &it.0));
     let mounts: Vec<VolumeMount> =
         as_in_pod(case, "extraVolumeMounts", pod.extra_volume_mounts.as_ref().map(|it| &it.0));
+    let aliases: Vec<HostAlias> = as_in_pod(case, "hostAliases", pod.host_aliases.as_ref().map(|it| &it.0));
+    for (index, alias) in aliases.iter().enumerate().filter(|(_, it)| it.ip.parse::<std::net::IpAddr>().is_err()) {
+        case.error(&format!("spec.pod.hostAliases[{index}].ip"), format!("invalid IP address {:?}", alias.ip));
+    }
+    check_unique(case, "hostAliases", "ip", aliases.iter().map(|it| it.ip.as_str()), &[]);
     check_unique(case, "env", "name", env.iter().map(|it| it.name.as_str()), &[]);
     check_unique(case, "extraVolumes", "name", volumes.iter().map(|it| it.name.as_str()), &OWN_VOLUMES);
     check_unique(case, "extraVolumeMounts", "mountPath", mounts.iter().map(|it| it.mount_path.as_str()), &OWN_MOUNTS);

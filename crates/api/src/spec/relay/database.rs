@@ -40,7 +40,7 @@ pub struct DatabaseSpec {
     /// Longest time to open a connection. Default 30s.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub connect_timeout: Option<DurationText>,
-    /// How long a starting worker waits for the database. Default 60s.
+    /// How long a starting worker waits for the database. Default 60s. In a cluster it waits without a limit.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub startup_timeout: Option<DurationText>,
     /// Name of the outbox table. Default outbox.

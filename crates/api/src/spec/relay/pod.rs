@@ -3,7 +3,8 @@
 use std::{borrow::Cow, collections::BTreeMap, marker::PhantomData};
 
 use k8s_openapi::api::core::v1::{
-    Affinity, EnvVar, PodSecurityContext, ResourceRequirements, Toleration, TopologySpreadConstraint, VolumeMount,
+    Affinity, EnvVar, HostAlias, PodSecurityContext, ResourceRequirements, Toleration, TopologySpreadConstraint,
+    VolumeMount,
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
@@ -46,6 +47,8 @@ pub struct PodSpec {
     pub affinity: Option<PodPart<Affinity>>,
     /// Topology spread constraints, as in a pod.
     pub topology_spread_constraints: Option<PodPart<Vec<TopologySpreadConstraint>>>,
+    /// Additional entries of /etc/hosts, as in a pod.
+    pub host_aliases: Option<PodPart<Vec<HostAlias>>>,
     /// Priority class, as in a pod.
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,

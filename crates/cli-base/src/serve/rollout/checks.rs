@@ -1,106 +1,127 @@
 //! Checks that a worker has the secrets of its Sources and Destinations, and can connect to their servers. No message
-//! is sent or taken. Old and new workers make the same checks, so that their results can be compared.
+//! is sent or taken. All workers make the same checks, so that their results can be compared.
 
 use std::{sync::Arc, time::Duration};
 
+use async_trait::async_trait;
 use axum::{Json, Router, routing::get};
 use futures::future::join_all;
 use queuebox_api::{
-    Kind, SecretResolver,
+    Kind, Secret, SecretResolver,
     checked::{Relay, UsedReference},
-    status::{Connector, Failure},
+    status::{self, Failure},
 };
 use queuebox_catalog::Catalog;
 use queuebox_core::{Fault, redact::redact};
-use tokio::{sync::Mutex, time::Instant};
+use queuebox_engine::{
+    config::RelayConfig,
+    worker::health::{CHECK_MAX, ConnectionCheck, Connector},
+};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, timeout},
+};
 
 use crate::{management, manifests::Loaded};
 
 /// Where a running worker serves its result.
 pub(super) const PATH: &str = "/rollout/failures";
-/// Time limit for one server.
-pub(super) const CHECK_MAX: Duration = Duration::from_secs(5);
 /// The route needs no login, so a result serves all requests for this long.
 const KEPT_FOR: Duration = Duration::from_secs(1);
 
 pub struct Checks {
     relay: Arc<Relay>,
+    running: Arc<RelayConfig>,
     secrets: Arc<dyn SecretResolver>,
     references: Vec<UsedReference>,
+    values: parking_lot::Mutex<Vec<Option<Secret>>>,
     last: Mutex<Option<(Instant, Vec<Failure>)>>,
 }
 
 impl Checks {
-    pub fn new(Loaded { relay, secrets, references, .. }: &Loaded) -> Self {
+    pub fn new(Loaded { relay, secrets, references, .. }: &Loaded, running: Arc<RelayConfig>) -> Self {
         // The last value of a rotation disappears at some time.
         let references = references.iter().filter(|used| !used.path.contains("previous")).cloned().collect();
-        Self { relay: relay.clone(), secrets: secrets.clone(), references, last: Mutex::default() }
+        let (relay, secrets) = (relay.clone(), secrets.clone());
+        Self { relay, running, secrets, references, values: Default::default(), last: Mutex::default() }
     }
 
-    pub fn router(self) -> Router {
-        let checks = Arc::new(self);
+    pub fn router(self: Arc<Self>) -> Router {
         // A task of its own closes its connections and keeps its result, even if the client goes away.
-        let respond = move || async move { Json(tokio::spawn(async move { checks.failures().await }).await.ok()) };
+        let respond = move || async move { Json(tokio::spawn(async move { self.failures().await }).await.ok()) };
         Router::new().route(PATH, get(respond))
     }
 
+    /// Checks all Sources and Destinations.
     pub(super) async fn failures(&self) -> Vec<Failure> {
         let mut last = self.last.lock().await;
         if let Some((_, failures)) = last.as_ref().filter(|(at, _)| at.elapsed() < KEPT_FOR) {
             return failures.clone();
         }
-        let (sources, destinations) = tokio::join!(self.sources(), self.destinations());
-        let failures: Vec<Failure> = sources.into_iter().chain(destinations).flatten().collect();
+        let mut connectors: Vec<Connector> = self.sources().into_iter().map(Connector::Source).collect();
+        for destination in self.relay.destinations.iter().filter(|it| !it.paused) {
+            connectors.push(Connector::Destination(destination.name.clone()));
+        }
+        let results = join_all(connectors.into_iter().map(|connector| self.failure(connector))).await;
+        let failures: Vec<Failure> = results.into_iter().flatten().collect();
         *last = Some((Instant::now(), failures.clone()));
         failures
     }
 
-    async fn sources(&self) -> Vec<Option<Failure>> {
-        // The start has built the same, and would have ended with an error.
-        let built = Catalog::new(&self.relay, self.secrets.clone()).sources().map(|it| it.brokers).unwrap_or_default();
-        let mut checks = Vec::new();
-        for source in self.relay.sources.iter().filter(|it| !it.paused) {
-            let broker = built.iter().find(|it| it.intake.name == source.name).map(|it| it.source.clone());
-            checks.push(self.check(Connector::Source(source.name.clone()), async move {
-                let Some(broker) = broker else { return Ok(()) };
-                broker.examine().await.map(drop)
-            }));
-        }
-        join_all(checks).await
-    }
-
-    async fn destinations(&self) -> Vec<Option<Failure>> {
-        let built = Catalog::new(&self.relay, self.secrets.clone()).worker(String::new(), String::new(), None);
-        let Ok(built) = built else { return Vec::new() };
-        let mut checks = Vec::new();
-        for (name, destination) in built.relay.destinations.iter().filter(|(_, it)| !it.paused) {
-            let (connector, port) = (Connector::Destination(name.clone()), destination.port.clone());
-            checks.push(async move {
-                let failure = self.check(connector, port.probe()).await;
-                let _ = tokio::time::timeout(CHECK_MAX, port.close()).await;
-                failure
-            });
-        }
-        join_all(checks).await
-    }
-
-    async fn check(&self, connector: Connector, connect: impl Future<Output = Result<(), Fault>>) -> Option<Failure> {
-        let reason = match self.missing(&connector) {
-            Some(used) => format!("{} has no value", used.reference),
-            None => match tokio::time::timeout(CHECK_MAX, connect).await {
-                Ok(connected) => redact(&connected.err()?.detail),
-                Err(_) => format!("no connection within {}s", CHECK_MAX.as_secs()),
-            },
+    async fn failure(&self, connector: Connector) -> Option<Failure> {
+        let reason = match timeout(CHECK_MAX, self.check(&connector)).await {
+            Ok(checked) => checked.err()?,
+            Err(_) => format!("no connection within {}s", CHECK_MAX.as_secs()),
+        };
+        let connector = match connector {
+            Connector::Source(name) => status::Connector::Source(name),
+            Connector::Destination(name) => status::Connector::Destination(name),
         };
         Some(Failure { connector, reason })
     }
 
-    fn missing(&self, connector: &Connector) -> Option<UsedReference> {
-        let owner = match connector {
-            Connector::Source(name) => (Kind::Source, name),
-            Connector::Destination(name) => (Kind::Destination, name),
+    async fn connect_source(&self, name: &str) -> Result<(), Fault> {
+        // The start has built the same, and would have ended with an error.
+        let built = Catalog::new(&self.relay, self.secrets.clone()).sources().map(|it| it.brokers).unwrap_or_default();
+        let Some(broker) = built.into_iter().find(|it| it.intake.name == name) else { return Ok(()) };
+        broker.source.examine().await.map(drop)
+    }
+
+    /// The running HTTP connector opens a new connection for this, and keeps its access token. That of a broker would
+    /// trust the connection that it has, so the check builds another one.
+    async fn connect_destination(&self, name: &str) -> Result<(), Fault> {
+        if let Some(running) = self.running.destinations.get(name).filter(|it| it.port.kind() == "http") {
+            return running.port.examine().await.map(drop);
+        }
+        let Some(port) = Catalog::new(&self.relay, self.secrets.clone()).destination(name) else { return Ok(()) };
+        let connected = port.probe().await;
+        tokio::spawn(async move { timeout(CHECK_MAX, port.close()).await });
+        connected
+    }
+}
+
+#[async_trait]
+impl ConnectionCheck for Checks {
+    fn sources(&self) -> Vec<String> {
+        self.relay.sources.iter().filter(|it| !it.paused).map(|it| it.name.clone()).collect()
+    }
+
+    async fn check(&self, connector: &Connector) -> Result<(), String> {
+        let kind = if matches!(connector, Connector::Source(_)) { Kind::Source } else { Kind::Destination };
+        let is_own = |used: &&UsedReference| used.kind == kind && used.name == connector.name();
+        let own: Vec<_> = self.references.iter().filter(is_own).cloned().collect();
+        if let Some(used) = management::missing(&own, &self.secrets).first() {
+            return Err(format!("{} has no value", used.reference));
+        }
+        let connected = match connector {
+            Connector::Source(name) => self.connect_source(name).await,
+            Connector::Destination(name) => self.connect_destination(name).await,
         };
-        let own: Vec<_> = self.references.iter().filter(|used| (used.kind, &used.name) == owner).cloned().collect();
-        management::missing(&own, &self.secrets).into_iter().next()
+        connected.map_err(|fault| redact(&fault.detail))
+    }
+
+    fn have_secrets_changed(&self) -> bool {
+        let values: Vec<_> = self.references.iter().map(|used| self.secrets.resolve(&used.reference).ok()).collect();
+        std::mem::replace(&mut *self.values.lock(), values.clone()) != values
     }
 }

@@ -7,13 +7,14 @@ use queuebox_api::{
     checked::Relay,
     status::{Readiness, RecentAttempts, RunningWorker, WorkerStatus},
 };
+use queuebox_engine::worker::health::CHECK_MAX;
 
-use super::checks::{CHECK_MAX, PATH};
+use super::checks::PATH;
 
 /// Time limit for the DNS, and for a connection. The address of a pod that is gone may never respond.
 const CONNECT_MAX: Duration = Duration::from_secs(2);
 
-pub(super) struct OtherWorkers {
+pub struct OtherWorkers {
     address: String,
     /// Namespace and name. The pod of another Relay may have got the address of one that is gone.
     relay: (String, String),

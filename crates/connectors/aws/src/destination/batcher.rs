@@ -57,7 +57,7 @@ impl Link {
         // The engine bounds the number of calls.
         let (entries, waiting) = mpsc::unbounded_channel();
         let lost = Arc::new(OnceLock::new());
-        tokio::spawn(gather(waiting, Arc::new(client), lost.clone()));
+        queuebox_supervisor::spawn("batches for AWS", || true, gather(waiting, Arc::new(client), lost.clone()));
         Self { entries, lost }
     }
 

@@ -133,7 +133,7 @@ impl Opener {
         let mut tcp = self.connect(first_hop, &addresses).await?;
         let traffic = Arc::new(Traffic::default());
         match &self.server_name {
-            None => self.start(Metered::new(tcp, traffic.clone()), traffic, 0).await,
+            None => self.start(Metered::new(tcp, |tcp| tcp, traffic.clone()), traffic, 0).await,
             Some(name) => {
                 if let Some((_, proxy)) = &self.proxy {
                     progress.enter(Phase::Tunnelling);
@@ -152,7 +152,7 @@ impl Opener {
                 if caller == Caller::Probe {
                     self.await_refusal(&mut tls).await?;
                 }
-                self.start(Metered::new(tls, traffic.clone()), traffic, generation).await
+                self.start(Metered::new(tls, |tls| tls.get_ref().0, traffic.clone()), traffic, generation).await
             }
         }
     }

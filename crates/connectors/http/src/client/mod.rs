@@ -92,11 +92,13 @@ impl Client {
         &self.target
     }
 
-    /// Opens a connection and keeps it for the next request. Shows whether the receiver is reachable.
-    pub(crate) async fn connect(&self, progress: &Progress) -> Result<(), SendError> {
+    /// Opens a connection, which shows whether the receiver is reachable. The next request uses one that `is_kept`.
+    pub(crate) async fn connect(&self, progress: &Progress, is_kept: bool) -> Result<(), SendError> {
         self.forwarder.as_ref().map(proxy::Proxy::authorization).transpose()?;
         let connection = self.shared.open(progress, Caller::Probe).await?;
-        self.shared.pool.keep_new(connection);
+        if is_kept {
+            self.shared.pool.keep_new(connection);
+        }
         Ok(())
     }
 

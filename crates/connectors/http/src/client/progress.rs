@@ -9,10 +9,14 @@ use std::{
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     task::{Context, Poll},
+    time::Duration,
 };
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
+};
 
 /// A phase of an attempt, with its words for `last_error`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,14 +141,34 @@ impl Progress {
 }
 
 /// A stream that records what it carries.
+///
+/// Closing it resets the connection, unless the last request has got a response. Otherwise the kernel would go on sending
+/// an abandoned request, which could arrive after later messages of its key. That also holds if the process is killed.
 pub(crate) struct Metered<S> {
     inner: S,
+    socket_of: fn(&S) -> &TcpStream,
     traffic: Arc<Traffic>,
+    awaits_response: bool,
 }
 
 impl<S> Metered<S> {
-    pub(crate) fn new(inner: S, traffic: Arc<Traffic>) -> Self {
-        Self { inner, traffic }
+    pub(crate) fn new(inner: S, socket_of: fn(&S) -> &TcpStream, traffic: Arc<Traffic>) -> Self {
+        let stream = Self { inner, socket_of, traffic, awaits_response: false };
+        stream.reset_on_close(true);
+        stream
+    }
+
+    fn reset_on_close(&self, resets: bool) {
+        let socket = socket2::SockRef::from((self.socket_of)(&self.inner));
+        if let Err(error) = socket.set_linger(resets.then_some(Duration::ZERO)) {
+            tracing::debug!(%error, "SO_LINGER cannot be set");
+        }
+    }
+}
+
+impl<S> Drop for Metered<S> {
+    fn drop(&mut self) {
+        self.reset_on_close(self.awaits_response);
     }
 }
 
@@ -153,14 +177,16 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
         let this = self.get_mut();
         let before = buf.filled().len();
         let polled = Pin::new(&mut this.inner).poll_read(cx, buf);
+        this.awaits_response &= buf.filled().len() == before;
         this.traffic.read.fetch_add((buf.filled().len() - before) as u64, Relaxed);
         polled
     }
 }
 
 impl<S: AsyncWrite + Unpin> Metered<S> {
-    fn count(&self, polled: Poll<std::io::Result<usize>>) -> Poll<std::io::Result<usize>> {
+    fn count(&mut self, polled: Poll<std::io::Result<usize>>) -> Poll<std::io::Result<usize>> {
         if let Poll::Ready(Ok(written)) = &polled {
+            self.awaits_response = true;
             self.traffic.written.fetch_add(*written as u64, Relaxed);
         }
         self.traffic.stalled.store(polled.is_pending(), Relaxed);

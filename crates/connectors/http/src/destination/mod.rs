@@ -267,6 +267,19 @@ impl HttpDestination {
         known.extend(self.proxy.iter().flat_map(Proxy::secrets));
         known
     }
+
+    async fn connect(&self, is_kept: bool) -> Result<(), Fault> {
+        let (endpoint, progress) = (self.endpoints.current()?, Progress::new());
+        let probing = async {
+            self.auth.current(&progress).await?;
+            if let Some(signing) = &self.signing {
+                signing.sign(&mut http::HeaderMap::new(), &queuebox_core::Uuid::nil(), &[])?;
+            }
+            endpoint.client.connect(&progress, is_kept).await.map_err(|error| endpoint.redact(classify(&error)))
+        };
+        let ended = timeout_at(Instant::now() + self.timeout, probing).await;
+        ended.unwrap_or_else(|_| Err(timed_out(&progress, self.timeout)))
+    }
 }
 
 #[async_trait]
@@ -283,16 +296,12 @@ impl Destination for HttpDestination {
     /// Connects, completes TLS, and checks credential and signature. Sends no request, since that would be a
     /// delivery.
     async fn probe(&self) -> Result<(), Fault> {
-        let (endpoint, progress) = (self.endpoints.current()?, Progress::new());
-        let probing = async {
-            self.auth.current(&progress).await?;
-            if let Some(signing) = &self.signing {
-                signing.sign(&mut http::HeaderMap::new(), &queuebox_core::Uuid::nil(), &[])?;
-            }
-            endpoint.client.connect(&progress).await.map_err(|error| endpoint.redact(classify(&error)))
-        };
-        let ended = timeout_at(Instant::now() + self.timeout, probing).await;
-        ended.unwrap_or_else(|_| Err(timed_out(&progress, self.timeout)))
+        self.connect(true).await
+    }
+
+    /// No request follows, and an open connection would occupy a receiver that serves one at a time.
+    async fn examine(&self) -> Result<Option<String>, Fault> {
+        self.connect(false).await.map(|()| None)
     }
 
     async fn close(&self) {

@@ -78,7 +78,7 @@ impl Source for KafkaSource {
             () = until_writable(intake.as_ref(), down) => {}
         }
         let (wake, wakes) = std::sync::mpsc::channel();
-        let (ended, end) = tokio::sync::oneshot::channel::<()>();
+        let (ended, mut end) = tokio::sync::oneshot::channel::<()>();
         let worker = Worker::new(
             self.config.clone(),
             self.health.clone(),
@@ -96,7 +96,11 @@ impl Source for KafkaSource {
             stop.await;
             return;
         }
-        stop.await;
+        tokio::select! {
+            () = stop => {}
+            // The thread has panicked. A source that returns before its stop ends the process.
+            _ = &mut end => return,
+        }
         let _ = wake.send(consumer::Wake::Stop);
         if tokio::time::timeout(STOP_MAX, end).await.is_err() {
             tracing::warn!(

@@ -40,7 +40,13 @@ use super::{
     scheduler::{Action, Decision, DueRow, Evaluation, Failure, Loaded, Scheduler},
     trail::Trail,
 };
-use crate::{config::RelayConfig, metrics::Metrics, spans::Tracer, tail::Tail, worker::LocalLease};
+use crate::{
+    config::RelayConfig,
+    metrics::Metrics,
+    spans::Tracer,
+    tail::Tail,
+    worker::{LocalLease, health::Attempts},
+};
 
 /// What the rest of the worker tells the dispatcher.
 pub(crate) enum Command {
@@ -48,6 +54,8 @@ pub(crate) enum Command {
     Own { fence: Fence, lanes: LaneSet, in_recovery: LaneSet },
     /// Answered by [`Report::Drained`] or [`Report::InRecovery`].
     Drain(LaneSet),
+    /// Drains lanes even if they are in recovery, which a worker that cannot deliver would never finish.
+    GiveUp(LaneSet),
     /// Stop everything, write nothing. Answered with the deliveries that are not written.
     LeaseLost(oneshot::Sender<Vec<(Lane, Settle)>>),
     /// Finish what is in flight until the deadline. `done` gets the lanes that their next owner must recover.
@@ -92,6 +100,7 @@ pub(crate) struct Parts {
     pub state: watch::Sender<DispatcherState>,
     /// Whether the dispatcher rests, and this is the only worker.
     pub rests_alone: watch::Sender<bool>,
+    pub attempts: Arc<parking_lot::Mutex<Attempts>>,
     pub seed: u64,
 }
 
@@ -166,8 +175,10 @@ impl Dispatcher {
     pub async fn run(mut self) {
         let store = self.parts.store.clone();
         let mut woken = store.woken();
+        let heartbeat = queuebox_supervisor::Heartbeat::new("dispatcher");
         loop {
             let now = Instant::now();
+            heartbeat.beat(now);
             self.advance(now);
             let lanes = self.scheduler.lanes();
             let is_drained = lanes.draining().is_empty() && self.call.is_none();
@@ -282,6 +293,7 @@ impl Dispatcher {
                     let _ = self.parts.reports.send(Report::InRecovery(in_recovery));
                 }
             }
+            Command::GiveUp(lanes) => self.scheduler.drain(lanes, now),
             Command::LeaseLost(answer) => {
                 self.on_lease_lost(now);
                 let _ = answer.send(std::mem::take(&mut self.unwritten));
@@ -309,6 +321,7 @@ impl Dispatcher {
         if !matches!(result, Err(Failure::Dead(DeadCode::Cancelled, _))) {
             self.report_publish(message, result.is_ok(), now);
         }
+        self.record_attempt(message, &result, now);
         self.scheduler.published(id, max_attempts, result, now);
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Uuid,
+    Fault, Uuid,
     message::DeadCode,
     ports::outbox::{DeadLetter, Destinations, Outcome},
 };
@@ -13,7 +13,7 @@ use super::Dispatcher;
 use crate::{
     outbox::{
         routing::{Routes, Way},
-        scheduler::{DestinationState, Message, Refusal, Slowdown, Stage, Startable},
+        scheduler::{DestinationState, Failure, Message, Refusal, Slowdown, Stage, Startable},
     },
     tail::{self, Status},
 };
@@ -105,6 +105,19 @@ impl Dispatcher {
         }
     }
 
+    /// Records a result for the comparison with other workers.
+    pub(super) fn record_attempt(&self, message: &Message, result: &Result<(), Failure>, now: Instant) {
+        let (mut attempts, to, row) = (self.parts.attempts.lock(), message.destination, &message.row);
+        match result {
+            Ok(()) => attempts.delivered(to, row, now),
+            Err(Failure::Attempt(fault)) => attempts.failed(to, row, fault, now),
+            Err(Failure::Dead(code @ (DeadCode::Transform | DeadCode::Condition), _)) => {
+                attempts.failed(to, row, &Fault::refused(code.as_str(), ""), now);
+            }
+            Err(_) => {}
+        }
+    }
+
     pub(super) fn report_written(&mut self, message: &Message) {
         let (id, destination) = (message.row.position.id, self.name(message.destination));
         match &message.stage {
@@ -128,7 +141,11 @@ impl Dispatcher {
             Stage::Settle(Outcome::Dead { error, .. }) => {
                 tracing::warn!(message_id = %id, destination, "message is a dead letter: {error}");
                 self.count(message, Status::Dead, Some(error));
-                self.no_route.0 += u64::from(error.starts_with(DeadCode::NoRoute.as_str()));
+                let has_no_route = error.starts_with(DeadCode::NoRoute.as_str());
+                self.no_route.0 += u64::from(has_no_route);
+                if has_no_route && message.row.parent_id.is_none() {
+                    self.parts.attempts.lock().found_no_route(&message.row.topic, Instant::now());
+                }
             }
             Stage::Settle(Outcome::Sent) if message.destination == self.publishers.len() => {
                 tracing::debug!(message_id = %id, "dropped by its route");

@@ -19,15 +19,26 @@ use super::{PAUSE_MAX, SURVEY_MAX};
 const SETTLES_MAX: usize = 1_000;
 
 pub(super) struct Former {
-    worker: String,
+    fence: Fence,
     deliveries: Option<oneshot::Receiver<Vec<(Lane, Settle)>>>,
     /// When the database showed the lanes again.
     back_at: Option<Instant>,
 }
 
 impl Former {
-    pub fn new(worker: String, deliveries: oneshot::Receiver<Vec<(Lane, Settle)>>) -> Self {
-        Self { worker, deliveries: Some(deliveries), back_at: None }
+    pub fn new(fence: Fence, deliveries: oneshot::Receiver<Vec<(Lane, Settle)>>) -> Self {
+        Self { fence, deliveries: Some(deliveries), back_at: None }
+    }
+
+    /// Ends the registration if a late renewal has kept it alive in the database. Its lanes would wait for a whole lease.
+    /// They keep its name, so their next owner recovers them.
+    pub async fn retire_if_live(&self, store: &dyn Store, survey: &mut LaneOwnership) {
+        let Some(row) = survey.workers.iter_mut().find(|row| row.live && row.worker == self.fence.worker) else {
+            return;
+        };
+        let retired =
+            tokio::time::timeout(PAUSE_MAX, store.retire(&self.fence, LaneSet::first(store.lane_count()))).await;
+        row.live = !matches!(retired, Ok(Ok(())));
     }
 
     /// Changes the lanes to take. Other workers have probably lost their leases too, and get a moment to take theirs back.
@@ -36,15 +47,15 @@ impl Former {
             return;
         }
         wanted.retain(|take| take.owner.is_none());
-        if !survey.workers.iter().any(|row| row.worker == self.worker && row.live) {
-            let own = survey.lanes.iter().filter(|row| row.worker.as_ref() == Some(&self.worker));
+        if !survey.workers.iter().any(|row| row.worker == self.fence.worker && row.live) {
+            let own = survey.lanes.iter().filter(|row| row.worker.as_ref() == Some(&self.fence.worker));
             wanted.extend(own.map(|row| Take { lane: row.lane, owner: row.worker.clone(), term: row.term }));
         }
     }
 
     /// Writes the deliveries of the lanes that were `taken` from this registration. If that fails, they are sent again.
     pub async fn write_deliveries(&mut self, store: &dyn Store, fence: &Fence, wanted: &[Take], taken: LaneSet) {
-        let own = wanted.iter().filter(|take| take.owner.as_ref() == Some(&self.worker));
+        let own = wanted.iter().filter(|take| take.owner.as_ref() == Some(&self.fence.worker));
         let lanes = taken.intersect(own.map(|take| take.lane).collect());
         let Some(deliveries) = self.deliveries.take_if(|_| !lanes.is_empty()) else { return };
         let deliveries = deliveries.await.unwrap_or_default().into_iter().filter(|(lane, _)| lanes.contains(*lane));

@@ -19,21 +19,29 @@ use crate::{
 };
 
 impl LeaseManager {
-    fn plan(&mut self, survey: &LaneOwnership, keep: LaneSet) -> lane_assignment::Plan {
+    fn plan(&mut self, table: Scope, survey: &LaneOwnership, keep: LaneSet) -> lane_assignment::Plan {
         let name = self.live.as_ref().map(|live| live.fence.worker.clone()).unwrap_or_default();
         let me = Me {
             worker: &name,
             relay_uid: &self.parts.config.relay_uid,
             lane_hash: self.parts.store.lane_hash(),
             lane_count: self.parts.store.lane_count(),
+            aside: &self.parts.health.without_lanes(table, &name),
         };
         lane_assignment::plan(survey, me, keep)
+    }
+
+    /// Whether this worker leaves the outbox to others.
+    pub(super) fn is_aside(&self) -> bool {
+        let name = self.live.as_ref().map_or("", |live| &live.fence.worker);
+        self.parts.health.without_lanes(Scope::Outbox, name).contains(&name)
     }
 
     pub(super) async fn outbox_lanes(&mut self, survey: &LaneOwnership) -> Result<(), Fault> {
         self.adopt(survey);
         let keep = self.live.as_mut().map(|live| std::mem::take(&mut live.in_recovery)).unwrap_or_default();
-        let mut plan = self.plan(survey, keep);
+        let is_aside = self.is_aside();
+        let mut plan = self.plan(Scope::Outbox, survey, keep);
         if let Some(former) = &mut self.former {
             former.prefer_own_lanes(survey, &mut plan.take);
         }
@@ -49,7 +57,7 @@ impl LeaseManager {
             live.leaving.entry(lane).or_insert(to);
         }
         if !fresh.is_empty() {
-            let _ = self.parts.commands.send(Command::Drain(fresh));
+            let _ = self.parts.commands.send(if is_aside { Command::GiveUp(fresh) } else { Command::Drain(fresh) });
         }
         Ok(())
     }
@@ -149,7 +157,7 @@ impl LeaseManager {
     }
 
     pub(super) async fn inbox_lanes(&mut self, survey: &LaneOwnership) -> Result<(), Fault> {
-        let plan = self.plan(survey, LaneSet::EMPTY);
+        let plan = self.plan(Scope::Inbox, survey, LaneSet::EMPTY);
         let Some(live) = &mut self.live else { return Ok(()) };
         live.inbox = owned_by(&live.fence, survey);
         if !plan.take.is_empty() {

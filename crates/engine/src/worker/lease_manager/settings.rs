@@ -1,6 +1,10 @@
 //! What users and other workers have set in the database: pauses, and the versions of configurations.
 
-use queuebox_core::{Fault, pattern::Pattern, ports::lanes::LaneOwnership};
+use queuebox_core::{
+    Fault,
+    pattern::Pattern,
+    ports::{Scope, lanes::LaneOwnership},
+};
 use sha2::{Digest as _, Sha256};
 
 use super::LeaseManager;
@@ -37,16 +41,18 @@ impl LeaseManager {
     }
 
     /// Only the newest routes among the live workers of the Relay may drop a message or say `no_route` (contract 7.1).
-    pub(super) fn compare_configs(&self, survey: &LaneOwnership) {
+    pub(super) fn compare_configs(&self, survey: &LaneOwnership, name: &str) {
         let mine = &self.version;
         let number = |config: &str| config.split('/').next().and_then(|number| number.parse::<u64>().ok()).unwrap_or(0);
-        let live =
-            || survey.workers.iter().filter(|worker| worker.live && worker.relay_uid == self.parts.config.relay_uid);
+        // A new worker that waits without any lanes takes no part in the work.
+        let waiting = self.parts.health.without_lanes(Scope::Inbox, name);
+        let of_relay = || survey.workers.iter().filter(|it| it.live && it.relay_uid == self.parts.config.relay_uid);
+        let live = || of_relay().filter(|it| !waiting.contains(&it.worker.as_str()));
         let newest = live().map(|worker| number(&worker.config)).max().unwrap_or(0);
         let same = |config: &str| config.split('/').zip(mine.split('/')).skip(1).any(|(theirs, ours)| theirs == ours);
         let may = number(mine) >= newest
             || live().filter(|worker| number(&worker.config) == newest).all(|worker| same(&worker.config));
-        let _ = self.parts.commands.send(Command::NewestConfig(may));
+        let _ = self.parts.commands.send(Command::NewestConfig(may && !waiting.contains(&name)));
         let workers = live().count();
         self.parts.state.send_if_modified(|state| std::mem::replace(&mut state.workers, workers) != workers);
     }

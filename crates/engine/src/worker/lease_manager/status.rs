@@ -9,6 +9,7 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 use super::{LeaseManager, holding};
+use crate::worker::health::HealthState;
 
 /// What users see of the registration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,6 +36,8 @@ pub struct LeaseState {
     pub answered_at: Option<Instant>,
     /// It is asked only every [`SURVEY_AT_REST`](super::SURVEY_AT_REST).
     pub is_resting: bool,
+    /// How the workers compare.
+    pub health: HealthState,
 }
 
 /// Another worker whose lanes this one waits for.
@@ -62,7 +65,7 @@ impl LeaseManager {
     /// Whose lanes we wait for: those of a worker that does not renew its lease, and of everybody while we have none.
     pub(super) fn show_owners(&self, survey: &LaneOwnership) {
         let Some(live) = &self.live else { return };
-        let has_none = live.outbox.is_empty() && live.unrecovered.is_empty();
+        let has_none = live.outbox.is_empty() && live.unrecovered.is_empty() && !self.is_aside();
         let others = survey.workers.iter().filter(|worker| worker.live && worker.worker != live.fence.worker);
         let owners = others.filter_map(|worker| {
             let lanes = survey.lanes.iter().filter(|lane| lane.worker.as_ref() == Some(&worker.worker)).count();
@@ -79,6 +82,19 @@ impl LeaseManager {
             state.lane_owners = owners;
             is_news
         });
+    }
+
+    /// Compares this worker with the others, and writes its record if that has changed.
+    pub(super) async fn record_health(&mut self, fence: &Fence, survey: &LaneOwnership) -> Result<(), Fault> {
+        let monitor = &mut self.parts.health;
+        monitor.assess(survey, &fence.worker);
+        let own = survey.workers.iter().find(|row| row.worker == fence.worker);
+        if own.and_then(|row| row.health.as_deref()) != Some(monitor.text()) {
+            self.parts.store.set_health(fence, monitor.text()).await?;
+        }
+        let health = monitor.state(&fence.worker);
+        self.parts.state.send_if_modified(|state| std::mem::replace(&mut state.health, health.clone()) != health);
+        Ok(())
     }
 
     pub(super) fn say_stand_by(&mut self, reason: Option<String>, other_relay: Option<String>) {

@@ -24,8 +24,13 @@ impl Database {
         };
         tables.workers.retain(|name, worker| worker.lease > now || named(name));
         let lease = now + i64::try_from(new.lease_ms * 1000).unwrap();
-        let worker =
-            Worker { token: new.fence.token, relay_uid: new.relay_uid.clone(), config: new.config.clone(), lease };
+        let worker = Worker {
+            token: new.fence.token,
+            relay_uid: new.relay_uid.clone(),
+            config: new.config.clone(),
+            lease,
+            health: new.health.clone(),
+        };
         tables.workers.insert(new.fence.worker.clone(), worker);
     }
 
@@ -41,6 +46,15 @@ impl Database {
             for row in tables.rows.values_mut().filter(|row| row.token == Some(fence.token)) {
                 row.lease = Some(lease);
             }
+        }
+        Ok(())
+    }
+
+    pub fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
+        let mut tables = self.lock();
+        self.fence(&tables, fence)?;
+        if let Some(worker) = tables.workers.get_mut(&fence.worker) {
+            health.clone_into(&mut worker.health);
         }
         Ok(())
     }
@@ -73,6 +87,7 @@ impl Database {
             worker: name.clone(),
             relay_uid: worker.relay_uid.clone(),
             config: worker.config.clone(),
+            health: Some(worker.health.clone()),
             lane_hash: "sim".to_owned(),
             live: worker.lease > judged_at,
             lease_left_ms: u64::try_from((worker.lease - judged_at) / 1_000).unwrap_or_default(),

@@ -38,7 +38,8 @@ async fn imports_get_equal_parts() {
     let requests = relay.receiver.take_requests();
     for tenant in 0..16 {
         let own = requests.iter().filter(|request| request.tenant == tenant.to_string()).count();
-        assert!((140..=180).contains(&own), "{own} requests of {tenant}");
+        // An equal part is 160. A tenant misses some turns while its stale rows are read again.
+        assert!((128..=192).contains(&own), "{own} requests of {tenant}");
     }
 }
 

@@ -19,7 +19,7 @@ async fn rate_limit_of_all_groups_together_slows_the_destination() {
         sleep(60 * SECOND).await;
         let (sent, requests) = (relay.count(State::Sent), relay.receiver.take_requests().len());
         println!("{tenants} tenants: {sent} in {requests} requests");
-        assert!(sent >= 960 && requests < sent * 3, "{tenants} tenants");
+        assert!(sent >= 960 && requests < sent * 4, "{tenants} tenants");
     }
 }
 

@@ -84,14 +84,18 @@ pub fn relay(view: &RelayView<'_>, outcome: &Outcome, timers: &mut ProblemTimers
     }
 }
 
-/// What may fail when the next worker starts.
+/// What may fail with the next worker or the next message.
 fn warning(view: &RelayView<'_>, now: Timestamp) -> Option<Cause> {
     if view.is_unproven() {
         return Some(Cause::new(reason::UNPROVEN, "no worker has run these manifests yet: scale up to try them"));
     }
-    let causes = view.fresh(now).flat_map(|sample| &sample.status.causes);
-    let deleted = causes.filter(|it| it.kind == CauseKind::SecretDeleted).map(|it| &it.reason).min()?;
-    Some(Cause::new(reason::SECRET_DELETED, cause::readable(deleted)))
+    let causes = |kind| view.fresh(now).flat_map(|sample| &sample.status.causes).filter(move |it| it.kind == kind);
+    if let Some(deleted) = causes(CauseKind::SecretDeleted).map(|it| &it.reason).min() {
+        return Some(Cause::new(reason::SECRET_DELETED, cause::readable(deleted)));
+    }
+    // The cause has an age only while the worker still has its lanes.
+    let aside = causes(CauseKind::WorkerImpaired).filter(|it| it.for_seconds.is_none()).map(|it| &it.message).min();
+    aside.map(|it| Cause::new(reason::WORKER_IMPAIRED, cause::readable(it))).or_else(|| view.unproven_deliveries(now))
 }
 
 /// Users who delete a Destination expect that it gets no more messages.
@@ -153,7 +157,9 @@ fn delivering(view: &RelayView<'_>, timers: &mut ProblemTimers, now: Timestamp) 
     let limit =
         view.autoscaling.filter(|it| it.has_target_oldest_age).map_or(OLDEST_AGE, |it| it.target_oldest_age * 10);
     if !failing.is_empty() {
-        Health::Failing(Cause::new(reason::DESTINATION_FAILING, failing.join("; ")))
+        let rollout = view.unproven_deliveries(now).filter(|it| it.reason == reason::FAILING_SINCE_ROLLOUT);
+        let texts = Vec::from_iter(failing.into_iter().chain(rollout.map(|it| it.message)));
+        Health::Failing(Cause::new(reason::DESTINATION_FAILING, texts.join("; ")))
     } else if view.fresh(now).map(|sample| sample.status.no_route_per_minute).sum::<i64>() > NO_ROUTE_MAX {
         let text = format!(
             "more than {NO_ROUTE_MAX} messages within a minute matched no route: add one, then replay --code no_route"

@@ -288,6 +288,7 @@ fn scaling_and_pausing_roll_no_pod() {
         json!({"paused": true}),
         json!({"autoscaling": {"maxReplicas": 5}}),
         json!({"disruption": {"maxUnavailable": 2}}),
+        json!({"service": {"type": "NodePort", "labels": {"a": "b"}}}),
         json!({"networkPolicy": {"enabled": true}}),
     ] {
         assert_eq!(template(changes.clone()), usual, "{changes}");

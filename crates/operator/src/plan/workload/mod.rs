@@ -132,7 +132,7 @@ impl Workload<'_> {
         }
         objects.push(self.management_service());
         if self.relay().sources.iter().any(|source| source.connector.kind() == "http") {
-            objects.push(self.data_service());
+            objects.push(self.data_service(&controls.service));
         }
         // These two follow the current Relay, because they are not part of the workers' configuration.
         if controls.disruption.enabled != Some(false) {
@@ -153,8 +153,8 @@ impl Workload<'_> {
 
     /// Labels of every object, since policies may require them. Users cannot override the labels by which objects are
     /// selected.
-    fn labels(&self) -> Entries {
-        let mut labels: Entries = self.pod.labels.clone().into_iter().flatten().collect();
+    fn labels(&self, own: Entries) -> Entries {
+        let mut labels: Entries = self.pod.labels.clone().into_iter().flatten().chain(own).collect();
         labels.extend([pair(names::APP_LABEL, names::APP), pair(names::MANAGED_BY, names::MANAGER)]);
         labels.extend(self.pod_labels());
         labels
@@ -173,9 +173,20 @@ impl Workload<'_> {
         matching(self.pod_labels())
     }
 
+    fn object(&self, kind: Owned, name: String, annotations: Entries, body: Value) -> Desired {
+        self.labelled_object(kind, name, Vec::new(), annotations, body)
+    }
+
     /// Adds metadata. It contains a digest of the desired object, so that a field that is no longer wanted is noticed.
-    fn object(&self, kind: Owned, name: String, mut annotations: Entries, body: Value) -> Desired {
-        let mut labels = self.labels();
+    fn labelled_object(
+        &self,
+        kind: Owned,
+        name: String,
+        labels: Entries,
+        mut annotations: Entries,
+        body: Value,
+    ) -> Desired {
+        let mut labels = self.labels(labels);
         if kind == Owned::ConfigMap {
             labels.push(self.config_label());
         }

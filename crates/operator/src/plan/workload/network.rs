@@ -6,7 +6,7 @@ use k8s_openapi::api::{
         self as networking, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     },
 };
-use queuebox_api::spec::relay::NetworkPolicySpec;
+use queuebox_api::spec::relay::{self, NetworkPolicySpec};
 use serde_json::Value;
 
 use super::{Desired, Owned, Workload, items, matching, named, pair, text, with_json};
@@ -16,14 +16,16 @@ use crate::plan::{
 };
 
 impl Workload<'_> {
-    pub(super) fn data_service(&self) -> Desired {
+    /// Only this Service can be public. It has only the data port, which never serves the management routes in a cluster.
+    pub(super) fn data_service(&self, given: &relay::ServiceSpec) -> Desired {
         let http = &self.relay().http;
         let is_ipv4_only = http.address.is_some_and(|address| address.is_ipv4());
         let spec = ServiceSpec {
+            type_: to_json(given.type_.unwrap_or_default()).as_str().and_then(text),
             ip_family_policy: text(if is_ipv4_only { "SingleStack" } else { "PreferDualStack" }),
             ..self.service_spec(DATA_PORT, http.port)
         };
-        self.service(names::workload(self.seen.name()), spec)
+        self.service(names::workload(self.seen.name()), spec, given)
     }
 
     pub(super) fn management_service(&self) -> Desired {
@@ -32,7 +34,7 @@ impl Workload<'_> {
             publish_not_ready_addresses: Some(true),
             ..self.service_spec(MANAGEMENT_PORT, self.relay().http.management_port)
         };
-        self.service(names::management(self.seen.name()), spec)
+        self.service(names::management(self.seen.name()), spec, &relay::ServiceSpec::default())
     }
 
     fn service_spec(&self, name: &str, port: u16) -> ServiceSpec {
@@ -51,8 +53,11 @@ impl Workload<'_> {
         }
     }
 
-    fn service(&self, name: String, spec: ServiceSpec) -> Desired {
-        self.object(Owned::Service, name, Vec::new(), to_json(Service { spec: Some(spec), ..Service::default() }))
+    fn service(&self, name: String, spec: ServiceSpec, given: &relay::ServiceSpec) -> Desired {
+        let [labels, annotations] =
+            [&given.labels, &given.annotations].map(|it| it.clone().into_iter().flatten().collect());
+        let service = to_json(Service { spec: Some(spec), ..Service::default() });
+        self.labelled_object(Owned::Service, name, labels, annotations, service)
     }
 
     /// Outgoing connections are not restricted, since the address of the database may be unknown.
@@ -63,7 +68,7 @@ impl Workload<'_> {
             pod_selector: Some(matching([pair(names::COMPONENT_LABEL, names::OPERATOR)])),
             ..NetworkPolicyPeer::default()
         };
-        // A new worker asks the running ones what works for them.
+        // A new worker asks the running ones if it does not find them in its tables.
         let workers = NetworkPolicyPeer { pod_selector: Some(self.selector()), ..NetworkPolicyPeer::default() };
         let mut watchers = vec![to_json(operator), to_json(workers)];
         watchers.extend(items(given.management_from.as_ref().map(|it| &it.0)));

@@ -39,7 +39,7 @@ const GRACE_S: u64 = 15;
 
 impl Workload<'_> {
     pub(super) fn template(&self, is_forced: bool) -> Value {
-        let labels = self.labels().into_iter().chain([self.config_label()]).collect();
+        let labels = self.labels(Vec::new()).into_iter().chain([self.config_label()]).collect();
         let mut annotations = self.pod.annotations.clone().unwrap_or_default();
         annotations.extend(self.seen.annotation(RESTARTED_AT_ANNOTATION).map(|at| pair(RESTARTED_AT_ANNOTATION, at)));
         annotations.extend([pair("kubectl.kubernetes.io/default-container", names::CONTAINER)]);
@@ -75,6 +75,7 @@ impl Workload<'_> {
                 ("volumes", Some(self.volumes().into())),
                 ("topologySpreadConstraints", pod.topology_spread_constraints.clone().map(|it| it.0)),
                 ("tolerations", pod.tolerations.clone().map(|it| it.0)),
+                ("hostAliases", pod.host_aliases.clone().map(|it| it.0)),
                 ("affinity", pod.affinity.clone().map(|it| it.0)),
             ],
         )

@@ -54,6 +54,7 @@ impl MysqlStore {
                 missing.push(self.creation(&format!("{{{table}}}")));
             }
         }
+        missing.extend((!look.has("worker")).then(|| "ALTER TABLE {worker} ADD COLUMN health MEDIUMTEXT".to_owned()));
         missing
     }
 

@@ -175,6 +175,7 @@ impl PostgresStore {
                 statements.extend(self.statements_of(look, placeholder));
             }
         }
+        statements.extend((!look.has("worker")).then(|| "ALTER TABLE {worker} ADD COLUMN health TEXT".to_owned()));
         if !look.trigger {
             statements.extend(Self::wake_statements());
         }

@@ -150,3 +150,28 @@ queuebox_conformance::store_tests!(@module history, PooledHarness;
     prune_by_age
     prune_by_count
 );
+
+#[tokio::test]
+async fn a_statement_that_waits_for_a_lost_worker_does_not_block_its_takeover() {
+    let harness = PooledHarness::start(Setup::default()).await;
+    let url = harness.pooler.url_of(&harness.direct.database);
+    let target = PostgresConfig::from_url(&url).unwrap().target;
+    let store = PostgresStore::open(PostgresConfig { target, ..harness.direct.config() }).unwrap();
+    crate::worker::owner(&store).await;
+
+    // It holds the fence, and stops reading after the first row of a large result.
+    let options = url.parse::<sqlx::postgres::PgConnectOptions>().unwrap().application_name("queuebox");
+    let mut lost = sqlx::PgConnection::connect_with(&options).await.unwrap();
+    let poll = "WITH fence AS MATERIALIZED (SELECT 1 FROM queuebox_worker FOR KEY SHARE)
+                SELECT repeat('x', 100000) FROM fence, generate_series(1, 10000)";
+    let mut rows = sqlx::raw_sql(poll).fetch(&mut lost);
+    std::future::poll_fn(|context| rows.as_mut().poll_next(context)).await.unwrap().unwrap();
+    let waiting = "SELECT pid::text FROM pg_stat_activity WHERE datname = current_database()
+                      AND wait_event = 'ClientWrite' AND query_start < now() - interval '3 s'";
+    let patience = std::time::Duration::from_secs(60);
+    queuebox_testkit::eventually("the statement waits", patience, || async { harness.query(waiting).await.pop() })
+        .await;
+
+    harness.execute("UPDATE queuebox_worker SET lease_expires_at = now()").await;
+    crate::worker::owner(&store).await;
+}

@@ -17,7 +17,13 @@ pub fn fence() -> Fence {
 
 pub async fn register(store: &PostgresStore) -> Fence {
     let fence = fence();
-    let new = Registration { fence: fence.clone(), relay_uid: "relay".into(), config: "1/a".into(), lease_ms: 600_000 };
+    let new = Registration {
+        fence: fence.clone(),
+        relay_uid: "relay".into(),
+        config: "1/a".into(),
+        health: String::new(),
+        lease_ms: 600_000,
+    };
     store.register(&new).await.unwrap();
     fence
 }

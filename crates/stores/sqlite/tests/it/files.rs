@@ -488,6 +488,7 @@ async fn lane_of_a_dead_process_is_free_at_once() {
         fence: Fence { worker: worker.to_owned(), token: Uuid::new_v4() },
         relay_uid: "relay".to_owned(),
         config: "1/a".to_owned(),
+        health: String::new(),
         lease_ms: 3_600_000,
     };
     let (owner, heir) = (registration("owner"), registration("heir"));

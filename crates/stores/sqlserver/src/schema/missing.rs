@@ -66,6 +66,7 @@ impl SqlServerStore {
                 missing.extend(self.creation(&format!("{{{table}}}")));
             }
         }
+        missing.extend((!look.has("worker")).then(|| "ALTER TABLE {worker} ADD health NVARCHAR(MAX) NULL".to_owned()));
         Ok(missing)
     }
 

@@ -77,6 +77,36 @@ fn a_change_without_workers_is_unproven_until_one_has_reported() {
 }
 
 #[test]
+fn a_rollout_is_unproven_until_a_message_arrives_and_is_named_if_all_fail() {
+    let mut cluster = Cluster::new("old", vec![healthy()]);
+    let id = cluster.teams[0].deployment().annotation(names::TEMPLATE_ANNOTATION).unwrap().to_owned();
+    for (unproven, failures, expected) in
+        [(true, 0, "Unproven"), (true, 1, "FailingSinceRollout"), (false, 0, "NoWarnings")]
+    {
+        let destination = &mut cluster.teams[0].observed.samples.get_mut("uid-shop").unwrap()[0].status.destinations[0];
+        (destination.unproven, destination.failures) = (unproven, failures);
+        cluster.reconcile(0);
+        let relay = cluster.teams[0].relay();
+        assert_eq!((condition(relay, "Ready").0, condition(relay, "Warning").1), ("True", expected));
+        assert_eq!(relay.at("/status").to_string().contains(&format!("Destination out since rollout {id}")), unproven);
+    }
+}
+
+#[test]
+fn a_worker_that_has_stepped_aside_is_only_a_warning() {
+    let mut cluster = Cluster::new("old", vec![healthy()]);
+    let status = json!({
+        "readiness": "Ready", "worker": "sick", "causes": [{"kind": "WorkerImpaired", "message": "Worker sick has left"}],
+        "destinations": [{"name": "out", "state": "BreakerOpen", "failures": 50, "failingForSeconds": 600}],
+    });
+    let sample = Sample { pod: "sick".to_owned(), at: at(cluster.second), status: typed(status) };
+    cluster.teams[0].observed.samples.get_mut("uid-shop").unwrap().push(sample);
+    cluster.reconcile(0);
+    let states = ["Delivering", "Warning"].map(|kind| condition(cluster.teams[0].relay(), kind));
+    assert_eq!(states, [("True", "Delivering"), ("True", "WorkerImpaired")]);
+}
+
+#[test]
 fn new_workers_without_their_database_stall_the_relay() {
     let mut cluster = Cluster::new("old", vec![healthy()]);
     cluster.teams[0].has_password = false;

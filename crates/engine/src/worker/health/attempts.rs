@@ -1,0 +1,153 @@
+//! What the deliveries of this worker show. The dispatcher records them.
+//!
+//! Keys are spread over lanes by chance. So this counts lanes instead of messages: bad messages then hit all workers
+//! alike, and one busy key decides nothing.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use queuebox_core::{Class, Fault, LaneSet, Signal, ports::outbox::FoundRow};
+use tokio::time::Instant;
+
+use super::record::{Deliveries, Evidence, Refusal};
+
+/// Failures are a [`Refusal`] after this many attempts.
+const REFUSAL_ATTEMPTS: u32 = 3;
+/// Failures count only after this long without a success, because errors often come faster than successes.
+const GRACE: Duration = Duration::from_secs(4);
+/// Failures in up to this many lanes may be the fault of their messages.
+const DOUBTFUL_LANES: u32 = 2;
+const WIDESPREAD_LANES: u32 = 6;
+/// A [`Refusal`] names up to this many messages.
+const MESSAGES_MAX: usize = 8;
+const RELIABLE_FOR: Duration = Duration::from_secs(60);
+const IN_USE_FOR: Duration = Duration::from_secs(600);
+const TOPIC_KEPT_FOR: Duration = Duration::from_secs(3_600);
+const TOPICS_MAX: usize = 100;
+const TOPIC_BYTES_MAX: usize = 255;
+
+#[derive(Default)]
+pub struct Attempts {
+    /// In the order of the Relay's destinations.
+    pub(super) destinations: Vec<DestinationAttempts>,
+    pub(super) delivered_topics: RecentTopics,
+    pub(super) unrouted_topics: RecentTopics,
+    /// The messages that have failed for new workers, each with whether it has failed here too.
+    pub(super) watched: BTreeMap<String, bool>,
+}
+
+#[derive(Default, Clone)]
+pub(super) struct DestinationAttempts {
+    pub delivered_at: Option<Instant>,
+    pub failed_at: Option<Instant>,
+    /// An attempt has got no response since the last check of the connection.
+    pub needs_check: bool,
+    /// The lanes whose latest message was delivered, and those whose latest message failed.
+    good_lanes: LaneSet,
+    bad_lanes: LaneSet,
+    failures: Option<Failures>,
+}
+
+/// The failures since the last success.
+#[derive(Clone)]
+struct Failures {
+    since: Instant,
+    attempts: u32,
+    lanes: LaneSet,
+    messages: BTreeSet<String>,
+    reason: String,
+}
+
+#[derive(Default)]
+pub(super) struct RecentTopics(foldhash::HashMap<String, Instant>);
+
+impl Attempts {
+    pub fn delivered(&mut self, destination: usize, row: &FoundRow, now: Instant) {
+        let Some(attempts) = self.destinations.get_mut(destination) else { return };
+        (attempts.delivered_at, attempts.failures, attempts.needs_check) = (Some(now), None, false);
+        attempts.good_lanes.insert(row.lane);
+        attempts.bad_lanes.remove(row.lane);
+        self.delivered_topics.add(&row.topic, now);
+    }
+
+    pub fn failed(&mut self, destination: usize, row: &FoundRow, fault: &Fault, now: Instant) {
+        // All workers share a rate limit, so it says nothing about the one that meets it.
+        let attempts = self.destinations.get_mut(destination).filter(|_| fault.signal != Signal::RateLimited);
+        let Some(attempts) = attempts else { return };
+        let id = row.position.id.to_string();
+        if let Some(has_failed) = self.watched.get_mut(&id) {
+            *has_failed = true;
+        }
+        attempts.failed_at = Some(now);
+        attempts.needs_check |= matches!(fault.class, Class::NotConnected | Class::Ambiguous);
+        // A message that already failed while others succeeded is probably a bad one.
+        if row.version.attempt > 0 && attempts.failures.as_ref().is_none_or(|it| !it.messages.contains(&id)) {
+            return;
+        }
+        attempts.good_lanes.remove(row.lane);
+        attempts.bad_lanes.insert(row.lane);
+        let failures = attempts.failures.get_or_insert_with(|| Failures {
+            since: now,
+            attempts: 0,
+            lanes: LaneSet::EMPTY,
+            messages: BTreeSet::new(),
+            reason: format!("every attempt failed: {}", fault.public_detail()),
+        });
+        failures.attempts = failures.attempts.saturating_add(1);
+        failures.lanes.insert(row.lane);
+        if failures.messages.len() < MESSAGES_MAX {
+            failures.messages.insert(id);
+        }
+    }
+
+    pub fn found_no_route(&mut self, topic: &str, now: Instant) {
+        self.unrouted_topics.add(topic, now);
+    }
+}
+
+impl DestinationAttempts {
+    pub fn forget_failures(&mut self) {
+        (self.failures, self.bad_lanes) = (None, LaneSet::EMPTY);
+    }
+
+    pub fn evidence(&self, now: Instant) -> Evidence {
+        let delivered_within = |limit| self.delivered_at.is_some_and(|at| now - at < limit);
+        let lasting = self.failures.as_ref().filter(|it| now - it.since >= GRACE);
+        let (good, bad) = (self.good_lanes.len(), self.bad_lanes.len());
+        let deliveries = match lasting {
+            None if self.delivered_at.is_some() => Deliveries::Succeed,
+            None if self.failures.is_none() => Deliveries::None,
+            Some(failures) if failures.lanes.len() <= DOUBTFUL_LANES && good > bad => Deliveries::Doubtful,
+            _ => Deliveries::Fail,
+        };
+        Evidence {
+            deliveries,
+            has_delivered: self.delivered_at.is_some(),
+            is_in_use: delivered_within(IN_USE_FOR),
+            is_reliable: lasting.is_none() && delivered_within(RELIABLE_FOR) && good > 2 * bad,
+            refusal: lasting.filter(|it| it.attempts >= REFUSAL_ATTEMPTS).map(|failures| Refusal {
+                reason: failures.reason.clone(),
+                messages: failures.messages.clone(),
+                is_widespread: failures.lanes.len() >= WIDESPREAD_LANES,
+            }),
+            ..Evidence::default()
+        }
+    }
+}
+
+impl RecentTopics {
+    fn add(&mut self, topic: &str, now: Instant) {
+        if let Some(seen_at) = self.0.get_mut(topic) {
+            *seen_at = now;
+        } else if self.0.len() < TOPICS_MAX && topic.len() <= TOPIC_BYTES_MAX {
+            self.0.insert(topic.to_owned(), now);
+        }
+    }
+
+    pub fn current(&mut self, now: Instant) -> BTreeSet<String> {
+        self.0.retain(|_, seen_at| now - *seen_at < TOPIC_KEPT_FOR);
+        self.0.keys().cloned().collect()
+    }
+}

@@ -1,0 +1,226 @@
+//! Workers whose ways to the receiver differ, in generated worlds: quiet and busy ones, with and without messages that
+//! the receiver refuses. All times have their defaults. `QUEUEBOX_HEALTH_WORLDS=200` runs more of them.
+
+mod lanes;
+mod registrations;
+mod rollouts;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use queuebox_core::{
+    Fault, Signal,
+    message::State,
+    pattern::Pattern,
+    ports::{Delivery, Destination},
+    retry::RetrySchedule,
+};
+use queuebox_engine::{
+    config::{BreakerConfig, OutboxConfig},
+    worker::{
+        Worker,
+        health::{Admission, HealthOptions, HealthState},
+    },
+};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use tokio::time::sleep;
+
+use crate::{
+    database::Database,
+    faults::Weather,
+    limits::row,
+    worker::{database, line, start_with_health},
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+/// The receiver refuses messages of this topic, whichever worker sends them.
+const BAD: &str = "order.bad";
+
+/// What becomes of the requests of one worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Open,
+    ClosedPort,
+    DropsPackets,
+    Status(u16),
+}
+
+struct Receiver {
+    way: Mutex<Way>,
+    /// The last message of each key, from any worker.
+    arrived: Arc<Mutex<BTreeMap<String, u128>>>,
+}
+
+#[async_trait]
+impl Destination for Receiver {
+    fn kind(&self) -> &'static str {
+        "http"
+    }
+
+    async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
+        self.probe().await?;
+        let status = match *self.way.lock().unwrap() {
+            Way::Status(status) => status,
+            _ if delivery.topic == BAD => 500,
+            _ => {
+                let before = self.arrived.lock().unwrap().insert(delivery.key.unwrap(), delivery.id.as_u128());
+                assert!(before < Some(delivery.id.as_u128()), "a message came twice or out of order");
+                return Ok(());
+            }
+        };
+        Err(Fault::transient("status", "refused").with_signal(Signal::of_status(status)))
+    }
+
+    async fn probe(&self) -> Result<(), Fault> {
+        let way = *self.way.lock().unwrap();
+        sleep(if way == Way::DropsPackets { 10 * SECOND } else { SECOND / 50 }).await;
+        let connects = matches!(way, Way::Open | Way::Status(_));
+        if connects { Ok(()) } else { Err(Fault::not_connected("connect", "no connection")) }
+    }
+}
+
+struct Pod {
+    worker: Worker,
+    receiver: Arc<Receiver>,
+}
+
+impl Pod {
+    fn set(&self, way: Way) {
+        *self.receiver.way.lock().unwrap() = way;
+    }
+
+    fn lanes(&self) -> u32 {
+        self.worker.state().lease.lanes.0
+    }
+
+    fn health(&self) -> HealthState {
+        self.worker.state().lease.health
+    }
+
+    fn is_ready(&self) -> bool {
+        self.health().admission == Admission::Admitted
+    }
+
+    fn is_blocked(&self) -> bool {
+        matches!(self.health().admission, Admission::Blocked(_))
+    }
+}
+
+struct World {
+    rng: StdRng,
+    database: Arc<Database>,
+    arrived: Arc<Mutex<BTreeMap<String, u128>>>,
+    messages_per_second: f64,
+    share_of_bad: f64,
+    /// The route of the workers that start from now on.
+    route: &'static str,
+}
+
+/// Runs a promise in several worlds. The last line of the output names the one that has failed.
+fn in_worlds(promise: impl AsyncFn(&mut World)) {
+    let number = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
+    let seeds = number("QUEUEBOX_SEED").map_or(0..number("QUEUEBOX_HEALTH_WORLDS").unwrap_or(6), |seed| seed..seed + 1);
+    for seed in seeds {
+        let (messages_per_second, share_of_bad) = ([5.0, 2.0, 0.05][seed as usize % 3], [0.0, 0.1][seed as usize % 2]);
+        println!("QUEUEBOX_SEED={seed}: {messages_per_second} messages a second, {share_of_bad} of them bad");
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap().block_on(
+            async {
+                let (rng, arrived) = (StdRng::seed_from_u64(seed), Arc::default());
+                promise(&mut World {
+                    rng,
+                    database: database(),
+                    arrived,
+                    messages_per_second,
+                    share_of_bad,
+                    route: "**",
+                })
+                .await;
+            },
+        );
+    }
+}
+
+impl World {
+    fn start(&mut self, template: &str, way: Way) -> Pod {
+        let receiver = Arc::new(Receiver { way: Mutex::new(way), arrived: self.arrived.clone() });
+        let health = HealthOptions { check: None, template: Some(template.to_owned()), is_candidate: true };
+        let line = line(&self.database, Weather { lists_writers: true, ..Weather::CALM });
+        let worker = start_with_health(line, Some(receiver.clone()), health, |relay| {
+            relay.worker_name = format!("{}-{template}", self.rng.random::<u32>());
+            relay.outbox = OutboxConfig { poll_interval: SECOND / 2, ..OutboxConfig::default() };
+            relay.routes[0].topics = vec![Pattern::parse(self.route).unwrap()];
+            let east = relay.destinations.get_mut("east").unwrap();
+            (east.max_in_flight, east.schedule) = (64, RetrySchedule::default());
+            east.breaker = Some(BreakerConfig::default());
+        });
+        Pod { worker, receiver }
+    }
+
+    /// Starts `least` workers or one more, and lets them deliver for a while.
+    async fn running(&mut self, least: usize) -> Vec<Pod> {
+        let pods = (0..self.rng.random_range(least..=least + 1)).map(|_| self.start("old", Way::Open)).collect();
+        sleep(3 * SECOND).await;
+        self.insert(40);
+        let seconds = self.rng.random_range(5..20);
+        self.pass(seconds).await;
+        pods
+    }
+
+    fn any<T: Copy + std::fmt::Debug>(&mut self, choices: &[T]) -> T {
+        let choice = choices[self.rng.random_range(0..choices.len())];
+        println!("  {choice:?}");
+        choice
+    }
+
+    fn any_fault(&mut self) -> Way {
+        self.any(&[Way::ClosedPort, Way::DropsPackets, Way::Status(404), Way::Status(502)])
+    }
+
+    fn is_quiet(&self) -> bool {
+        self.messages_per_second < 1.0
+    }
+
+    fn insert(&mut self, count: usize) {
+        for _ in 0..count {
+            let topic = if self.rng.random_bool(self.share_of_bad) { BAD } else { "order.good" };
+            let key = format!("{}-{topic}", self.rng.random_range(0..500));
+            self.database.commit(vec![row(&self.database, topic.to_owned(), Some(key))]);
+        }
+    }
+
+    /// Lets messages come until `holds`, for at most this many seconds. Returns whether it held.
+    async fn within(&mut self, seconds: u32, holds: impl Fn(&Self) -> bool) -> bool {
+        for _ in 0..seconds * 5 {
+            let comes = self.rng.random_bool(self.messages_per_second / 5.0);
+            self.insert(comes.into());
+            sleep(SECOND / 5).await;
+            self.database.lock().rows.retain(|_, row| {
+                // The engine turns the panic of a receiver into a failed attempt.
+                assert!(!row.error.as_ref().is_some_and(|it| it.contains("panicked")), "the order is broken");
+                assert_ne!(row.state, State::Dead);
+                row.state != State::Sent
+            });
+            if holds(self) {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn pass(&mut self, seconds: u32) {
+        self.within(seconds, |_| false).await;
+    }
+
+    fn has_delivered_all(&self) -> bool {
+        self.database.lock().rows.values().all(|row| row.topic == BAD)
+    }
+
+    /// How often lanes of the outbox have changed their owner.
+    fn moves(&self) -> i64 {
+        self.database.survey("outbox").lanes.iter().map(|lane| lane.term).sum()
+    }
+}

@@ -1,0 +1,108 @@
+//! The promises of the rollout check.
+
+use super::{Pod, Way, World, in_worlds};
+
+/// A new worker with a fault, once that has blocked it. A quiet Relay gets the messages that it needs for that.
+async fn blocked(world: &mut World) -> Pod {
+    let fault = world.any_fault();
+    let new = world.start("new", fault);
+    world.pass(3).await;
+    world.insert(30);
+    assert!(world.within(30, |_| new.is_blocked()).await, "{:?}", new.health());
+    new
+}
+
+#[test]
+fn a_worker_that_does_worse_stays_out_while_the_old_ones_deliver() {
+    in_worlds(async |world| {
+        let _old = world.running(1).await;
+        let new = blocked(world).await;
+        assert!(world.within(30, |world| world.has_delivered_all()).await, "messages wait for it");
+        assert!(!world.within(200, |_| new.is_ready()).await);
+    });
+}
+
+#[test]
+fn a_blocked_worker_gets_its_chance_when_the_receiver_moves() {
+    in_worlds(async |world| {
+        let old = world.running(1).await;
+        let new = blocked(world).await;
+        let (seconds, fault) = (world.any(&[0, 45, 100]), world.any_fault());
+        world.pass(seconds).await;
+        new.set(Way::Open);
+        old.iter().for_each(|pod| pod.set(fault));
+        world.insert(30);
+        assert!(world.within(30, |_| new.lanes() > 0).await, "it gets no lanes");
+        assert!(world.within(30, |_| new.is_ready()).await, "{:?}", new.health());
+    });
+}
+
+#[test]
+fn a_block_outlasts_a_short_outage_and_expires_in_a_long_one() {
+    in_worlds(async |world| {
+        let old = world.running(1).await;
+        let new = blocked(world).await;
+        old.iter().for_each(|pod| pod.set(Way::ClosedPort));
+        world.insert(30);
+        assert!(!world.within(100, |_| new.is_ready()).await);
+        assert!(world.within(50, |_| new.is_ready()).await);
+    });
+}
+
+#[test]
+fn what_fails_for_both_holds_nothing_up() {
+    in_worlds(async |world| {
+        let (old, fault) = (world.running(1).await, world.any_fault());
+        let way = world.any(&[Way::Open, fault]);
+        old.iter().for_each(|pod| pod.set(way));
+        let new = world.start("new", way);
+        world.share_of_bad = world.any(&[0.1, 0.5, 1.0]);
+        world.pass(2).await;
+        let count = world.any(&[0, 2, 12]);
+        world.insert(count);
+        assert!(world.within(35, |_| new.is_ready() || new.is_blocked()).await && new.is_ready(), "{:?}", new.health());
+    });
+}
+
+#[test]
+fn a_pod_of_a_running_template_is_ready_at_once() {
+    in_worlds(async |world| {
+        let (_old, fault) = (world.running(1).await, world.any_fault());
+        let pod = world.start("old", fault);
+        assert!(world.within(1, |_| pod.is_ready()).await && pod.health().unproven.is_empty());
+    });
+}
+
+#[test]
+fn a_rollout_without_messages_goes_on_unproven() {
+    in_worlds(async |world| {
+        let old = world.running(1).await;
+        (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
+        world.pass(2).await;
+        let first = world.start("new", Way::Status(404));
+        assert!(world.within(12, |_| first.is_ready()).await);
+        for pod in old {
+            pod.worker.stop(super::SECOND).await;
+        }
+        let new = [first, world.start("new", Way::Status(404))];
+        world.insert(1);
+        world.pass(5).await;
+        assert!(new.iter().all(|pod| pod.health().unproven.contains("east")));
+        new.iter().for_each(|pod| pod.set(Way::Open));
+        assert!(world.within(20, |_| new.iter().all(|pod| pod.health().unproven.is_empty())).await);
+    });
+}
+
+#[test]
+fn a_missing_route_blocks_without_a_dead_letter() {
+    in_worlds(async |world| {
+        let _old = world.running(1).await;
+        world.route = "orders.**";
+        let (moves, new) = (world.moves(), world.start("new", Way::Open));
+        // In a quiet world, the old workers forget the topic meanwhile.
+        let seconds = if world.is_quiet() && world.share_of_bad == 0.0 { 3_700 } else { 30 };
+        world.messages_per_second = world.messages_per_second.floor();
+        world.pass(seconds).await;
+        assert!(new.is_blocked() && world.moves() == moves && new.worker.state().lease.lanes == (0, 0));
+    });
+}
