@@ -3,9 +3,9 @@
 
 use std::{collections::BTreeMap, fs::File, os::fd::AsFd};
 
-use queuebox_testkit::{self as testkit, PoolMode, Process};
+use queuebox_testkit::{self as testkit, Process};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::{
@@ -52,11 +52,11 @@ impl Namespace {
         output
     }
 
-    async fn start(&self, world: &World, database_url: &str) -> Process {
+    async fn start(&self, world: &World) -> Process {
         let manifests = world.write_manifests(testkit::free_port(), testkit::free_port());
         let program = self.enter().arg(testkit::queuebox_binary()).args(["run", "-f"]).arg(manifests);
-        let worker = program.env("DATABASE_URL", database_url).env("HOSTNAME", "cut-off").spawn();
-        worker.wait_output("ready: ", PATIENCE).await;
+        let worker = program.env("DATABASE_URL", &world.db.address).env("HOSTNAME", "cut-off").spawn();
+        worker.wait_output("worker registered", PATIENCE).await;
         worker
     }
 
@@ -118,7 +118,7 @@ fn assert_order(bodies: impl Iterator<Item = Value>) {
 async fn cut_off_from_destination(world: &World, port: u16) {
     let healthy = world.start().await;
     let namespace = Namespace::with_ports([port_of(&world.db.address), port]).await;
-    let _cut_off = namespace.start(world, &world.db.address).await;
+    let _cut_off = namespace.start(world).await;
     world.spread_over(2).await;
     deliver_round(world, 0).await;
     namespace.cut(port).await;
@@ -155,16 +155,15 @@ async fn a_worker_without_its_broker_steps_aside() {
 }
 
 #[tokio::test]
-async fn a_worker_without_its_pooler_is_replaced_and_comes_back() {
-    let world = World::on(Kind::Postgres).await.lease("10s").relay(json!({"database": {"connectTimeout": "5s"}}));
+async fn a_worker_without_its_database_is_replaced_and_comes_back() {
+    let world = World::on(Kind::Postgres).await.lease("15s");
     world.start().await;
-    let pooler = testkit::pgbouncer(&testkit::postgres().await, PoolMode::Transaction).await;
-    let database = world.db.row("SELECT current_database()::text AS name").await;
-    let namespace = Namespace::with_ports([pooler.port(), world.receiver.port()]).await;
-    let cut_off = namespace.start(&world, &pooler.url_of(database["name"].as_str().unwrap())).await;
+    let port = port_of(&world.db.address);
+    let namespace = Namespace::with_ports([port, world.receiver.port()]).await;
+    let cut_off = namespace.start(&world).await;
     world.spread_over(2).await;
     deliver_round(&world, 0).await;
-    namespace.cut(pooler.port()).await;
+    namespace.cut(port).await;
     deliver_round(&world, 1).await;
     cut_off.wait_output("lease lost", PATIENCE).await;
     namespace.heal().await;
