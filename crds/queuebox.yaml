@@ -862,9 +862,11 @@ spec:
                     description: MySQL 8.0.17 and later, MariaDB 10.6 and later.
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
-                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))"
                     - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
+                    - message: "oauth2 replaces the password: set no passwordFrom, secretRef, urlFrom or awsIam"
+                      rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
                     properties:
                       awsIam:
                         description: >-
@@ -892,6 +894,106 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      oauth2:
+                        description: >-
+                          Logs in with an OAuth 2 access token instead of a password, as Microsoft Entra
+                          ID gives it out.
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
+                        properties:
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          extraParams:
+                            additionalProperties:
+                              type: string
+                              maxLength: 2048
+                            description: Additional form fields of the token request.
+                            type: object
+                            maxProperties: 64
+                          scope:
+                            description: Requested scope.
+                            type: string
+                            maxLength: 2048
+                          tokenUrl:
+                            description: URL of the token endpoint.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                        required:
+                        - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password.
                         x-kubernetes-validations:
@@ -1150,9 +1252,11 @@ spec:
                     description: PostgreSQL 14 and later.
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
-                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))"
                     - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
+                    - message: "oauth2 replaces the password: set no passwordFrom, secretRef, urlFrom or awsIam"
+                      rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
                     properties:
                       awsIam:
                         description: >-
@@ -1180,6 +1284,106 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      oauth2:
+                        description: >-
+                          Logs in with an OAuth 2 access token instead of a password, as Microsoft Entra
+                          ID gives it out.
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
+                        properties:
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          extraParams:
+                            additionalProperties:
+                              type: string
+                              maxLength: 2048
+                            description: Additional form fields of the token request.
+                            type: object
+                            maxProperties: 64
+                          scope:
+                            description: Requested scope.
+                            type: string
+                            maxLength: 2048
+                          tokenUrl:
+                            description: URL of the token endpoint.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                        required:
+                        - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password.
                         x-kubernetes-validations:
@@ -1436,9 +1640,11 @@ spec:
                     description: SQL Server 2019 and later.
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
-                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))"
                     - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
+                    - message: "oauth2 replaces the password: set no passwordFrom, secretRef, urlFrom or awsIam"
+                      rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
                     properties:
                       awsIam:
                         description: >-
@@ -1466,6 +1672,106 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      oauth2:
+                        description: >-
+                          Logs in with an OAuth 2 access token instead of a password, as Microsoft Entra
+                          ID gives it out.
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
+                        properties:
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          extraParams:
+                            additionalProperties:
+                              type: string
+                              maxLength: 2048
+                            description: Additional form fields of the token request.
+                            type: object
+                            maxProperties: 64
+                          scope:
+                            description: Requested scope.
+                            type: string
+                            maxLength: 2048
+                          tokenUrl:
+                            description: URL of the token endpoint.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                        required:
+                        - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password.
                         x-kubernetes-validations:
@@ -3863,6 +4169,37 @@ spec:
                     type: string
                     pattern: >-
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+              batch:
+                description: Sends several messages in one HTTP request. {} uses the defaults.
+                type: object
+                properties:
+                  element:
+                    description: "Message: each element has id, topic, key, headers and payload. Payload: it is the payload alone. Default Message."
+                    enum:
+                    - Message
+                    - Payload
+                    type: string
+                  format:
+                    description: JsonArray or JsonLines. Default JsonArray.
+                    enum:
+                    - JsonArray
+                    - JsonLines
+                    type: string
+                  maxBytes:
+                    description: Largest body. A larger message is sent alone. Default 1MiB.
+                    maxLength: 32
+                    type: string
+                    pattern: ^(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(B|[KMGT]iB?|[kMGT])$
+                  maxMessages:
+                    description: Most messages in a request. Default 100.
+                    type: integer
+                    maximum: 1000
+                    minimum: 1
+                  maxWait:
+                    description: How long a message waits for others to fill its request, at most 5s. Default 0s.
+                    maxLength: 32
+                    type: string
+                    pattern: ^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))+$
               breaker:
                 description: Pauses a destination after many failures in a row.
                 type: object
@@ -3940,6 +4277,15 @@ spec:
                 - Message
                 - Destination
                 type: string
+              headerTemplates:
+                additionalProperties:
+                  type: string
+                  maxLength: 2048
+                description: |-
+                  Headers whose values have placeholders, such as {{ key }}. They replace headers of the message. A header is left
+                  out if one of its values is missing.
+                maxProperties: 64
+                type: object
               headers:
                 additionalProperties:
                   type: string
@@ -4076,21 +4422,19 @@ spec:
                         - valueFrom
                       oauth2:
                         description: OAuth 2 client credentials.
-                        type: object
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
                         properties:
-                          clientAuthentication:
-                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
-                            enum:
-                            - Form
-                            - Basic
-                            type: string
-                          clientId:
-                            description: Client ID.
-                            minLength: 1
-                            type: string
-                            maxLength: 2048
-                          clientSecretFrom:
-                            description: Client secret.
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
                                 type: string
@@ -4115,9 +4459,46 @@ spec:
                                     maxLength: 253
                                     minLength: 1
                             type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
                           extraParams:
                             additionalProperties:
                               type: string
@@ -4135,9 +4516,8 @@ spec:
                             type: string
                             maxLength: 2048
                         required:
-                        - clientId
-                        - clientSecretFrom
                         - tokenUrl
+                        type: object
                     type: object
                   method:
                     description: Method of the requests. GET sends no body. Default POST.
@@ -4347,6 +4727,23 @@ spec:
                         required:
                         - secretFrom
                     type: object
+                  successStatuses:
+                    description: >-
+                      Response codes from 300 to 599 that count as success like 2xx, such as 409 for
+                      a repeat.
+                    items:
+                      type: integer
+                      maximum: 599
+                      minimum: 300
+                    maxItems: 64
+                    type: array
+                  successWhen:
+                    description: |-
+                      JSONata condition that a response with a successful code must also meet. It reads the JSON body, $status,
+                      $headers, and the body as text in $body.
+                    minLength: 1
+                    type: string
+                    maxLength: 2048
                   timeout:
                     description: Longest time of one attempt. Default 30s.
                     maxLength: 32
@@ -4565,21 +4962,19 @@ spec:
                         description: >-
                           OAuth 2 client credentials that get the access tokens for OAUTHBEARER, instead
                           of tokenFrom.
-                        type: object
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
                         properties:
-                          clientAuthentication:
-                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
-                            enum:
-                            - Form
-                            - Basic
-                            type: string
-                          clientId:
-                            description: Client ID.
-                            minLength: 1
-                            type: string
-                            maxLength: 2048
-                          clientSecretFrom:
-                            description: Client secret.
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
                                 type: string
@@ -4604,9 +4999,46 @@ spec:
                                     maxLength: 253
                                     minLength: 1
                             type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
                           extraParams:
                             additionalProperties:
                               type: string
@@ -4624,9 +5056,8 @@ spec:
                             type: string
                             maxLength: 2048
                         required:
-                        - clientId
-                        - clientSecretFrom
                         - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password. Required, except with OAUTHBEARER.
                         x-kubernetes-validations:
@@ -4875,8 +5306,10 @@ spec:
               limits:
                 description: Limits of the traffic for the whole Relay. Each worker gets its share.
                 x-kubernetes-validations:
-                - message: burst requires requestsPerSecond
-                  rule: "!has(self.burst) || has(self.requestsPerSecond)"
+                - message: burst requires requestsPerSecond or requestsPerMinute
+                  rule: "!has(self.burst) || has(self.requestsPerSecond) || has(self.requestsPerMinute)"
+                - message: set at most one of requestsPerSecond, requestsPerMinute
+                  rule: "[has(self.requestsPerSecond), has(self.requestsPerMinute)].filter(x, x).size() <= 1"
                 properties:
                   adaptive:
                     description: >-
@@ -4884,7 +5317,7 @@ spec:
                       times out. Default true.
                     type: boolean
                   burst:
-                    description: "Deliveries that can start at once after a pause. Default: requestsPerSecond."
+                    description: "Deliveries that can start at once after a pause. Default: those of one second, and at least 1."
                     type: integer
                     maximum: 1000000
                     minimum: 1
@@ -4894,6 +5327,13 @@ spec:
                       outbox.maxInFlight of the Relay.
                     type: integer
                     maximum: 100000
+                    minimum: 1
+                  requestsPerMinute:
+                    description: >-
+                      Deliveries per minute, instead of requestsPerSecond. They are spread over the
+                      minute.
+                    type: integer
+                    maximum: 60000000
                     minimum: 1
                   requestsPerSecond:
                     description: Deliveries per second.
@@ -6998,21 +7438,19 @@ spec:
                         description: >-
                           OAuth 2 client credentials that get the access tokens for OAUTHBEARER, instead
                           of tokenFrom.
-                        type: object
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
                         properties:
-                          clientAuthentication:
-                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
-                            enum:
-                            - Form
-                            - Basic
-                            type: string
-                          clientId:
-                            description: Client ID.
-                            minLength: 1
-                            type: string
-                            maxLength: 2048
-                          clientSecretFrom:
-                            description: Client secret.
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
                                 type: string
@@ -7037,9 +7475,46 @@ spec:
                                     maxLength: 253
                                     minLength: 1
                             type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
                           extraParams:
                             additionalProperties:
                               type: string
@@ -7057,9 +7532,8 @@ spec:
                             type: string
                             maxLength: 2048
                         required:
-                        - clientId
-                        - clientSecretFrom
                         - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password. Required, except with OAUTHBEARER.
                         x-kubernetes-validations:

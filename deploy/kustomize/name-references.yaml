@@ -46,6 +46,8 @@ nameReference:
       - {group: queuebox.io, kind: Relay, path: spec/admin/auth/standardWebhooks/secretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/admin/auth/stripe/previousSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/admin/auth/stripe/secretFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Relay, path: spec/database/mysql/oauth2/clientAssertionFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Relay, path: spec/database/mysql/oauth2/clientSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/mysql/passwordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/mysql/secretRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/mysql/tls/caFrom/secretKeyRef/name}
@@ -53,6 +55,8 @@ nameReference:
       - {group: queuebox.io, kind: Relay, path: spec/database/mysql/tls/keyFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/mysql/urlFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/mysql/usernameFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Relay, path: spec/database/postgres/oauth2/clientAssertionFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Relay, path: spec/database/postgres/oauth2/clientSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/postgres/passwordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/postgres/secretRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/postgres/tls/caFrom/secretKeyRef/name}
@@ -60,6 +64,8 @@ nameReference:
       - {group: queuebox.io, kind: Relay, path: spec/database/postgres/tls/keyFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/postgres/urlFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/postgres/usernameFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Relay, path: spec/database/sqlserver/oauth2/clientAssertionFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Relay, path: spec/database/sqlserver/oauth2/clientSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/sqlserver/passwordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/sqlserver/secretRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/sqlserver/tls/caFrom/secretKeyRef/name}
@@ -80,6 +86,7 @@ nameReference:
       - {group: queuebox.io, kind: Destination, path: spec/http/auth/basic/passwordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/auth/bearer/tokenFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/auth/header/valueFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Destination, path: spec/http/auth/oauth2/clientAssertionFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/auth/oauth2/clientSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/proxy/passwordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/signing/hmac/secretFrom/secretKeyRef/name}
@@ -89,6 +96,7 @@ nameReference:
       - {group: queuebox.io, kind: Destination, path: spec/http/tls/certFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/tls/keyFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/urlFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Destination, path: spec/kafka/sasl/oauth2/clientAssertionFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/kafka/sasl/oauth2/clientSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/kafka/sasl/passwordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/kafka/sasl/tokenFrom/secretKeyRef/name}
@@ -135,6 +143,7 @@ nameReference:
       - {group: queuebox.io, kind: Source, path: spec/http/auth/svix/secretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/http/auth/twilio/previousSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/http/auth/twilio/secretFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Source, path: spec/kafka/sasl/oauth2/clientAssertionFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/kafka/sasl/oauth2/clientSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/kafka/sasl/passwordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/kafka/sasl/tokenFrom/secretKeyRef/name}

@@ -178,6 +178,34 @@ print(verify(secret, headers, body), verify(secret, {}, body))
     }
 }
 
+#[tokio::test]
+async fn the_receiver_of_batches_verifies_them_and_recognizes_repeats() {
+    const CHECK: &str = "
+import os
+body, db = os.environb[b'BODY'], sqlite3.connect(':memory:')
+db.executescript('CREATE TABLE seen (id PRIMARY KEY); CREATE TABLE events (topic, payload)')
+receive(db, json.dumps(json.loads(body)[:1]).encode())
+receive(db, body)
+print(verify(os.environ['SECRET'], json.loads(os.environ['HEADERS']), body), len(list(db.execute('SELECT * FROM events'))))
+";
+    let page = std::fs::read_to_string(testkit::workspace_root().join("docs/guide/http.md")).unwrap();
+    let (secret, signing) =
+        ("whsec_c2lnbmluZy1rZXk=", json!({ "standardWebhooks": { "secretFrom": { "env": "SECRET" } } }));
+    let world = World::on(Kind::Sqlite).await.env("SECRET", secret);
+    let world = world.destination("receiver", json!({ "batch": {}, "http": { "signing": signing } }));
+    world.migrate().await;
+    world.db.insert_all((0..3).map(|n| OutboxRow::new("order", n).key("k"))).await;
+    world.start().await;
+    let request = world.receiver.wait_for(1, PATIENCE).await.remove(0);
+    let headers: Value = request.headers.keys().map(|name| (name.as_str(), request.header(name.as_str()))).collect();
+    let is_used = |info: &str| matches!(info, "python batches.py" | "python standard_webhooks.py");
+    let code: String = blocks(&page).into_iter().filter(|(info, _)| is_used(info)).map(|(_, text)| text).collect();
+    let python = Process::program("python3").arg("-c").arg(code + CHECK).env("SECRET", secret);
+    let (_, out, log) = python.env("HEADERS", headers.to_string()).env("BODY", request.text()).run(PATIENCE).await;
+    assert_eq!(out.trim(), "True 3", "{log}");
+    world.finish().await;
+}
+
 /// What `deploy/compose` starts, on this machine: the command and the variables of the service with its manifests.
 #[tokio::test]
 async fn compose_service_delivers() {

@@ -14,7 +14,7 @@ use serde_json::{Value, value::RawValue};
 
 use crate::{answer::Failure, replay::unknown_field};
 
-const FIELDS: [&str; 5] = ["expression", "payload", "mockTopic", "mockSource", "timeoutMs"];
+const FIELDS: [&str; 7] = ["expression", "payload", "mockTopic", "mockKey", "mockHeaders", "mockSource", "timeoutMs"];
 const TOPIC_DEFAULT: &str = "test.topic";
 const TIMEOUT_DEFAULT: Duration = Duration::from_millis(100);
 
@@ -69,6 +69,9 @@ impl TransformTest {
         let (message_id, now_us) = (Uuid::now_v7(), jiff::Timestamp::now().as_microsecond());
         let given =
             variables(message_id, &topic, 0, now_us).with("source", mock_source.map_or(Value::Null, Value::from));
+        let headers: BTreeMap<String, String> = optional(&fields, "mockHeaders")?.unwrap_or_default();
+        let given =
+            given.with_headers(&Vec::from_iter(headers)).with_key(optional::<String>(&fields, "mockKey")?.as_deref());
         let payload = Bytes::copy_from_slice(payload.get().as_bytes());
         let failed = |error: String| Failure::new(StatusCode::BAD_REQUEST, error);
         let result = expression.json(payload, given, bounds).await.map_err(|error| failed(error.to_string()))?;

@@ -167,6 +167,8 @@ impl DatabaseServer {
 pub struct Server {
     /// Where, and who.
     pub login: DatabaseLogin,
+    /// Gives the access tokens that replace the password.
+    pub oauth2: Option<Box<OutboundAuth>>,
     /// Schema of the tables; `None` = the search path.
     pub schema: Option<String>,
     /// Protection of the connection.

@@ -81,20 +81,29 @@ impl Receiver {
 
     /// The same, and shows the body of each request to `on_body`.
     pub async fn start_with(aside: &Aside, on_body: impl Fn(&[u8]) + Clone + Send + 'static) -> anyhow::Result<Self> {
+        Self::start_far_away(aside, Duration::ZERO, on_body).await
+    }
+
+    /// The same, and each response takes `delay`.
+    pub async fn start_far_away(
+        aside: &Aside,
+        delay: Duration,
+        on_body: impl Fn(&[u8]) + Clone + Send + 'static,
+    ) -> anyhow::Result<Self> {
         let count = Arc::new(AtomicU64::new(0));
         let counted = count.clone();
         let listener = aside.run(TcpListener::bind("127.0.0.1:0")).await?.context("cannot listen")?;
         let address = listener.local_addr()?;
         aside.begin(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(answer(stream, counted.clone(), on_body.clone()));
+                tokio::spawn(answer(stream, delay, counted.clone(), on_body.clone()));
             }
         });
         Ok(Self { address, count })
     }
 }
 
-async fn answer(mut stream: TcpStream, count: Arc<AtomicU64>, on_body: impl Fn(&[u8])) {
+async fn answer(mut stream: TcpStream, delay: Duration, count: Arc<AtomicU64>, on_body: impl Fn(&[u8])) {
     let _ = stream.set_nodelay(true);
     let mut buffer = Vec::with_capacity(8192);
     while stream.read_buf(&mut buffer).await.is_ok_and(|read| read > 0) {
@@ -104,6 +113,9 @@ async fn answer(mut stream: TcpStream, count: Arc<AtomicU64>, on_body: impl Fn(&
             buffer.drain(..body.end);
             answers.extend_from_slice(b"HTTP/1.1 204 No Content\r\n\r\n");
             count.fetch_add(1, Relaxed);
+        }
+        if !answers.is_empty() && !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
         if !answers.is_empty() && stream.write_all(&answers).await.is_err() {
             return;

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use queuebox_api::{SecretResolver, checked};
-use queuebox_core::settings::HeaderPrecedence;
-use queuebox_engine::config::{BreakerConfig, DestinationConfig, Rate};
+use queuebox_api::{SecretResolver, checked, connectors::http::HttpUrl};
+use queuebox_core::{
+    settings::HeaderPrecedence,
+    template::{Template, Vocabulary},
+};
+use queuebox_engine::config::{BatchConfig, BreakerConfig, DestinationConfig, Rate};
 
 use crate::{
     CatalogError, cloud_events,
@@ -34,6 +37,8 @@ pub(crate) fn build(
         retry_after_scope: destination.retry_after_scope,
         on_dead_letter: destination.on_dead_letter,
         max_age: destination.max_age,
+        header_templates: destination.header_templates.clone(),
+        batch: destination.batch.map(|settings| BatchConfig { settings, url: url_template(destination) }),
         protected_headers: match destination.header_precedence {
             HeaderPrecedence::Message => Vec::new(),
             HeaderPrecedence::Destination => destination.headers.iter().map(|(name, _)| name.clone()).collect(),
@@ -46,4 +51,10 @@ pub(crate) fn build(
         transform: optional_transform(destination.transform.as_ref(), KIND, &destination.name)?.map(Arc::new),
         cloud_events: cloud_events::for_engine(destination, relay),
     })
+}
+
+fn url_template(destination: &checked::Destination) -> Option<Template> {
+    let checked::DestinationConnector::Http(http) = &destination.connector else { return None };
+    let HttpUrl::Template { template, .. } = &http.url else { return None };
+    Template::parse(template.as_str(), Vocabulary::Address).ok()
 }

@@ -16,7 +16,7 @@ use queuebox_sqlite::SqliteConfig;
 use queuebox_sqlserver::{SqlServerConfig, SqlServerStore};
 
 use crate::{
-    connectors::aws,
+    connectors::{access_token, aws},
     earlier_place, libpq_variables,
     secret::{optional, secret},
 };
@@ -100,9 +100,9 @@ async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Resu
         }
         checked::DatabaseServer::Postgres(server) => {
             let mut config = postgres(relay, server, secrets)?;
-            set_aws_password(&mut config.target, server).await?;
+            set_token(&mut config.target, server, secrets).await?;
             if let (WakeUp::Auto(Some(target)), Some(direct)) = (&mut config.wake_up, &relay.wake_up.connection) {
-                set_aws_password(target, direct).await?;
+                set_token(target, direct, secrets).await?;
             }
             warnings.extend(libpq_variables::warnings(&config.target, |name| std::env::var(name).ok()));
             if move_to_tables!(config, config.schema.as_deref(), &mut warnings)
@@ -122,7 +122,7 @@ async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Resu
         }
         checked::DatabaseServer::Mysql(server) => {
             let mut config = mysql(relay, server, secrets)?;
-            set_aws_password(&mut config.target, server).await?;
+            set_token(&mut config.target, server, secrets).await?;
             move_to_tables!(config, None, &mut warnings);
             if config.names_a_schema {
                 let database = &config.target.database;
@@ -133,6 +133,8 @@ async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Resu
         }
         checked::DatabaseServer::SqlServer(server) => {
             let mut config = sqlserver(relay, server, secrets)?;
+            config.has_access_token = server.oauth2.is_some();
+            set_token(&mut config.target, server, secrets).await?;
             move_to_tables!(config, config.schema.as_deref(), &mut warnings);
             let store = Arc::new(SqlServerStore::open(config)?);
             Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
@@ -141,7 +143,15 @@ async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Resu
     }
 }
 
-async fn set_aws_password(target: &mut Target, server: &checked::Server) -> Result<(), Fault> {
+async fn set_token(
+    target: &mut Target,
+    server: &checked::Server,
+    secrets: &Arc<dyn SecretResolver>,
+) -> Result<(), Fault> {
+    if let Some(auth) = &server.oauth2 {
+        let token = Box::pin(access_token(auth, secrets)).await;
+        target.password = Some(token.map_err(|reason| Fault::not_connected("token", format!("oauth2: {reason}")))?);
+    }
     if let checked::DatabaseLogin::AwsIam { identity, .. } = &server.login {
         target.password = Some(Box::pin(aws::database_password(identity, target)).await?);
     }

@@ -22,7 +22,7 @@ use queuebox_core::{
 use crate::{
     manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
-    serve::{aws_login_fix, forwards, lacking_column},
+    serve::{forwards, lacking_column, token_login_fix},
 };
 
 /// Time limit for checking one server.
@@ -98,7 +98,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
     );
     let mut examined = match examined {
         Ok(Ok(findings)) => findings,
-        Ok(Err(fault)) => match aws_login_fix(&loaded.relay, &fault) {
+        Ok(Err(fault)) => match token_login_fix(&loaded.relay, &fault) {
             Some(fix) => vec![finding("database", "error", &fault.detail, Some(fix))],
             None => vec![unreachable_database(&fault)],
         },

@@ -147,6 +147,7 @@ pub fn delivery(n: usize) -> Delivery {
         format: Default::default(),
         headers: vec![("x-tenant".into(), "a".into())],
         attempt: 0,
+        created_at_us: 0,
         scheduled_at: 0,
         routing_key: None,
         time_left: Duration::from_secs(30),

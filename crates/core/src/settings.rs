@@ -249,6 +249,55 @@ impl StatusRule {
     }
 }
 
+/// How the elements of a batch are joined.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[schemars(description = "")]
+pub enum BatchFormat {
+    /// One JSON array.
+    #[default]
+    JsonArray,
+    /// One line for each element.
+    JsonLines,
+}
+
+/// What a batch holds for each message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[schemars(description = "")]
+pub enum BatchElement {
+    /// An object with id, topic, key, headers and payload.
+    #[default]
+    Message,
+    /// The payload alone.
+    Payload,
+}
+
+/// `Destination.spec.batch`, with its defaults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BatchSettings {
+    /// The most messages of a request.
+    pub max_messages: usize,
+    /// The largest body with more than one message.
+    pub max_bytes: u64,
+    /// How long a message waits for others.
+    pub max_wait: std::time::Duration,
+    /// How the elements are joined.
+    pub format: BatchFormat,
+    /// What an element is.
+    pub element: BatchElement,
+}
+
+impl Default for BatchSettings {
+    fn default() -> Self {
+        Self {
+            max_messages: 100,
+            max_bytes: 1 << 20,
+            max_wait: std::time::Duration::ZERO,
+            format: BatchFormat::default(),
+            element: BatchElement::default(),
+        }
+    }
+}
+
 /// Type of a RabbitMQ exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[schemars(description = "")]

@@ -20,6 +20,10 @@ use crate::ports::destination::Delivery;
 /// A placeholder of a template.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Placeholder {
+    /// `{{ messageId }}`: the id that the receiver gets.
+    MessageId,
+    /// `{{ timestamp }}`: the time of creation.
+    Timestamp,
     /// `{{ topic }}`.
     Topic,
     /// `{{ key }}`.
@@ -39,6 +43,8 @@ pub enum Placeholder {
 impl Placeholder {
     fn parse(name: &str) -> Option<Self> {
         Some(match name {
+            "messageId" => Self::MessageId,
+            "timestamp" => Self::Timestamp,
             "topic" => Self::Topic,
             "key" => Self::Key,
             "aggregateType" => Self::AggregateType,
@@ -61,6 +67,10 @@ impl Placeholder {
     /// `None` if the value is missing or null.
     fn value<'a>(&self, context: &TemplateContext<'a>) -> Option<Cow<'a, str>> {
         match self {
+            Self::MessageId => Some(context.id.to_string().into()),
+            Self::Timestamp => {
+                jiff::Timestamp::from_microsecond(context.created_at_us).ok().map(|time| format!("{time:.6}").into())
+            }
             Self::Topic => Some(context.topic.into()),
             Self::Key => context.key.map(Cow::from),
             Self::AggregateType => context.aggregate_type.map(Cow::from),
@@ -75,6 +85,8 @@ impl Placeholder {
 impl fmt::Display for Placeholder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = match self {
+            Self::MessageId => "messageId",
+            Self::Timestamp => "timestamp",
             Self::Topic => "topic",
             Self::Key => "key",
             Self::AggregateType => "aggregateType",
@@ -90,36 +102,25 @@ impl fmt::Display for Placeholder {
 /// Where a template stands, and so which placeholders it knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Vocabulary {
-    /// `exchange`, Kafka `topic`, `subject`, `url`: topic, key, aggregate type, payload. An unknown placeholder is an error.
+    /// All values of a message in the outbox. An unknown placeholder is an error.
     Address,
     /// `routingKey`: as an address, but an unknown placeholder is a missing one.
     RoutingKey,
-    /// Kafka `keyTemplate`: key and topic.
-    RecordKey,
     /// A Source's `topic`: source and event type.
     SourceTopic,
-    /// `fairness.groupBy`: as an address, and headers.
-    Group,
 }
 
 impl Vocabulary {
     fn knows(self, placeholder: &Placeholder) -> bool {
-        match self {
-            Self::Address | Self::RoutingKey if matches!(placeholder, Placeholder::Header(_)) => false,
-            Self::Address | Self::RoutingKey | Self::Group => {
-                !matches!(placeholder, Placeholder::Source | Placeholder::EventType)
-            }
-            Self::RecordKey => matches!(placeholder, Placeholder::Key | Placeholder::Topic),
-            Self::SourceTopic => matches!(placeholder, Placeholder::Source | Placeholder::EventType),
-        }
+        matches!(placeholder, Placeholder::Source | Placeholder::EventType) == (self == Self::SourceTopic)
     }
 
     /// The placeholders, for error texts.
     fn known(self) -> &'static str {
         match self {
-            Self::Address | Self::RoutingKey => "topic, key, aggregateType and payload.<name>",
-            Self::Group => "topic, key, aggregateType, headers.<name> and payload.<name>",
-            Self::RecordKey => "key and topic",
+            Self::Address | Self::RoutingKey => {
+                "messageId, timestamp, topic, key, aggregateType, headers.<name> and payload.<name>"
+            }
             Self::SourceTopic => "source and eventType",
         }
     }
@@ -152,6 +153,10 @@ enum Part {
 /// What a template is rendered from. Unused fields may stay at their default.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TemplateContext<'a> {
+    /// The id under which the message is sent.
+    pub id: uuid::Uuid,
+    /// The row's `created_at`, in microseconds since 1970.
+    pub created_at_us: i64,
     /// The row's topic.
     pub topic: &'a str,
     /// The row's key.
@@ -171,6 +176,9 @@ pub struct TemplateContext<'a> {
 impl<'a> From<&'a Delivery> for TemplateContext<'a> {
     fn from(delivery: &'a Delivery) -> Self {
         Self {
+            id: delivery.id,
+            created_at_us: delivery.created_at_us,
+            headers: &delivery.headers,
             topic: &delivery.topic,
             key: delivery.key.as_deref(),
             aggregate_type: delivery.aggregate_type.as_deref(),
@@ -428,17 +436,17 @@ mod tests {
             headers: &[],
             source: "stripe",
             event_type: Some("charge"),
+            ..TemplateContext::default()
         }
     }
 
     #[test]
-    fn only_a_group_reads_headers_and_it_needs_every_value() {
+    fn a_group_needs_every_value() {
         let (text, headers) = ("{{ key }}/{{ headers.x-tenant }}", [("X-Tenant".to_owned(), "acme".to_owned())]);
-        let group = Template::parse(text, Vocabulary::Group).unwrap();
+        let group = Template::parse(text, Vocabulary::Address).unwrap();
         assert_eq!(group.render_complete(&TemplateContext { headers: &headers, ..context() }).unwrap(), "k1/acme");
         assert_eq!(group.render_complete(&context()), None);
-        assert!(Template::parse(text, Vocabulary::Address).is_err());
-        assert!(Template::parse("{{ headers. }}", Vocabulary::Group).is_err());
+        assert!(Template::parse("{{ headers. }}", Vocabulary::Address).is_err());
     }
 
     fn render(text: &str, vocabulary: Vocabulary) -> String {
@@ -471,7 +479,7 @@ mod tests {
             assert_eq!(render(text, Vocabulary::Address), expected, "{text}");
         }
         assert_eq!(render("{{ source }}.{{ eventType }}", Vocabulary::SourceTopic), "stripe.charge");
-        assert_eq!(render("{{ key }}-{{ topic }}", Vocabulary::RecordKey), "k1-order.created");
+        assert_eq!(render("{{ key }}-{{ topic }}", Vocabulary::Address), "k1-order.created");
     }
 
     #[test]
@@ -482,7 +490,6 @@ mod tests {
             ("{{ payload.a..b }}", Vocabulary::Address),
             ("{{ }}", Vocabulary::Address),
             ("{{ eventType }}", Vocabulary::Address),
-            ("{{ payload.a }}", Vocabulary::RecordKey),
             ("{{ topic }}", Vocabulary::SourceTopic),
         ] {
             let error = Template::parse(text, vocabulary).unwrap_err();
@@ -491,7 +498,7 @@ mod tests {
         let error = Template::parse("{{ tpoic }}", Vocabulary::Address).unwrap_err().to_string();
         assert_eq!(
             error,
-            "unknown placeholder \"{{ tpoic }}\": must be one of topic, key, aggregateType and payload.<name>"
+            "unknown placeholder \"{{ tpoic }}\": must be one of messageId, timestamp, topic, key, aggregateType, headers.<name> and payload.<name>"
         );
         let key = Template::parse("{{ tpoic }}.{{ payload.x }}.{{ aggregateType }}.{{ key }}", Vocabulary::RoutingKey);
         assert_eq!(key.unwrap().with_default("none").render(&context()), "none.none.none.k1");

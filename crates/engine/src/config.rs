@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use queuebox_core::settings::{OnDeadLetter, RetryAfterScope};
+use queuebox_core::settings::{BatchSettings, OnDeadLetter, RetryAfterScope};
 use queuebox_core::{pattern::Pattern, ports::Destination, retry::RetrySchedule, template::Template};
 
 use crate::{outbox::cloud_events::CloudEvents, transform::Transform};
@@ -186,13 +186,26 @@ pub struct DestinationConfig {
     pub transform: Option<Arc<Transform>>,
     /// Sends each message as a CloudEvent.
     pub cloud_events: Option<CloudEvents>,
+    /// Headers whose values come from each message.
+    pub header_templates: Vec<(String, Template)>,
+    /// Sends several messages in a request.
+    pub batch: Option<BatchConfig>,
+}
+
+/// `batch`.
+#[derive(Debug, Clone)]
+pub struct BatchConfig {
+    /// The limits of a request.
+    pub settings: BatchSettings,
+    /// The URL, if it depends on the message.
+    pub url: Option<Template>,
 }
 
 /// `limits.requestsPerSecond` and `.burst`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rate {
     /// Publishes a second.
-    pub per_second: u32,
+    pub per_second: f64,
     /// Publishes at once.
     pub burst: u32,
 }

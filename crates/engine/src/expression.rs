@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - An evaluation runs on a thread of the blocking pool, not on one that drives sockets. Only conditions that compare a
-//!   path of a small input with a text run in place: they have no loop and no call.
+//!   path of a small input with constants run in place: they have no loop and no call.
 //! - It ends within its time-out and depth. A single built-in call over a large input cannot be interrupted. Its caller waits
 //!   for it, so that the message counts a crash if the call ends the process. `$pad` is bounded: its result does not depend on
 //!   the size of the input.
@@ -280,6 +280,22 @@ impl Variables {
     pub fn with(mut self, name: &'static str, value: impl Into<Value>) -> Self {
         self.0.push((name, value.into()));
         self
+    }
+
+    /// Adds `$headers`. Senders spell their names in any case, so each is also there in lower case.
+    #[must_use]
+    pub fn with_headers(self, headers: &[(String, String)]) -> Self {
+        let lower = headers.iter().map(|(name, value)| (name.to_ascii_lowercase(), value.clone()));
+        self.with("headers", lower.chain(headers.iter().cloned()).collect::<Value>())
+    }
+
+    /// Adds `$key`, if the message has one.
+    #[must_use]
+    pub fn with_key(self, key: Option<&str>) -> Self {
+        match key.filter(|key| !key.is_empty()) {
+            Some(key) => self.with("key", key),
+            None => self,
+        }
     }
 }
 

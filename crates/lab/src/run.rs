@@ -182,6 +182,8 @@ fn start(store: &Arc<dyn Store>, shipping: &Arc<Shipping>) -> anyhow::Result<Wor
         on_dead_letter: Default::default(),
         max_age: None,
         protected_headers: Vec::new(),
+        header_templates: Vec::new(),
+        batch: None,
         transform: None,
     };
     let route = Route {

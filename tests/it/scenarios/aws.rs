@@ -109,7 +109,7 @@ async fn a_message_of_a_queue_is_stored_once() {
 }
 
 /// Like RDS, asks for the password as it is, over TLS. Then connects the client to a server that asks for none.
-async fn ask_for_a_token(
+pub async fn ask_for_a_token(
     mut client: TcpStream,
     tls: tokio_rustls::TlsAcceptor,
     server: u16,

@@ -1,6 +1,8 @@
 //! What users rely on, one module per topic.
 
+mod apis;
 mod aws;
+mod batches;
 mod broken_log;
 mod broker_clusters;
 mod broker_faults;

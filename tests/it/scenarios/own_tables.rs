@@ -66,7 +66,10 @@ async fn each_relay_of_a_schema_has_its_own_inbox(kind: Kind) {
     worker.process.terminate(PATIENCE).await;
     let world = with_inbox(world, "shipping_in");
     world.start().await.process.terminate(PATIENCE).await;
-    let records = world.db.row("SELECT worker FROM queuebox_lane WHERE scope LIKE 'position billing_in (%'").await;
+    let records = world
+        .db
+        .row("SELECT worker FROM queuebox_lane WHERE scope LIKE 'position billing_in (%' AND scope NOT LIKE '%relay)'")
+        .await;
     assert_eq!(records["worker"], "billing");
 
     // An outbox keeps its inbox under a new name.

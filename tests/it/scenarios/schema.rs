@@ -108,7 +108,7 @@ async fn columns(db: &Db, table: &str) -> Vec<String> {
             db.rows(&format!("SELECT name FROM pragma_table_xinfo('{table}') WHERE name NOT IN ({own})")).await
         }
     };
-    assert_eq!(rows.len(), if table == "outbox" { 24 } else { 23 });
+    assert_eq!(rows.len(), if table == "outbox" { 25 } else { 23 });
     rows.iter().map(|row| text(row, "name").to_owned()).collect()
 }
 

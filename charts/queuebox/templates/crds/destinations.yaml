@@ -65,6 +65,37 @@ spec:
                     type: string
                     pattern: >-
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+              batch:
+                description: Sends several messages in one HTTP request. {} uses the defaults.
+                type: object
+                properties:
+                  element:
+                    description: "Message: each element has id, topic, key, headers and payload. Payload: it is the payload alone. Default Message."
+                    enum:
+                    - Message
+                    - Payload
+                    type: string
+                  format:
+                    description: JsonArray or JsonLines. Default JsonArray.
+                    enum:
+                    - JsonArray
+                    - JsonLines
+                    type: string
+                  maxBytes:
+                    description: Largest body. A larger message is sent alone. Default 1MiB.
+                    maxLength: 32
+                    type: string
+                    pattern: ^(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(B|[KMGT]iB?|[kMGT])$
+                  maxMessages:
+                    description: Most messages in a request. Default 100.
+                    type: integer
+                    maximum: 1000
+                    minimum: 1
+                  maxWait:
+                    description: How long a message waits for others to fill its request, at most 5s. Default 0s.
+                    maxLength: 32
+                    type: string
+                    pattern: ^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))+$
               breaker:
                 description: Pauses a destination after many failures in a row.
                 type: object
@@ -142,6 +173,15 @@ spec:
                 - Message
                 - Destination
                 type: string
+              headerTemplates:
+                additionalProperties:
+                  type: string
+                  maxLength: 2048
+                description: |-
+                  Headers whose values have placeholders, such as {{ "{{" }} key }}. They replace headers of the message. A header is left
+                  out if one of its values is missing.
+                maxProperties: 64
+                type: object
               headers:
                 additionalProperties:
                   type: string
@@ -278,21 +318,19 @@ spec:
                         - valueFrom
                       oauth2:
                         description: OAuth 2 client credentials.
-                        type: object
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
                         properties:
-                          clientAuthentication:
-                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
-                            enum:
-                            - Form
-                            - Basic
-                            type: string
-                          clientId:
-                            description: Client ID.
-                            minLength: 1
-                            type: string
-                            maxLength: 2048
-                          clientSecretFrom:
-                            description: Client secret.
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
                                 type: string
@@ -317,9 +355,46 @@ spec:
                                     maxLength: 253
                                     minLength: 1
                             type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
                           extraParams:
                             additionalProperties:
                               type: string
@@ -337,9 +412,8 @@ spec:
                             type: string
                             maxLength: 2048
                         required:
-                        - clientId
-                        - clientSecretFrom
                         - tokenUrl
+                        type: object
                     type: object
                   method:
                     description: Method of the requests. GET sends no body. Default POST.
@@ -549,6 +623,23 @@ spec:
                         required:
                         - secretFrom
                     type: object
+                  successStatuses:
+                    description: >-
+                      Response codes from 300 to 599 that count as success like 2xx, such as 409 for
+                      a repeat.
+                    items:
+                      type: integer
+                      maximum: 599
+                      minimum: 300
+                    maxItems: 64
+                    type: array
+                  successWhen:
+                    description: |-
+                      JSONata condition that a response with a successful code must also meet. It reads the JSON body, $status,
+                      $headers, and the body as text in $body.
+                    minLength: 1
+                    type: string
+                    maxLength: 2048
                   timeout:
                     description: Longest time of one attempt. Default 30s.
                     maxLength: 32
@@ -767,21 +858,19 @@ spec:
                         description: >-
                           OAuth 2 client credentials that get the access tokens for OAUTHBEARER, instead
                           of tokenFrom.
-                        type: object
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
                         properties:
-                          clientAuthentication:
-                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
-                            enum:
-                            - Form
-                            - Basic
-                            type: string
-                          clientId:
-                            description: Client ID.
-                            minLength: 1
-                            type: string
-                            maxLength: 2048
-                          clientSecretFrom:
-                            description: Client secret.
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
                                 type: string
@@ -806,9 +895,46 @@ spec:
                                     maxLength: 253
                                     minLength: 1
                             type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
                           extraParams:
                             additionalProperties:
                               type: string
@@ -826,9 +952,8 @@ spec:
                             type: string
                             maxLength: 2048
                         required:
-                        - clientId
-                        - clientSecretFrom
                         - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password. Required, except with OAUTHBEARER.
                         x-kubernetes-validations:
@@ -1077,8 +1202,10 @@ spec:
               limits:
                 description: Limits of the traffic for the whole Relay. Each worker gets its share.
                 x-kubernetes-validations:
-                - message: burst requires requestsPerSecond
-                  rule: "!has(self.burst) || has(self.requestsPerSecond)"
+                - message: burst requires requestsPerSecond or requestsPerMinute
+                  rule: "!has(self.burst) || has(self.requestsPerSecond) || has(self.requestsPerMinute)"
+                - message: set at most one of requestsPerSecond, requestsPerMinute
+                  rule: "[has(self.requestsPerSecond), has(self.requestsPerMinute)].filter(x, x).size() <= 1"
                 properties:
                   adaptive:
                     description: >-
@@ -1086,7 +1213,7 @@ spec:
                       times out. Default true.
                     type: boolean
                   burst:
-                    description: "Deliveries that can start at once after a pause. Default: requestsPerSecond."
+                    description: "Deliveries that can start at once after a pause. Default: those of one second, and at least 1."
                     type: integer
                     maximum: 1000000
                     minimum: 1
@@ -1096,6 +1223,13 @@ spec:
                       outbox.maxInFlight of the Relay.
                     type: integer
                     maximum: 100000
+                    minimum: 1
+                  requestsPerMinute:
+                    description: >-
+                      Deliveries per minute, instead of requestsPerSecond. They are spread over the
+                      minute.
+                    type: integer
+                    maximum: 60000000
                     minimum: 1
                   requestsPerSecond:
                     description: Deliveries per second.

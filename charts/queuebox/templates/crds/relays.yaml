@@ -866,9 +866,11 @@ spec:
                     description: MySQL 8.0.17 and later, MariaDB 10.6 and later.
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
-                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))"
                     - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
+                    - message: "oauth2 replaces the password: set no passwordFrom, secretRef, urlFrom or awsIam"
+                      rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
                     properties:
                       awsIam:
                         description: >-
@@ -896,6 +898,106 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      oauth2:
+                        description: >-
+                          Logs in with an OAuth 2 access token instead of a password, as Microsoft Entra
+                          ID gives it out.
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
+                        properties:
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          extraParams:
+                            additionalProperties:
+                              type: string
+                              maxLength: 2048
+                            description: Additional form fields of the token request.
+                            type: object
+                            maxProperties: 64
+                          scope:
+                            description: Requested scope.
+                            type: string
+                            maxLength: 2048
+                          tokenUrl:
+                            description: URL of the token endpoint.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                        required:
+                        - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password.
                         x-kubernetes-validations:
@@ -1154,9 +1256,11 @@ spec:
                     description: PostgreSQL 14 and later.
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
-                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))"
                     - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
+                    - message: "oauth2 replaces the password: set no passwordFrom, secretRef, urlFrom or awsIam"
+                      rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
                     properties:
                       awsIam:
                         description: >-
@@ -1184,6 +1288,106 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      oauth2:
+                        description: >-
+                          Logs in with an OAuth 2 access token instead of a password, as Microsoft Entra
+                          ID gives it out.
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
+                        properties:
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          extraParams:
+                            additionalProperties:
+                              type: string
+                              maxLength: 2048
+                            description: Additional form fields of the token request.
+                            type: object
+                            maxProperties: 64
+                          scope:
+                            description: Requested scope.
+                            type: string
+                            maxLength: 2048
+                          tokenUrl:
+                            description: URL of the token endpoint.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                        required:
+                        - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password.
                         x-kubernetes-validations:
@@ -1440,9 +1644,11 @@ spec:
                     description: SQL Server 2019 and later.
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
-                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && has(self.username) != has(self.usernameFrom)"
+                      rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))"
                     - message: "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom"
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
+                    - message: "oauth2 replaces the password: set no passwordFrom, secretRef, urlFrom or awsIam"
+                      rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
                     properties:
                       awsIam:
                         description: >-
@@ -1470,6 +1676,106 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      oauth2:
+                        description: >-
+                          Logs in with an OAuth 2 access token instead of a password, as Microsoft Entra
+                          ID gives it out.
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
+                        properties:
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
+                          extraParams:
+                            additionalProperties:
+                              type: string
+                              maxLength: 2048
+                            description: Additional form fields of the token request.
+                            type: object
+                            maxProperties: 64
+                          scope:
+                            description: Requested scope.
+                            type: string
+                            maxLength: 2048
+                          tokenUrl:
+                            description: URL of the token endpoint.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                        required:
+                        - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password.
                         x-kubernetes-validations:

@@ -1353,21 +1353,19 @@ spec:
                         description: >-
                           OAuth 2 client credentials that get the access tokens for OAUTHBEARER, instead
                           of tokenFrom.
-                        type: object
+                        x-kubernetes-validations:
+                        - message: set exactly one of clientSecretFrom, clientAssertionFrom
+                          rule: "[has(self.clientSecretFrom), has(self.clientAssertionFrom)].filter(x, x).size() == 1"
+                        - message: clientSecretFrom requires clientId
+                          rule: "!has(self.clientSecretFrom) || has(self.clientId)"
                         properties:
-                          clientAuthentication:
-                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
-                            enum:
-                            - Form
-                            - Basic
-                            type: string
-                          clientId:
-                            description: Client ID.
-                            minLength: 1
-                            type: string
-                            maxLength: 2048
-                          clientSecretFrom:
-                            description: Client secret.
+                          clientAssertionFrom:
+                            description: >-
+                              A signed JWT instead of a client secret, such as the token file of a Kubernetes
+                              service account.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
                                 type: string
@@ -1392,9 +1390,46 @@ spec:
                                     maxLength: 253
                                     minLength: 1
                             type: object
+                          clientAuthentication:
+                            description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
+                            enum:
+                            - Form
+                            - Basic
+                            type: string
+                          clientId:
+                            description: Client ID. Required with clientSecretFrom.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
+                          clientSecretFrom:
+                            description: Client secret.
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                            properties:
+                              env:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              file:
+                                maxLength: 2048
+                                minLength: 1
+                                type: string
+                              secretKeyRef:
+                                required:
+                                - key
+                                - name
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                                  name:
+                                    type: string
+                                    maxLength: 253
+                                    minLength: 1
+                            type: object
                           extraParams:
                             additionalProperties:
                               type: string
@@ -1412,9 +1447,8 @@ spec:
                             type: string
                             maxLength: 2048
                         required:
-                        - clientId
-                        - clientSecretFrom
                         - tokenUrl
+                        type: object
                       passwordFrom:
                         description: Password. Required, except with OAUTHBEARER.
                         x-kubernetes-validations:

@@ -4,15 +4,18 @@ use std::{collections::BTreeMap, time::Duration};
 
 use queuebox_core::{
     retry::RetrySchedule,
-    settings::RetryAfterScope,
+    settings::{BatchSettings, RetryAfterScope},
     template::{Template, Vocabulary},
 };
 
-use super::{Case, cloud_events, http, ignored, relay};
+use super::{Case, batch, cloud_events, http, ignored, relay};
 use crate::{
     checked::{self, Breaker, Rate, Transform},
     connectors::DestinationConnector,
-    spec::{DestinationSpec, destination::BreakerMode},
+    spec::{
+        DestinationSpec,
+        destination::{BreakerMode, LimitsSpec},
+    },
 };
 
 /// A Destination after its own rules.
@@ -21,6 +24,8 @@ pub(super) struct Draft {
     spec: Option<DestinationSpec>,
     transform: Option<Transform>,
     group_by: Option<Template>,
+    header_templates: Vec<(String, Template)>,
+    batch: Option<BatchSettings>,
     cloud_events: Option<checked::CloudEvents>,
     connector: Option<DestinationConnector>,
 }
@@ -29,16 +34,18 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
     let Some(spec) = case.spec::<DestinationSpec>() else { return Draft::default() };
     spec.connector.check_exactly_one(case);
     for (name, value) in spec.headers.iter().flatten() {
-        let at = format!("spec.headers.{name}");
-        if !http::is_token(name) {
-            case.error(&at, format!("invalid header name {name:?}"));
-        }
-        if !http::is_header_value(value) {
-            case.error(&at, "must not contain control characters");
-        }
+        check_header(case, &format!("spec.headers.{name}"), name, value);
     }
-    if spec.limits.is_some_and(|limits| limits.burst.is_some() && limits.requests_per_second.is_none()) {
-        case.error("spec.limits.burst", "requires requestsPerSecond");
+    let limits = spec.limits.unwrap_or_default();
+    case.at_most_one(
+        "spec.limits",
+        &[
+            ("requestsPerSecond", limits.requests_per_second.is_some()),
+            ("requestsPerMinute", limits.requests_per_minute.is_some()),
+        ],
+    );
+    if limits.burst.is_some() && rate(limits).is_none() {
+        case.error("spec.limits.burst", "requires requestsPerSecond or requestsPerMinute");
     }
     let transform = case.transform("spec.transform", spec.transform.as_ref());
     let cloud_events = cloud_events::check(case, &spec);
@@ -50,12 +57,45 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
         }
     }
     let group_by = group_by(case, &spec);
-    Draft { spec: Some(spec), transform, group_by, cloud_events, connector }
+    let (header_templates, batch) = (header_templates(case, &spec), batch::check(case, &spec));
+    Draft { spec: Some(spec), transform, group_by, header_templates, batch, cloud_events, connector }
+}
+
+fn check_header(case: &Case<'_>, at: &str, name: &str, value: &str) {
+    if !http::is_token(name) {
+        case.error(at, format!("invalid header name {name:?}"));
+    }
+    if !http::is_header_value(value) {
+        case.error(at, "must not contain control characters");
+    }
+}
+
+fn header_templates(case: &Case<'_>, spec: &DestinationSpec) -> Vec<(String, Template)> {
+    let mut templates: Vec<(String, Template)> = Vec::new();
+    for (name, text) in spec.header_templates.iter().flatten() {
+        let at = format!("spec.headerTemplates.{name}");
+        check_header(case, &at, name, text);
+        let mut others = spec.headers.iter().flat_map(BTreeMap::keys).chain(templates.iter().map(|(name, _)| name));
+        if let Some(other) = others.find(|other| other.eq_ignore_ascii_case(name)) {
+            case.error(&at, format!("duplicate header: {other} is set already"));
+        }
+        if ["host", "content-type"].iter().any(|fixed| fixed.eq_ignore_ascii_case(name)) {
+            case.error_with_hint(&at, "must not depend on the message", "set it in spec.headers");
+        }
+        templates.extend(case.template(&at, text, Vocabulary::Address).map(|template| (name.clone(), template)));
+    }
+    templates
+}
+
+fn rate(limits: LimitsSpec) -> Option<Rate> {
+    let (count, seconds) = limits.requests_per_second.zip(Some(1)).or(limits.requests_per_minute.zip(Some(60)))?;
+    let burst = limits.burst.unwrap_or(count.div_ceil(seconds));
+    Some(Rate { per_second: f64::from(count) / f64::from(seconds), burst })
 }
 
 fn group_by(case: &Case<'_>, spec: &DestinationSpec) -> Option<Template> {
     const AT: &str = "spec.fairness.groupBy";
-    let parsed = Template::parse(&spec.fairness.as_ref()?.group_by, Vocabulary::Group);
+    let parsed = Template::parse(&spec.fairness.as_ref()?.group_by, Vocabulary::Address);
     let template = parsed.inspect_err(|error| case.error(AT, error.to_string())).ok()?;
     if template.placeholders().next().is_none() {
         case.error(AT, "must contain a placeholder, such as {{ payload.tenant }}");
@@ -123,9 +163,9 @@ impl Draft {
             max_in_flight: limits.max_in_flight.unwrap_or(max_in_flight),
             is_adaptive: limits.adaptive.unwrap_or(true),
             group_by: self.group_by.clone(),
-            rate: limits
-                .requests_per_second
-                .map(|per_second| Rate { per_second, burst: limits.burst.unwrap_or(per_second) }),
+            header_templates: self.header_templates.clone(),
+            batch: self.batch,
+            rate: rate(limits),
             schedule: RetrySchedule {
                 initial: backoff.initial.map_or(of_relay.initial, |it| it.0),
                 max: backoff.max.map_or(of_relay.max, |it| it.0),

@@ -6,7 +6,7 @@ use url::Url;
 use super::Case;
 use crate::{
     checked::{Accepted, Hmac, OutboundAuth, Signing},
-    spec::auth::{OutboundAuthSpec, SigningSpec},
+    spec::auth::{OAuth2Spec, OutboundAuthSpec, SigningSpec},
 };
 
 /// A token of HTTP: what a header may be called.
@@ -148,21 +148,28 @@ pub(crate) fn outbound_auth(case: &Case<'_>, at: &str, auth: Option<&OutboundAut
         let value = case.reference(&format!("{at}.header.valueFrom"), &it.value_from);
         found = Some(OutboundAuth::Header { name, value });
     }
-    if let Some(it) = &auth.oauth2 {
-        let at = format!("{at}.oauth2");
-        let client_secret = case.reference(&format!("{at}.clientSecretFrom"), &it.client_secret_from);
-        if let Some(token_url) = url(case, &format!("{at}.tokenUrl"), &it.token_url) {
-            found = Some(OutboundAuth::OAuth2 {
-                client_id: it.client_id.clone(),
-                client_secret,
-                token_url,
-                scope: it.scope.clone(),
-                extra_params: it.extra_params.clone().unwrap_or_default(),
-                client_authentication: it.client_authentication.unwrap_or_default(),
-            });
-        }
+    auth.oauth2.as_ref().and_then(|it| oauth2(case, &format!("{at}.oauth2"), it)).or(found)
+}
+
+pub(crate) fn oauth2(case: &Case<'_>, at: &str, spec: &OAuth2Spec) -> Option<OutboundAuth> {
+    let secret = case.optional_reference(&format!("{at}.clientSecretFrom"), spec.client_secret_from.as_ref());
+    let assertion = case.optional_reference(&format!("{at}.clientAssertionFrom"), spec.client_assertion_from.as_ref());
+    case.exactly_one(at, &[("clientSecretFrom", secret.is_some()), ("clientAssertionFrom", assertion.is_some())]);
+    if assertion.is_none() && spec.client_id.is_none() {
+        case.error(&format!("{at}.clientId"), "required");
     }
-    found
+    if assertion.is_some() && spec.client_authentication.is_some() {
+        case.warning(&format!("{at}.clientAuthentication"), "has no effect with clientAssertionFrom");
+    }
+    Some(OutboundAuth::OAuth2 {
+        token_url: url(case, &format!("{at}.tokenUrl"), &spec.token_url)?,
+        client_id: spec.client_id.clone().unwrap_or_default(),
+        is_assertion: assertion.is_some(),
+        client_secret: assertion.or(secret)?,
+        scope: spec.scope.clone(),
+        extra_params: spec.extra_params.clone().unwrap_or_default(),
+        client_authentication: spec.client_authentication.unwrap_or_default(),
+    })
 }
 
 pub(crate) fn signing(case: &Case<'_>, at: &str, signing: Option<&SigningSpec>) -> Option<Signing> {

@@ -45,7 +45,12 @@ fn headers(case: &Case<'_>, spec: &DestinationSpec, connector: &DestinationConne
         } else if let Some((later, _)) = headers[index + 1..].iter().find(|(it, _)| it.eq_ignore_ascii_case(name)) {
             case.warning(&at, format!("has no effect: {later} is the same header"));
         } else if value.contains("{{") {
-            case.warning(&at, "is sent as written: headers have no placeholders");
+            case.warning(&at, "is sent as written: only headerTemplates have placeholders");
+        }
+    }
+    for name in spec.header_templates.iter().flat_map(|templates| templates.keys()) {
+        if let Some(reason) = why_not_sent(name, connector) {
+            case.warning(&format!("spec.headerTemplates.{name}"), format!("has no effect: {reason}"));
         }
     }
 }

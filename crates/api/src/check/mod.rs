@@ -7,6 +7,7 @@
 //! Pure: nothing is read, resolved or connected. `queuebox check`, a local start, and the operator's `Accepted` condition all
 //! call this, so they never disagree.
 
+mod batch;
 pub(crate) mod body;
 mod case;
 mod cloud_events;
@@ -20,6 +21,7 @@ mod relay;
 pub(crate) mod source;
 pub(crate) mod structure;
 mod syntax;
+pub(crate) mod variables;
 
 use serde_json::Value;
 

@@ -114,7 +114,7 @@ impl<'s> Attributes<'s> {
             ("spec.eventTypeExpression", &spec.event_type_expression),
         ] {
             if let Some(expression) = expression {
-                case.expression(path, expression);
+                case.expression(path, expression, &[]);
             }
         }
         attributes

@@ -2,22 +2,31 @@
 
 use queuebox_core::template::{Template, Vocabulary};
 
-use super::{Case, http};
+use super::{Case, http, variables};
 use crate::{checked, spec::common::TransformSpec, value::OneOrMany};
 
 impl Case<'_> {
-    pub(crate) fn expression(&self, path: &str, expression: &str) {
+    pub(crate) fn expression(&self, path: &str, expression: &str, known: &[&str]) {
         if expression.is_empty() {
             return;
         }
         if let Err(error) = jsonata_core::parser::parse(expression) {
-            self.error(path, format!("invalid JSONata expression: {error}"));
+            return self.error(path, format!("invalid JSONata expression: {error}"));
+        }
+        if let Some(name) = variables::unknown(expression, known).first() {
+            let known = if known.is_empty() { "no variables".to_owned() } else { format!("${}", known.join(", $")) };
+            self.warning(path, format!("unknown variable ${name}: this expression has {known}"));
         }
     }
 
     pub(crate) fn transform(&self, path: &str, transform: Option<&TransformSpec>) -> Option<checked::Transform> {
         let transform = transform?;
-        self.expression(&format!("{path}.expression"), &transform.expression);
+        let known = if self.kind == crate::crd::Kind::Source {
+            variables::OF_SOURCE_TRANSFORM
+        } else {
+            variables::OF_TRANSFORM
+        };
+        self.expression(&format!("{path}.expression"), &transform.expression, known);
         Some(checked::Transform {
             expression: transform.expression.clone(),
             timeout: transform.timeout.map_or(std::time::Duration::from_millis(100), |timeout| timeout.0),
@@ -28,7 +37,14 @@ impl Case<'_> {
 
     pub(crate) fn template(&self, path: &str, text: &str, vocabulary: Vocabulary) -> Option<Template> {
         match Template::parse(text, vocabulary) {
-            Ok(template) => Some(template),
+            Ok(template) => {
+                if vocabulary == Vocabulary::RoutingKey
+                    && let Err(unknown) = Template::parse(text, Vocabulary::Address)
+                {
+                    self.warning(path, unknown.to_string());
+                }
+                Some(template)
+            }
             Err(error) => {
                 self.error(path, error.to_string());
                 None

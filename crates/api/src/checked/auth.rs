@@ -100,10 +100,12 @@ pub enum OutboundAuth {
     },
     /// `oauth2`.
     OAuth2 {
-        /// Client.
+        /// Client. It is empty if only the assertion names the client.
         client_id: String,
-        /// Secret of the client.
+        /// Secret of the client, or its assertion.
         client_secret: Reference,
+        /// Whether `client_secret` is an assertion.
+        is_assertion: bool,
         /// Where tokens are given out.
         token_url: Url,
         /// Scope.

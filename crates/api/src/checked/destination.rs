@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuebox_core::settings::{HeaderPrecedence, OnDeadLetter, RetryAfterScope};
+use queuebox_core::settings::{BatchSettings, HeaderPrecedence, OnDeadLetter, RetryAfterScope};
 use queuebox_core::{retry::RetrySchedule, settings::CloudEventsMode, template::Template};
 
 use super::Transform;
@@ -20,6 +20,10 @@ pub struct Destination {
     pub headers: Vec<(String, String)>,
     /// Whether a message can replace them.
     pub header_precedence: HeaderPrecedence,
+    /// Headers whose values come from each message.
+    pub header_templates: Vec<(String, Template)>,
+    /// Sends several messages in a request.
+    pub batch: Option<BatchSettings>,
     /// Reshapes the payload after the route's transform.
     pub transform: Option<Transform>,
     /// Sends each message as a CloudEvent.
@@ -62,10 +66,10 @@ pub struct CloudEvents {
 }
 
 /// `limits.requestsPerSecond`, `.burst`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Rate {
     /// Publishes a second.
-    pub per_second: u32,
+    pub per_second: f64,
     /// Publishes at once.
     pub burst: u32,
 }

@@ -87,7 +87,7 @@ impl DestinationDefinition for KafkaDestination {
         let key = case.template(
             &format!("{at}.keyTemplate"),
             spec.key_template.as_deref().unwrap_or("{{ key }}"),
-            Vocabulary::RecordKey,
+            Vocabulary::Address,
         );
         let timeout = spec.timeout.map_or(PUBLISH_TIMEOUT, |timeout| timeout.0);
         if timeout < Duration::from_secs(2) {

@@ -7,7 +7,7 @@ use serde_with::skip_serializing_none;
 
 use super::common::SecretRef;
 use crate::{
-    crd::at_most_one,
+    crd::{at_most_one, exactly_one, rule},
     value::{DurationText, POSITIVE_DURATION_PATTERN},
 };
 
@@ -197,12 +197,16 @@ pub struct HeaderAuthSpec {
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = exactly_one(&["clientSecretFrom", "clientAssertionFrom"])
+    .and(rule("!has(self.clientSecretFrom) || has(self.clientId)", "clientSecretFrom requires clientId"))))]
 pub struct OAuth2Spec {
-    /// Client ID.
+    /// Client ID. Required with clientSecretFrom.
     #[schemars(length(min = 1))]
-    pub client_id: String,
+    pub client_id: Option<String>,
     /// Client secret.
-    pub client_secret_from: SecretRef,
+    pub client_secret_from: Option<SecretRef>,
+    /// A signed JWT instead of a client secret, such as the token file of a Kubernetes service account.
+    pub client_assertion_from: Option<SecretRef>,
     /// How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form.
     pub client_authentication: Option<ClientAuthentication>,
     /// URL of the token endpoint.

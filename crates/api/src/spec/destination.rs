@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use kube_derive::CustomResource;
-use queuebox_core::settings::{HeaderPrecedence, OnDeadLetter, RetryAfterScope};
+use queuebox_core::settings::{BatchElement, BatchFormat, HeaderPrecedence, OnDeadLetter, RetryAfterScope};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{
     connectors::DestinationConnectorSpec,
-    crd::{destination_rules, rule},
-    value::{DurationText, POSITIVE_DURATION_PATTERN},
+    crd::{at_most_one, destination_rules, rule},
+    value::{DurationText, POSITIVE_DURATION_PATTERN, POSITIVE_SIZE_PATTERN, SizeText},
 };
 
 /// Receives messages from the outbox, at least once each.
@@ -57,12 +57,18 @@ pub struct DestinationSpec {
     /// Headers that are sent with each message.
     #[schemars(extend("maxProperties" = 64))]
     pub headers: Option<BTreeMap<String, String>>,
+    /// Headers whose values have placeholders, such as {{ key }}. They replace headers of the message. A header is left
+    /// out if one of its values is missing.
+    #[schemars(extend("maxProperties" = 64))]
+    pub header_templates: Option<BTreeMap<String, String>>,
     /// Whose header is sent if the message has one of the same name: Message or Destination. Default Message.
     pub header_precedence: Option<HeaderPrecedence>,
     /// Changes the payload before each attempt, after the transform of the route.
     pub transform: Option<TransformSpec>,
     /// Sends each message as a CloudEvent. {} uses the defaults.
     pub cloud_events: Option<CloudEventsSpec>,
+    /// Sends several messages in one HTTP request. {} uses the defaults.
+    pub batch: Option<BatchSpec>,
     /// Limits of the traffic for the whole Relay. Each worker gets its share.
     pub limits: Option<LimitsSpec>,
     /// Lets groups of messages, such as tenants, take turns and fail on their own.
@@ -87,12 +93,33 @@ pub struct DestinationSpec {
     pub connector: DestinationConnectorSpec,
 }
 
+/// Sends several messages in one HTTP request.
+#[skip_serializing_none]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct BatchSpec {
+    /// Most messages in a request. Default 100.
+    #[schemars(range(min = 1, max = 1_000))]
+    pub max_messages: Option<u32>,
+    /// Largest body. A larger message is sent alone. Default 1MiB.
+    #[schemars(extend("pattern" = POSITIVE_SIZE_PATTERN))]
+    pub max_bytes: Option<SizeText>,
+    /// How long a message waits for others to fill its request, at most 5s. Default 0s.
+    pub max_wait: Option<DurationText>,
+    /// JsonArray or JsonLines. Default JsonArray.
+    pub format: Option<BatchFormat>,
+    /// Message: each element has id, topic, key, headers and payload. Payload: it is the payload alone. Default Message.
+    pub element: Option<BatchElement>,
+}
+
 /// Limits of the traffic.
 #[skip_serializing_none]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" =
-    rule("!has(self.burst) || has(self.requestsPerSecond)", "burst requires requestsPerSecond")))]
+    rule("!has(self.burst) || has(self.requestsPerSecond) || has(self.requestsPerMinute)",
+        "burst requires requestsPerSecond or requestsPerMinute")
+    .and(at_most_one(&["requestsPerSecond", "requestsPerMinute"]))))]
 pub struct LimitsSpec {
     /// Most deliveries at the same time. Default 64 for http, otherwise outbox.maxInFlight of the Relay.
     #[schemars(range(min = 1, max = 100_000))]
@@ -100,7 +127,10 @@ pub struct LimitsSpec {
     /// Deliveries per second.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub requests_per_second: Option<u32>,
-    /// Deliveries that can start at once after a pause. Default: requestsPerSecond.
+    /// Deliveries per minute, instead of requestsPerSecond. They are spread over the minute.
+    #[schemars(range(min = 1, max = 60_000_000))]
+    pub requests_per_minute: Option<u32>,
+    /// Deliveries that can start at once after a pause. Default: those of one second, and at least 1.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub burst: Option<u32>,
     /// Sends less than these limits while the receiver responds with 429 or 503, or times out. Default true.

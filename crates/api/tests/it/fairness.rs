@@ -19,7 +19,7 @@ fn wrong_template_is_refused() {
     for (fairness, expected) in [
         ("{}", "required"),
         ("{groupBy: payload.tenant}", "must contain a placeholder"),
-        ("{groupBy: '{{ tenant }}'}", "must be one of topic, key, aggregateType, headers.<name> and payload.<name>"),
+        ("{groupBy: '{{ tenant }}'}", "topic, key, aggregateType, headers.<name> and payload.<name>"),
         ("{groupBy: '{{ key'}", "missing"),
     ] {
         let problem = destination(&format!("fairness: {fairness}")).unwrap_err();

@@ -160,6 +160,7 @@ async fn fill(connector: Arc<dyn Destination>, count: u64, keys: u64) -> anyhow:
                 format: Default::default(),
                 headers: Vec::new(),
                 attempt: 0,
+                created_at_us: 0,
                 scheduled_at: 0,
                 routing_key: None,
                 time_left: Duration::from_secs(60),

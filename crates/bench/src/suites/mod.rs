@@ -2,6 +2,7 @@
 
 mod bad_days;
 mod baseline;
+mod batches;
 mod inbox;
 mod outbox;
 mod pull;
@@ -107,11 +108,17 @@ pub enum Suite {
     Conditions,
     /// Marks the rows of a backlog as sent, without reading them.
     BareUpdates,
+    /// `backlog` in batches of 100.
+    Batch,
+    /// The same to a receiver that is 20 ms away.
+    BatchFar,
+    /// The same with one key.
+    BatchFarOneKey,
 }
 
 impl Suite {
     /// All of them, in the order of the list.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 43] = [
         Self::Naive,
         Self::ClaimBatch,
         Self::Null,
@@ -152,6 +159,9 @@ impl Suite {
         Self::Discard,
         Self::Conditions,
         Self::BareUpdates,
+        Self::Batch,
+        Self::BatchFar,
+        Self::BatchFarOneKey,
     ];
 
     /// What runs when nothing else is asked for: those up to `latency`.
@@ -202,6 +212,9 @@ impl Suite {
             Self::Discard => "discard",
             Self::Conditions => "conditions",
             Self::BareUpdates => "bare-updates",
+            Self::Batch => "batch",
+            Self::BatchFar => "batch-far",
+            Self::BatchFarOneKey => "batch-far-one-key",
         }
     }
 }
@@ -264,6 +277,9 @@ impl<'a> Stage<'a> {
             Suite::Idle => Box::pin(workloads::idle(self, &database)).await.map(one),
             Suite::FailingTenant | Suite::RateLimited | Suite::TwoThreads | Suite::Import | Suite::Outage => {
                 Box::pin(receivers::run(self, suite, &database)).await.map(one)
+            }
+            Suite::Batch | Suite::BatchFar | Suite::BatchFarOneKey => {
+                Box::pin(batches::run(self, suite, &database)).await.map(one)
             }
             Suite::Groups => Box::pin(workloads::groups(self, &database)).await,
             Suite::Report => Box::pin(bad_days::report(self, &database)).await,

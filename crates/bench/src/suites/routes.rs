@@ -24,15 +24,15 @@ async fn backlog(stage: &Stage<'_>, database: &Database, has_conditions: bool) -
     let seen = Seen::new(messages, false);
     let destinations = vec![(receiver(&aside, &seen, keys).await?, json!({})); usize::try_from(groups)?];
     let route = |tenant| match (has_conditions, [format!("sink-{tenant}")]) {
-        (true, to) => json!({ "topics": ["**"], "when": format!("tenant = 't{tenant}'"), "destinations": to }),
+        (true, to) => json!({ "topics": ["**"], "when": format!("tenant = {tenant}"), "destinations": to }),
         (false, to) => json!({ "topics": [format!("t{tenant}")], "destinations": to }),
     };
     let routes = (0..groups).map(route).collect();
     let program = Program::migrate_routes(&stage.options.program, database, &destinations, routes).await?;
     let fill = format!(
         "INSERT INTO outbox (topic, key, payload)
-         SELECT tenant, 'k' || n % {keys}, jsonb_build_object('n', n, 'tenant', tenant, 'fill', repeat(md5(n::text), 14))
-           FROM generate_series(1, {messages}) n, concat('t', n % {keys} % {groups}) tenant ORDER BY n"
+         SELECT 't' || tenant, 'k' || n % {keys}, jsonb_build_object('n', n, 'tenant', tenant, 'fill', repeat(md5(n::text), 14))
+           FROM generate_series(1, {messages}) n, mod(n % {keys}, {groups}) tenant ORDER BY n"
     );
     let mut app = database.connect().await?;
     app.execute(AssertSqlSafe(fill)).await?;

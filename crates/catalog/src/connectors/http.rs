@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use http::HeaderName;
 use queuebox_api::{Reference, SecretResolver, checked, connectors::http as manifest};
-use queuebox_core::settings::BodyMode;
-use queuebox_engine::intake::SourceKind;
+use queuebox_core::{
+    Secret, TlsFiles, headers,
+    settings::{BatchFormat, BodyMode},
+};
+use queuebox_engine::{intake::SourceKind, outbox::condition::Condition};
 use queuebox_http::{
     HttpDestination, HttpDestinationConfig, HttpSource,
     auth::{Accepted, Auth},
-    destination::{OAuth2, OutboundAuth, Proxy, Signing, Target, signing::HmacSigning},
+    destination::{AccessTokens, OAuth2, OutboundAuth, Proxy, Signing, SuccessCondition, Target, signing::HmacSigning},
     port::Handshake,
 };
 
@@ -44,7 +47,41 @@ pub(super) fn destination(
     config.error_body_bytes_max = usize::try_from(relay.http.max_error_body_bytes).unwrap_or(usize::MAX);
     config.block_private_addresses = relay.http.block_private_addresses;
     config.idle_connections_max = object.max_in_flight as usize;
+    config.success_statuses.clone_from(&http.success_statuses);
+    if let Some(when) = &http.success_when {
+        config.success_when = Some(Arc::new(SuccessWhen(Condition::compile(when).map_err(|error| error.to_string())?)));
+    }
+    config.batch = object.batch;
+    if object.batch.is_some_and(|batch| batch.format == BatchFormat::JsonLines)
+        && headers::last(&config.headers, "content-type").is_none()
+    {
+        headers::set(&mut config.headers, "Content-Type", "application/x-ndjson");
+    }
     HttpDestination::new(config).map_err(|reason| reason.to_string())
+}
+
+#[derive(Debug)]
+struct SuccessWhen(Condition);
+
+#[async_trait::async_trait]
+impl SuccessCondition for SuccessWhen {
+    async fn holds(&self, head: &http::response::Parts, body: &[u8]) -> Result<bool, String> {
+        let headers = head
+            .headers
+            .iter()
+            .map(|(name, value)| (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into_owned()));
+        let headers: Vec<_> = headers.collect();
+        self.0.holds_for_response(head.status.as_u16(), &headers, body).await
+    }
+}
+
+/// The password of a database with `oauth2`. Like the database, its token endpoint may have a private address.
+pub(crate) async fn access_token(
+    auth: &checked::OutboundAuth,
+    secrets: &Arc<dyn SecretResolver>,
+) -> Result<Secret, String> {
+    let OutboundAuth::OAuth2(grant) = outbound_auth(auth, secrets)? else { return Err("must be OAuth 2".to_owned()) };
+    AccessTokens::new(grant, TlsFiles::default(), false)?.into_secret().await
 }
 
 pub(super) fn source(http: &manifest::HttpSource, context: &SourceContext<'_>) -> Result<BuiltSource, String> {
@@ -86,6 +123,7 @@ pub(super) fn outbound_auth(
         checked::OutboundAuth::OAuth2 {
             client_id,
             client_secret,
+            is_assertion,
             token_url,
             scope,
             extra_params,
@@ -93,6 +131,7 @@ pub(super) fn outbound_auth(
         } => OutboundAuth::OAuth2(OAuth2 {
             client_id: client_id.clone(),
             client_secret: read(client_secret),
+            is_assertion: *is_assertion,
             client_authentication: *client_authentication,
             token_url: token_url.clone(),
             scope: scope.clone(),

@@ -181,7 +181,7 @@ pub fn lacking_column(relay: &Relay, store: &dyn Store) -> Option<String> {
 
 /// The store names the fields of a login. With a URL, all of them are in one field, and `awsIam` has no password.
 fn add_field_hint(relay: &Relay, mut fault: Fault) -> Fault {
-    if let Some(fix) = aws_login_fix(relay, &fault) {
+    if let Some(fix) = token_login_fix(relay, &fault) {
         fault.detail += &format!("; {fix}");
     }
     let DatabaseServer::Postgres(server) = &relay.database.server else { return fault };
@@ -196,11 +196,16 @@ pub fn forwards(relay: &Relay) -> bool {
     relay.sources.iter().any(|source| source.consumption == Consumption::Push)
 }
 
-/// What helps if the database refuses a token of `awsIam`. The store takes that for a password.
-pub fn aws_login_fix(relay: &Relay, fault: &Fault) -> Option<&'static str> {
-    let (DatabaseServer::Postgres(server) | DatabaseServer::Mysql(server)) = &relay.database.server else {
+/// What helps if the database refuses a token of `awsIam` or `oauth2`. The store takes that for a password.
+pub fn token_login_fix(relay: &Relay, fault: &Fault) -> Option<&'static str> {
+    let (DatabaseServer::Postgres(server) | DatabaseServer::Mysql(server) | DatabaseServer::SqlServer(server)) =
+        &relay.database.server
+    else {
         return None;
     };
+    if fault.code == "login" && server.oauth2.is_some() {
+        return Some("with oauth2, set no password: check oauth2.scope, and create a database user for the identity");
+    }
     (fault.code == "login" && matches!(server.login, DatabaseLogin::AwsIam { .. }))
         .then_some("with awsIam, set no password: turn on IAM authentication for the user, and allow rds-db:connect")
 }

@@ -8,6 +8,9 @@ use uuid::Uuid;
 
 use crate::{Fault, message::Format, template::Template};
 
+/// The code of the fault for several messages that together exceed `batch.maxBytes`.
+pub const BATCH_TOO_LARGE: &str = "batch_too_large";
+
 /// One message on its way out. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Delivery {
@@ -30,6 +33,8 @@ pub struct Delivery {
     pub headers: Vec<(String, String)>,
     /// Failed attempts before this one; on the wire `X-Attempt`.
     pub attempt: i32,
+    /// The row's `created_at`, in microseconds since 1970.
+    pub created_at_us: i64,
     /// `scheduled_at` as read, in ticks that only the store understands. Attempts and replays change it; a crash between publish and mark
     /// does not, so the publish that follows has the same one.
     pub scheduled_at: i64,
@@ -71,6 +76,14 @@ pub trait Destination: Send + Sync + 'static {
 
     /// Publishes one message.
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault>;
+
+    /// Publishes several messages in one request, which succeeds or fails as a whole.
+    async fn publish_batch(&self, _deliveries: Vec<Delivery>) -> Result<(), Fault> {
+        Err(Fault::refused("batch", "this destination takes one message at a time"))
+    }
+
+    /// Lets the next publish open a new connection, so that a changed address is noticed.
+    fn drop_idle_connections(&self) {}
 
     /// Names the queue, stream or partition that a message goes to, if such parts can fail on their own. The engine asks
     /// only while a part has an outage.

@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use jsonata_core::{
-    ast::{AstNode, BinaryOp},
+    ast::{AstNode, BinaryOp, UnaryOp},
     evaluator::CancelToken,
     value::JValue,
 };
@@ -20,23 +20,51 @@ use super::{Bounds, EvaluationError, Expression, Program, Variables, crashed, ev
 /// Comparisons on an input of up to this size take about as long as handing them to another thread.
 const SMALL_INPUT: usize = 4096;
 
-/// A condition such as `tenant = 'acme'`. Routes often differ only in the text, so the path is evaluated once for them.
+/// A condition such as `tenant = 'acme'` or `tenant in [7, 8]`. Routes often differ only in the constants, so the path is
+/// evaluated once for them.
 pub(super) struct Comparison {
     path: Program,
-    text: String,
+    constants: Vec<AstNode>,
 }
 
 impl Comparison {
     pub(super) fn of(ast: &AstNode) -> Option<Box<Self>> {
-        let AstNode::Binary { op: BinaryOp::Equal, lhs, rhs } = ast else { return None };
-        let AstNode::String(text) = &**rhs else { return None };
+        let AstNode::Binary { op, lhs, rhs } = ast else { return None };
+        let constants: Vec<AstNode> = match (op, &**rhs) {
+            (BinaryOp::Equal, node) => vec![constant(node)?],
+            (BinaryOp::In, AstNode::Array(nodes)) => nodes.iter().map(constant).collect::<Option<_>>()?,
+            _ => return None,
+        };
         let is_name = |node: &AstNode| matches!(node, AstNode::Name(_) | AstNode::Variable(_));
         let is_path = match &**lhs {
             AstNode::Path { steps } => steps.iter().all(|step| step.stages.is_empty() && is_name(&step.node)),
             node => is_name(node),
         };
         let path = || Program { ast: (**lhs).clone(), checked: Vec::new(), reads_input: true, comparison: None };
-        is_path.then(|| Box::new(Self { path: path(), text: text.clone() }))
+        is_path.then(|| Box::new(Self { path: path(), constants }))
+    }
+
+    /// Returns `None` for a value about which the library must decide.
+    fn holds_for(&self, value: &JValue) -> Option<bool> {
+        let is_equal = |constant: &AstNode| match (value, constant) {
+            (JValue::String(value), AstNode::String(constant)) => **value == **constant,
+            (JValue::Number(value), AstNode::Number(constant)) => value.eq(constant),
+            (JValue::Bool(value), AstNode::Boolean(constant)) => value == constant,
+            _ => false,
+        };
+        matches!(value, JValue::String(_) | JValue::Number(_) | JValue::Bool(_))
+            .then(|| self.constants.iter().any(is_equal))
+    }
+}
+
+fn constant(node: &AstNode) -> Option<AstNode> {
+    match node {
+        AstNode::String(_) | AstNode::Number(_) | AstNode::Boolean(_) => Some(node.clone()),
+        AstNode::Unary { op: UnaryOp::Negate, operand } => match **operand {
+            AstNode::Number(number) => Some(AstNode::Number(-number)),
+            _ => None,
+        },
+        _ => None,
     }
 }
 
@@ -106,13 +134,12 @@ impl<'a> Tests<'a> {
             let input = self.input.as_ref().map_err(EvaluationError::new)?;
             self.data = Some(read_any(input, self.bounds.memory.input_max())?.0);
         }
-        if let Some(Comparison { path, text }) = program.comparison.as_deref() {
+        if let Some(comparison @ Comparison { path, .. }) = program.comparison.as_deref() {
             if self.last_path.as_ref().is_none_or(|(last, _)| **last != path.ast) {
                 self.last_path = Some((&path.ast, self.evaluate(path, program.reads_input)?));
             }
-            // For other values the library decides.
-            if let Some((_, JValue::String(value))) = &self.last_path {
-                return Ok(**value == **text);
+            if let Some(holds) = self.last_path.as_ref().and_then(|(_, value)| comparison.holds_for(value)) {
+                return Ok(holds);
             }
         }
         match self.evaluate(program, program.reads_input)? {
@@ -125,5 +152,24 @@ impl<'a> Tests<'a> {
     fn evaluate(&self, program: &Program, on_input: bool) -> Result<JValue, EvaluationError> {
         let data = self.data.as_ref().filter(|_| on_input).unwrap_or(&JValue::Null);
         evaluate_on(program, data, &self.variables, self.bounds, self.cancel.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn comparisons_with_constants_decide_as_the_library_does() {
+        for source in ["t = 7", "t = -7.5", "t = 0", "t = true", "t = '7'", "t in [7, 'a', false]", "t in []"] {
+            let [quick, plain] = [source, &format!("({source})")].map(|it| Expression::compile(it).unwrap());
+            assert!(quick.program.comparison.is_some() && plain.program.comparison.is_none(), "{source}");
+            for value in ["7", "7.0", "-7.5", "-0", "1", "true", "false", "null", "[7]", "{}", r#""7""#, r#""a""#] {
+                let input = Bytes::from(format!(r#"{{"t":{value}}}"#));
+                let test =
+                    async |it| first_true(&[it], Ok(input.clone()), Variables::default(), Bounds::default()).await;
+                assert_eq!(test(&quick).await, test(&plain).await, "{source} for {value}");
+            }
+        }
     }
 }

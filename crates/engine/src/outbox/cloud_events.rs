@@ -159,6 +159,7 @@ mod tests {
             format,
             headers: headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
             attempt: 0,
+            created_at_us: 0,
             scheduled_at: 0,
             routing_key: None,
             time_left: Duration::from_secs(30),

@@ -7,7 +7,6 @@ use queuebox_core::{
     Uuid, headers,
     message::{Format, OutboxRow, Payload},
 };
-use serde_json::{Map, Value};
 
 use crate::{
     expression::{Bounds, CompileError, Expression, Variables, first_true},
@@ -33,6 +32,25 @@ impl Condition {
     /// Whether it gives a message the same result each time.
     pub fn is_repeatable(&self) -> bool {
         !["$now", "$millis", "$random", "$shuffle"].iter().any(|function| self.source().contains(function))
+    }
+
+    /// Tests it as `successWhen`, on the response of a receiver.
+    ///
+    /// # Errors
+    /// It failed or gave no boolean, or it reads a body that is not JSON.
+    pub async fn holds_for_response(
+        &self,
+        status: u16,
+        headers: &[(String, String)],
+        body: &[u8],
+    ) -> Result<bool, String> {
+        let mut variables = Variables::default().with("status", status).with_headers(headers);
+        if self.source().contains("$body") {
+            variables = variables.with("body", String::from_utf8_lossy(body));
+        }
+        let bounds = Bounds { timeout: TIMEOUT, ..Bounds::default() };
+        let found = first_true(&[&self.0], Ok(Bytes::copy_from_slice(body)), variables, bounds).await;
+        found.map(|place| place.is_some()).map_err(|(_, error)| error.to_string())
     }
 
     /// The text that was compiled.
@@ -81,18 +99,12 @@ impl From<&OutboxRow> for Subject {
 impl Subject {
     fn variables(&self) -> Result<Variables, String> {
         let given = headers::parse(&self.headers).map_err(|fault| fault.detail)?;
-        // Senders spell the names of headers in any case.
-        let lower = given.iter().map(|(name, value)| (name.to_ascii_lowercase(), value.clone()));
-        let headers: Map<_, _> = lower.chain(given.clone()).map(|(name, value)| (name, Value::from(value))).collect();
-        let variables = Variables::default()
+        Ok(Variables::default()
             .with("messageId", self.id.to_string())
             .with("topic", self.topic.as_str())
             .with("timestamp", iso_8601(self.created_at_us))
-            .with("headers", headers);
-        Ok(match self.key.as_deref().filter(|key| !key.is_empty()) {
-            Some(key) => variables.with("key", key),
-            None => variables,
-        })
+            .with_headers(&given)
+            .with_key(self.key.as_deref()))
     }
 }
 

@@ -1,4 +1,4 @@
-//! One attempt to deliver a message: parses its headers, runs the transforms, and hands it to the connector.
+//! One attempt to deliver the messages of a request: parses their headers, runs the transforms, and hands them to the connector.
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
@@ -6,11 +6,15 @@ use futures::FutureExt;
 use queuebox_core::{
     Fault, headers,
     message::{DeadCode, Format, OutboxRow, Payload},
-    ports::Delivery,
+    ports::{Delivery, destination::BATCH_TOO_LARGE},
+    template::Template,
 };
 use tokio::time::Instant;
 
-use super::{condition, copies, routing, scheduler::Failure};
+use super::{
+    condition, copies, routing,
+    scheduler::{Failure, Loaded},
+};
 use crate::{
     config::{DestinationConfig, RelayConfig, Route},
     memory::MemoryLimit,
@@ -41,14 +45,16 @@ impl Publisher {
         AssertUnwindSafe(self.destination.port.probe()).catch_unwind().await.unwrap_or_else(|_| Err(panicked()))
     }
 
-    pub async fn publish(&self, mut row: Box<OutboxRow>, route: usize) -> Result<(), Failure> {
-        let span = self.span(&mut row);
-        let attempt = AssertUnwindSafe(self.attempt(row, route)).catch_unwind().await;
+    pub async fn publish(&self, mut messages: Vec<Loaded>) -> Result<(), Failure> {
+        let spans: Vec<_> = messages.iter_mut().filter_map(|message| self.span(&mut message.row)).collect();
+        let attempt = AssertUnwindSafe(self.attempt(messages)).catch_unwind().await;
         let result = attempt.unwrap_or_else(|_| Err(Failure::Attempt(panicked())));
-        match &result {
-            Ok(()) => spans::end(span, None),
-            Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.summary())),
-            Err(Failure::Dead(code, _)) => spans::end(span, Some(code.as_str())),
+        for span in spans.into_iter().map(Some) {
+            match &result {
+                Ok(()) => spans::end(span, None),
+                Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.summary())),
+                Err(Failure::Dead(code, _)) => spans::end(span, Some(code.as_str())),
+            }
         }
         result
     }
@@ -77,7 +83,7 @@ impl Publisher {
             && condition::first_match(&routes, &row.into()).await.is_ok_and(|route| route.is_some_and(drops))
     }
 
-    async fn attempt(&self, row: Box<OutboxRow>, mut route: usize) -> Result<(), Failure> {
+    async fn delivery(&self, row: Box<OutboxRow>, mut route: usize) -> Result<Delivery, Failure> {
         if row.destination.is_some()
             && row.created_at_us < self.started_at_us
             && self.relay.routes.iter().any(|route| route.destinations.is_empty())
@@ -88,9 +94,24 @@ impl Publisher {
         if self.has_conditions {
             route = Box::pin(self.among_conditions(&row, route)).await?;
         }
-        let delivery = self.prepare(row, &self.relay.routes[route]).await?;
+        self.prepare(row, &self.relay.routes[route]).await
+    }
+
+    async fn attempt(&self, messages: Vec<Loaded>) -> Result<(), Failure> {
+        let (mut deliveries, mut bytes) = (Vec::with_capacity(messages.len()), 0);
+        for Loaded { row, route, .. } in messages {
+            // Transforms can make payloads much larger than the scheduler has seen them.
+            if self.destination.batch.as_ref().is_some_and(|batch| bytes > batch.settings.max_bytes) {
+                return Err(Failure::Attempt(Fault::refused(BATCH_TOO_LARGE, "the payloads exceed batch.maxBytes")));
+            }
+            let delivery = self.delivery(row, route).await?;
+            bytes += delivery.payload.len() as u64;
+            deliveries.push(delivery);
+        }
         let (port, began) = (&self.destination.port, Instant::now());
-        let outcome = port.publish(delivery).await;
+        let publish =
+            if deliveries.len() == 1 { port.publish(deliveries.remove(0)) } else { port.publish_batch(deliveries) };
+        let outcome = publish.await;
         self.metrics.publish_took(port.kind(), began.elapsed());
         if let Some(class) = status_class(port.kind(), &outcome) {
             self.metrics.http_responses.with_label_values(&[class]).inc();
@@ -158,7 +179,9 @@ impl Publisher {
         }
         for stage in [&route.transform, &self.destination.transform].into_iter().flatten() {
             format.demand_json("the transform").map_err(|why| Failure::Dead(DeadCode::Transform, why))?;
-            let variables = transform::variables(id, &row.topic, row.attempt, row.created_at_us);
+            let variables = transform::variables(id, &row.topic, row.attempt, row.created_at_us)
+                .with_key(row.key.as_deref())
+                .with_headers(&headers);
             // Boxed: most messages have no transform, and each would carry the room for one.
             let staged = Box::pin(stage.run(payload, variables)).await;
             if !matches!(staged, Staged::Output(_, None)) {
@@ -181,15 +204,32 @@ impl Publisher {
             data: None,
             headers,
             attempt: row.attempt,
+            created_at_us: row.created_at_us,
             scheduled_at,
             routing_key: route.routing_key.clone(),
             time_left: PUBLISH_MAX,
         };
+        add_headers(&mut delivery, &self.destination.header_templates).map_err(Failure::Attempt)?;
         if let Some(events) = &self.destination.cloud_events {
             events.apply(&mut delivery, row.created_at_us).map_err(Failure::Attempt)?;
         }
         Ok(delivery)
     }
+}
+
+/// `headerTemplates`. Each reads the headers as the message has them, not the results of the others.
+fn add_headers(delivery: &mut Delivery, templates: &[(String, Template)]) -> Result<(), Fault> {
+    let values: Vec<_> = templates.iter().map(|(_, template)| template.render_complete(&(&*delivery).into())).collect();
+    for ((name, template), value) in templates.iter().zip(values) {
+        delivery.demand_json_if(|| template.needs_payload())?;
+        if value.as_ref().is_some_and(|value| value.contains(|it: char| it.is_control() && it != '\t')) {
+            let detail = format!("headerTemplates.{name}: a value contains a control character, such as a line break");
+            return Err(Fault::refused("header", detail));
+        }
+        delivery.headers.retain(|(own, _)| !own.eq_ignore_ascii_case(name));
+        delivery.headers.extend(value.map(|value| (name.clone(), value)));
+    }
+    Ok(())
 }
 
 /// Asks the connector to which queue, stream or partition a row goes. Transforms do not run for that.
@@ -204,6 +244,7 @@ pub fn part_of(destination: &DestinationConfig, row: &OutboxRow, route: &Route) 
         data: None,
         headers: headers::parse(&row.headers).ok()?,
         attempt: row.attempt,
+        created_at_us: row.created_at_us,
         scheduled_at: row.scheduled_at,
         routing_key: route.routing_key.clone(),
         time_left: PUBLISH_MAX,
@@ -215,13 +256,13 @@ fn panicked() -> Fault {
     Fault::ambiguous("panic", "QueueBox panicked during this delivery; please report it with the log of the worker")
 }
 
-/// Class of the status that an HTTP receiver answered with; `None` without an answer. Only 2xx completes, and the code of any
+/// Class of the status that an HTTP receiver answered with; `None` without an answer. All successful statuses count as 2xx, and the code of any
 /// other answer is `http_<status>`.
 fn status_class(kind: &str, outcome: &Result<(), Fault>) -> Option<&'static str> {
     if kind != "http" {
         return None;
     }
-    let Err(fault) = outcome else { return Some("2xx") };
+    let Some(fault) = outcome.as_ref().err().filter(|fault| fault.code != "success_when") else { return Some("2xx") };
     Some(match fault.code.strip_prefix("http_")?.as_bytes() {
         [b'1', _, _] => "1xx",
         [b'2', _, _] => "2xx",

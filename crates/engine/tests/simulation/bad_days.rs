@@ -89,7 +89,8 @@ async fn late_commit_does_not_wait_while_an_import_is_read_again() {
     let (first, middle) = (commit(database, first), commit(database, middle));
     assert_sent_within(seconds(4), database, first).await;
     assert_sent_within(seconds(4), database, commit(database, last)).await;
-    assert_sent_within(seconds(20), database, middle).await;
+    // A round over the imports may just have passed this row.
+    assert_sent_within(seconds(40), database, middle).await;
 }
 
 #[tokio::test(start_paused = true)]

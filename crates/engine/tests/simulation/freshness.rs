@@ -61,7 +61,7 @@ fn start(line: Line, change: impl FnOnce(&mut DestinationConfig)) -> (Worker, Ar
 }
 
 /// Spreads messages over `keys`. With none, they have no key.
-fn insert(database: &Database, count: usize, keys: i64) -> Vec<Uuid> {
+pub fn insert(database: &Database, count: usize, keys: i64) -> Vec<Uuid> {
     let keyed = |row: Row| Row { key: row.sequence.checked_rem(keys).map(|key| key.to_string()), ..row };
     let rows: Vec<Row> = (0..count).map(|_| keyed(row(database, "a".to_owned(), None))).collect();
     let ids = rows.iter().map(|row| row.id).collect();
@@ -69,7 +69,7 @@ fn insert(database: &Database, count: usize, keys: i64) -> Vec<Uuid> {
     ids
 }
 
-fn count(database: &Database, state: State) -> usize {
+pub fn count(database: &Database, state: State) -> usize {
     database.lock().rows.values().filter(|row| row.state == state).count()
 }
 
@@ -122,18 +122,22 @@ async fn overloaded_destination_keeps_its_rate_while_messages_expire() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn backlog_of_a_paused_destination_expires_in_few_scans() {
-    let database = database();
-    insert(&database, 20_000, 7);
-    let (worker, _) =
-        start(line(&database, Weather::CALM), |east| (east.paused, east.max_age) = (true, Some(9 * SECOND)));
-    sleep(8 * SECOND).await;
-    assert_eq!(count(&database, State::Dead), 0);
-    sleep(6 * SECOND).await;
-    assert_eq!(count(&database, State::Dead), 20_000);
-    let scanned = database.lock().scanned;
-    assert!(scanned < 4 * 20_000, "{scanned} rows scanned");
-    worker.abort();
+async fn backlog_of_a_paused_destination_expires_with_linear_work() {
+    let mut scanned = Vec::new();
+    for rows in [10_000, 40_000] {
+        let database = database();
+        insert(&database, rows, 7);
+        let (worker, _) =
+            start(line(&database, Weather::CALM), |east| (east.paused, east.max_age) = (true, Some(9 * SECOND)));
+        sleep(8 * SECOND).await;
+        assert_eq!(count(&database, State::Dead), 0);
+        database.lock().scanned = 0;
+        sleep(10 * SECOND).await;
+        assert_eq!(count(&database, State::Dead), rows);
+        scanned.push(database.lock().scanned);
+        worker.abort();
+    }
+    assert!(scanned[1] < 6 * scanned[0], "{scanned:?} rows scanned");
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, reason = "tests end by panicking")]
 
 mod bad_days;
+mod batches;
 mod database;
 mod faults;
 mod flow;

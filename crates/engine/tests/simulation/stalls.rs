@@ -79,7 +79,7 @@ async fn message_behind_many_that_may_wait_is_reported() {
 #[tokio::test(start_paused = true)]
 async fn backlog_that_is_delivered_is_not_searched_for_stalls() {
     // Three looks read the front at most. After the first, a fast backlog needs only its first page.
-    for (per_second, most) in [(4_000, 5_200), (1_000, 15_000)] {
+    for (per_second, most) in [(4_000.0, 5_200), (1_000.0, 15_000)] {
         let database = database();
         database.commit((0..40_000).map(|_| row(&database, "a.x".to_owned(), None)).collect());
         let line = line(&database, Weather::CALM);
@@ -100,7 +100,7 @@ async fn slow_looks_at_a_backlog_that_moves_are_rare() {
     let mut line = line(&database, Weather::CALM);
     line.watching_takes = Duration::from_millis(500);
     let watched = line.watched.clone();
-    let rate = Some(Rate { per_second: 2, burst: 1 });
+    let rate = Some(Rate { per_second: 2.0, burst: 1 });
     let worker = start_with(line, receiver(), |relay| relay.destinations.get_mut("east").unwrap().rate = rate);
     assert_eq!(stalled_within(60, &worker, || {}).await, None);
     let looks = *watched.lock().unwrap() / 800;
@@ -149,7 +149,7 @@ async fn message_with_a_reason_to_wait_is_not_reported() {
         ("paused", |relay| relay.destinations.get_mut("east").unwrap().paused = true, own_key),
         (
             "rate",
-            |relay| relay.destinations.get_mut("east").unwrap().rate = Some(Rate { per_second: 1, burst: 1 }),
+            |relay| relay.destinations.get_mut("east").unwrap().rate = Some(Rate { per_second: 1.0, burst: 1 }),
             own_key,
         ),
         ("one at a time", |relay| relay.outbox.max_in_flight = 1, own_key),

@@ -81,6 +81,8 @@ pub fn start_with_health(
             on_dead_letter: Default::default(),
             max_age: None,
             protected_headers: Vec::new(),
+            header_templates: Vec::new(),
+            batch: None,
             breaker: None,
             cloud_events: None,
             transform: None,
@@ -366,7 +368,7 @@ async fn slow_destination_keeps_no_more_payloads_than_fit_into_memory() {
 
 #[tokio::test(start_paused = true)]
 async fn messages_behind_a_limit_that_all_workers_share_are_not_startable() {
-    let rate = Rate { per_second: 2, burst: 1 };
+    let rate = Rate { per_second: 2.0, burst: 1 };
     for (rate, per_worker, limit) in
         [(None, 100, Some(SharedLimit::MaxInFlight)), (Some(rate), 100, Some(SharedLimit::Rate)), (None, 4, None)]
     {

@@ -70,6 +70,10 @@ const DELETE_OF_THE_INBOX: &str = "
 DELETE FROM {inbox} AS t WHERE t.rowid IN (SELECT value FROM json_each(?1))
    AND t.{i.state} = ?4 AND (t.{i.created_at}, t.rowid) <= (?2, ?3)";
 
+/// Only `RAISE(IGNORE)` keeps a row without an error.
+const HAS_IGNORING_TRIGGER: &str =
+    "SELECT count(*) > 0 FROM sqlite_master WHERE type = 'trigger' AND sql LIKE '%RAISE%IGNORE%'";
+
 const HIGHEST_ROW: &str = "SELECT coalesce(max(t.rowid), 0) FROM {outbox} AS t";
 
 /// Everything up to this time, and of this time up to this row, may go.
@@ -276,8 +280,17 @@ impl SqliteStore {
             query = query.bind(state.as_str());
         }
         let deleted = query.execute(session.connection()).await.map_err(|error| classify(&error))?;
+        let deleted = deleted.rows_affected();
+        // Without such a trigger, another worker has deleted the missing rows since they were chosen.
+        let may_keep_rows = deleted < chosen
+            && sqlx::query_scalar(HAS_IGNORING_TRIGGER)
+                .fetch_one(session.connection())
+                .await
+                .map_err(|error| classify(&error))?;
         session.commit().await?;
-        demand_deleted(chosen, deleted.rows_affected())?;
-        Ok(chosen)
+        if may_keep_rows {
+            demand_deleted(chosen, deleted)?;
+        }
+        Ok(deleted)
     }
 }

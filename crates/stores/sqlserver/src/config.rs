@@ -24,6 +24,8 @@ pub struct SqlServerConfig {
     pub target: Target,
     /// `encrypt=strict`: the connection begins with the TLS handshake (TDS 8.0).
     pub is_strict: bool,
+    /// The password is an access token of Microsoft Entra ID.
+    pub has_access_token: bool,
     /// `hostNameInCertificate`; `None` = the host.
     pub certificate_name: Option<String>,
     /// Schema of the tables; `None` = `dbo`.
@@ -50,6 +52,7 @@ impl SqlServerConfig {
         Self {
             target,
             is_strict: false,
+            has_access_token: false,
             certificate_name: None,
             schema: None,
             earlier_place: None,

@@ -335,10 +335,12 @@ fn options(
     options.port(port);
     options.database(database);
     options.application_name("queuebox");
-    options.authentication(AuthMethod::sql_server(
-        credentials.username.as_deref().unwrap_or_default(),
-        credentials.password.as_deref().unwrap_or_default(),
-    ));
+    let password = credentials.password.as_deref().unwrap_or_default();
+    options.authentication(if config.has_access_token {
+        AuthMethod::aad_token(password)
+    } else {
+        AuthMethod::sql_server(credentials.username.as_deref().unwrap_or_default(), password)
+    });
     options.encryption(encryption);
     // NVARCHAR may hold half a surrogate pair. It becomes U+FFFD, instead of failing every result that has this row.
     options.lossy_utf16_decoding(true);

@@ -6,7 +6,7 @@ use queuebox_core::settings::TlsMode;
 
 use super::{SECOND, duration};
 use crate::{
-    check::{Case, Target},
+    check::{Case, Target, http},
     checked::{self, Database, DatabaseLogin, DatabaseServer, DatabaseTls, Server, Setting, WakeUp},
     connectors::aws::AwsIamSpec,
     crd::DATABASES,
@@ -49,7 +49,18 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
         if it.aws_iam.is_some() {
             case.error(&format!("{at}.sqlserver.awsIam"), "supported only on PostgreSQL and MySQL");
         }
-        let server = server(case, &format!("{at}.sqlserver"), it, 1433, TlsMode::VerifyFull);
+        let mut it = it.clone();
+        if let Some(oauth2) = &it.oauth2 {
+            if it.username.is_some() || it.username_from.take().is_some() {
+                case.warning(
+                    &format!("{at}.sqlserver.username"),
+                    "has no effect with oauth2, whose token names the user",
+                );
+            }
+            // Only error messages show this name.
+            it.username = Some(oauth2.client_id.clone().unwrap_or_default());
+        }
+        let server = server(case, &format!("{at}.sqlserver"), &it, 1433, TlsMode::VerifyFull);
         found = Some(DatabaseServer::SqlServer(server));
     }
     if let Some(it) = &spec.mysql {
@@ -200,11 +211,16 @@ fn camel_case(column: &str) -> String {
 }
 
 fn server(case: &Case<'_>, at: &str, spec: &ServerSpec, port: u16, mode: TlsMode) -> Server {
-    let mode = if spec.aws_iam.is_some() { TlsMode::VerifyFull } else { mode };
+    let mode = if spec.aws_iam.is_some() || spec.oauth2.is_some() { TlsMode::VerifyFull } else { mode };
     let tls = database_tls(case, &format!("{at}.tls"), spec.tls.as_ref(), mode);
     let login = login(case, at, spec, port);
     let login = spec.aws_iam.as_ref().and_then(|iam| aws_login(case, at, iam, &login)).unwrap_or(login);
-    let server = Server { login, schema: spec.schema.clone(), tls };
+    if spec.oauth2.is_some() && !matches!(login, DatabaseLogin::Parts { password: None, .. }) {
+        let hint = "set no passwordFrom, secretRef, urlFrom or awsIam";
+        case.error_with_hint(&format!("{at}.oauth2"), "replaces the password", hint);
+    }
+    let oauth2 = spec.oauth2.as_ref().and_then(|it| http::oauth2(case, &format!("{at}.oauth2"), it)).map(Box::new);
+    let server = Server { login, oauth2, schema: spec.schema.clone(), tls };
     check_token_is_encrypted(case, at, &server);
     server
 }
@@ -224,10 +240,11 @@ fn aws_login(case: &Case<'_>, at: &str, iam: &AwsIamSpec, login: &DatabaseLogin)
 
 /// The token is sent as it is, and anyone who reads it can log in.
 fn check_token_is_encrypted(case: &Case<'_>, at: &str, server: &Server) {
-    if matches!(server.login, DatabaseLogin::AwsIam { .. })
+    let field = if server.oauth2.is_some() { "oauth2" } else { "awsIam" };
+    if (server.oauth2.is_some() || matches!(server.login, DatabaseLogin::AwsIam { .. }))
         && matches!(server.tls.mode, TlsMode::Disable | TlsMode::Prefer)
     {
-        case.error_with_hint(&format!("{at}.tls.mode"), "awsIam requires TLS", "use VerifyFull");
+        case.error_with_hint(&format!("{at}.tls.mode"), &format!("{field} requires TLS"), "use VerifyFull");
     }
 }
 
@@ -326,6 +343,10 @@ fn wake_up_connection(case: &Case<'_>, spec: &WakeUpConnectionSpec, database: Op
         }
         return None;
     };
+    let oauth2 = server.oauth2.clone().filter(|_| password.is_none());
+    if oauth2.is_some() && !tls.has_mode {
+        tls.mode = TlsMode::VerifyFull;
+    }
     let login = match &server.login {
         DatabaseLogin::Parts { host, port, database, username, password: own } => DatabaseLogin::Parts {
             host: spec.host.clone().map_or_else(|| host.clone(), Setting::Value),
@@ -362,7 +383,7 @@ fn wake_up_connection(case: &Case<'_>, spec: &WakeUpConnectionSpec, database: Op
         },
     };
     let tls = if spec.tls.is_some() { tls } else { server.tls.clone() };
-    let direct = Server { login, schema: server.schema.clone(), tls };
+    let direct = Server { login, oauth2, schema: server.schema.clone(), tls };
     if spec.tls.is_some() {
         check_token_is_encrypted(case, at, &direct);
     }

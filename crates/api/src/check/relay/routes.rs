@@ -77,7 +77,7 @@ fn check_drop(case: &Case<'_>, at: &str, spec: &RouteSpec) {
 
 /// A condition sees long numbers of the payload as strings, so a comparison with a long number would never be true.
 fn check_condition(case: &Case<'_>, at: &str, when: &str) {
-    case.expression(at, when);
+    case.expression(at, when, crate::check::variables::OF_CONDITION);
     let code: String = when.split_whitespace().collect();
     if code.contains("$now(") || code.contains("$millis(") {
         let hint = "to keep old messages from being sent, set maxAge of the Destination";

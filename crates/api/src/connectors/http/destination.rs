@@ -14,7 +14,7 @@ use serde_with::skip_serializing_none;
 use url::Url;
 
 use crate::{
-    check::{Case, http},
+    check::{Case, http, variables},
     checked::{OutboundAuth, Signing, Tls},
     connectors::definition::{DestinationDefinition, PUBLISH_TIMEOUT},
     crd::{exactly_one, together},
@@ -54,6 +54,13 @@ pub struct HttpDestinationSpec {
     /// Response codes after which a message is not retried but becomes a dead letter: numbers from 300 to 599, 4xx or
     /// 5xx.
     pub permanent_statuses: Option<Vec<IntOrString>>,
+    /// Response codes from 300 to 599 that count as success like 2xx, such as 409 for a repeat.
+    #[schemars(length(max = 64), inner(range(min = 300, max = 599)))]
+    pub success_statuses: Option<Vec<u16>>,
+    /// JSONata condition that a response with a successful code must also meet. It reads the JSON body, $status,
+    /// $headers, and the body as text in $body.
+    #[schemars(length(min = 1))]
+    pub success_when: Option<String>,
 }
 
 /// A forward proxy.
@@ -91,6 +98,10 @@ pub struct HttpDestination {
     pub proxy: Option<Box<Proxy>>,
     /// Statuses that make a message dead at once.
     pub permanent_statuses: Vec<StatusRule>,
+    /// Statuses that count like 2xx.
+    pub success_statuses: Vec<u16>,
+    /// The condition that their responses must meet.
+    pub success_when: Option<String>,
 }
 
 /// `url` or `urlFrom`.
@@ -146,6 +157,13 @@ impl DestinationDefinition for HttpDestination {
         let tls = case.tls(&format!("{at}.tls"), spec.tls.as_ref());
         let proxy = spec.proxy.as_ref().and_then(|spec| proxy(case, spec)).map(Box::new);
         let permanent_statuses = statuses(case, spec.permanent_statuses.as_deref().unwrap_or_default());
+        let success_statuses = spec.success_statuses.clone().unwrap_or_default();
+        for status in success_statuses.iter().filter(|it| permanent_statuses.contains(&StatusRule::Exactly(**it))) {
+            case.error("spec.http.successStatuses", format!("{status} is also in permanentStatuses"));
+        }
+        if let Some(when) = &spec.success_when {
+            case.expression("spec.http.successWhen", when, variables::OF_RESPONSE);
+        }
         Some(Self {
             url: url.or(secret)?,
             method: spec.method.unwrap_or_default(),
@@ -155,6 +173,8 @@ impl DestinationDefinition for HttpDestination {
             tls,
             proxy,
             permanent_statuses,
+            success_statuses,
+            success_when: spec.success_when.clone(),
         })
     }
 

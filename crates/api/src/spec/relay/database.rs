@@ -10,7 +10,10 @@ use serde_with::skip_serializing_none;
 use crate::{
     connectors::aws::AwsIamSpec,
     crd::{DATABASES, Rules, exactly_one, rule, together},
-    spec::common::{CaRef, NameRef, SecretRef},
+    spec::{
+        auth::OAuth2Spec,
+        common::{CaRef, NameRef, SecretRef},
+    },
     value::{DurationText, POSITIVE_DURATION_PATTERN},
 };
 
@@ -96,6 +99,8 @@ pub struct ServerSpec {
     pub password_from: Option<SecretRef>,
     /// Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of a password. Not for sqlserver.
     pub aws_iam: Option<AwsIamSpec>,
+    /// Logs in with an OAuth 2 access token instead of a password, as Microsoft Entra ID gives it out.
+    pub oauth2: Option<OAuth2Spec>,
     /// Schema of the tables. Default: the search path of the user, dbo for sqlserver. MySQL has none.
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[A-Za-z0-9_][A-Za-z0-9_-]*$"))]
     pub schema: Option<String>,
@@ -110,7 +115,7 @@ fn server_rule() -> Rules {
     rule(
         &format!(
             "has(self.urlFrom) ? !({} || {} || has(self.secretRef)) : has(self.secretRef) ? !({}) : has(self.host) && \
-             has(self.database) && has(self.username) != has(self.usernameFrom)",
+             has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))",
             has(&place),
             has(&user),
             has(&user)
@@ -120,6 +125,10 @@ fn server_rule() -> Rules {
     .and(rule(
         &format!("!has(self.awsIam) || !({})", has(&["passwordFrom", "secretRef", "urlFrom"])),
         "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom",
+    ))
+    .and(rule(
+        &format!("!has(self.oauth2) || !({})", has(&["passwordFrom", "secretRef", "urlFrom", "awsIam"])),
+        "oauth2 replaces the password: set no passwordFrom, secretRef, urlFrom or awsIam",
     ))
 }
 

@@ -167,6 +167,10 @@ impl Client {
         self.shared.pool.give_back(connection, &head.headers, self.shared.opener.generation());
     }
 
+    pub(crate) fn drop_idle_connections(&self) {
+        self.shared.pool.clear();
+    }
+
     /// Closes the kept connections, and keeps none from now on.
     pub(crate) fn close(&self) {
         self.shared.pool.close();

@@ -114,6 +114,10 @@ impl Pool {
 
     pub(super) fn close(&self) {
         self.closed.store(true, Relaxed);
+        self.clear();
+    }
+
+    pub(super) fn clear(&self) {
         self.idle.lock().clear();
     }
 }

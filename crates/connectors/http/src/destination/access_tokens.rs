@@ -1,17 +1,20 @@
 //! OAuth 2 access tokens for protocols other than HTTP.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use queuebox_tls::SystemRoots;
 
 use super::{ConfigError, HttpDestinationConfig, OAuth2, OutboundAuth, Target, auth::Credential};
-use crate::{TlsFiles, client::progress::Progress};
+use crate::{Secret, SecretError, TlsFiles, client::progress::Progress};
+
+/// How often the token of a secret is checked for its end. This is also the pause after a failed request.
+const CHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// Gets tokens with client credentials. It shares the cache of the HTTP destinations.
 #[derive(Debug)]
 pub struct AccessTokens {
     credential: Credential,
-    timeout: std::time::Duration,
+    timeout: Duration,
 }
 
 impl AccessTokens {
@@ -25,6 +28,18 @@ impl AccessTokens {
             Err(ConfigError::TokenUrl(reason)) => Err(format!("oauth2.tokenUrl: {reason}")),
             Err(other) => Err(other.to_string()),
         }
+    }
+
+    /// A secret whose value is the current token. A secret is read without waiting, so a task renews the token.
+    pub async fn into_secret(self) -> Result<Secret, String> {
+        let (renewed, token) = tokio::sync::watch::channel(Ok(self.current().await?));
+        tokio::spawn(async move {
+            while renewed.send(self.current().await).is_ok() {
+                tokio::time::sleep(CHECK_EVERY).await;
+            }
+        });
+        let failed = |reason| SecretError { reference: "the token of oauth2".to_owned(), reason };
+        Ok(Secret::from_fn(move || token.borrow().clone().map_err(failed)))
     }
 
     /// A token that is valid now, or the reason without any secret.

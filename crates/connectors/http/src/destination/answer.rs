@@ -17,9 +17,9 @@ const MARGIN_BYTES_MAX: usize = 16 * 1024;
 
 /// The first part of a body.
 pub(super) struct Kept {
-    bytes: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
     /// The body went on beyond `bytes`.
-    is_cut: bool,
+    pub(super) is_cut: bool,
     /// The response was read to its end, so the connection can be used again.
     pub(super) is_whole: bool,
 }
@@ -31,7 +31,7 @@ impl Kept {
 
     /// Returns at most `bytes_max` bytes of text without `secrets`. The body must have been read with [`margin`] in
     /// addition.
-    fn redacted(&self, bytes_max: usize, secrets: &[&str]) -> String {
+    pub(super) fn redacted(&self, bytes_max: usize, secrets: &[&str]) -> String {
         let mut text = redact_with(&self.text(), secrets);
         // The cut may have split a secret, whose first part would not be recognized.
         let end = if self.is_cut { text.len().saturating_sub(margin(secrets)) } else { text.len() };
@@ -46,12 +46,12 @@ fn margin(secrets: &[&str]) -> usize {
     secrets.iter().map(|secret| secret.len() * 3).max().unwrap_or(0).min(MARGIN_BYTES_MAX)
 }
 
-/// Reads `body` to its end, at most [`DRAIN_BYTES_MAX`], and keeps the first `keep` bytes. A response that breaks
+/// Reads `body` to its end, at most [`DRAIN_BYTES_MAX`] or `keep`, and keeps the first `keep` bytes. A response that breaks
 /// off is not an error, since its status has arrived.
 pub(super) async fn read(body: &mut Incoming, keep: usize) -> Kept {
     let mut kept = Kept { bytes: Vec::new(), is_cut: false, is_whole: body.is_end_stream() };
     let mut seen = 0;
-    while !kept.is_whole && seen < DRAIN_BYTES_MAX {
+    while !kept.is_whole && seen < DRAIN_BYTES_MAX.max(keep.saturating_add(1)) {
         match body.frame().await {
             None => kept.is_whole = true,
             Some(Err(_)) => return kept,

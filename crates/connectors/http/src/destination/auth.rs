@@ -2,7 +2,7 @@
 //! credentials.
 //!
 //! Access tokens are cached per client, URL, scope and parameters. One attempt at a time fetches a token, and
-//! renews it before it expires. A 401 drops the cached token once. If the new one is refused too, it is kept for a
+//! renews it before it expires. A 401 or 403 drops the cached token once. If the new one is refused too, it is kept for a
 //! while, so that a receiver that refuses everything doesn't cause a storm at the token endpoint.
 
 use std::{
@@ -66,8 +66,10 @@ pub enum OutboundAuth {
 pub struct OAuth2 {
     /// `clientId`.
     pub client_id: String,
-    /// `clientSecretFrom`.
+    /// `clientSecretFrom` or `clientAssertionFrom`.
     pub client_secret: Secret,
+    /// The secret is a JWT (RFC 7523 2.2). The client id may then be empty.
+    pub is_assertion: bool,
     /// `clientAuthentication`.
     pub client_authentication: ClientAuthentication,
     /// `tokenUrl`.
@@ -94,7 +96,7 @@ struct Slot {
 #[derive(Default)]
 struct TokenState {
     token: Option<Token>,
-    /// The last token was refused with 401.
+    /// The last token was refused.
     refused: bool,
 }
 
@@ -185,7 +187,7 @@ impl Credential {
     /// will not use.
     pub(super) fn answered(&self, used: &Used, status: StatusCode) -> bool {
         let (Self::OAuth2(grant), Some((_, header))) = (self, &used.header) else { return false };
-        let is_refused = status == StatusCode::UNAUTHORIZED;
+        let is_refused = matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
         grant.slot.answered(header, is_refused);
         is_refused && grant.slot.usable().as_ref() != Some(header)
     }
@@ -238,6 +240,10 @@ impl TokenCache {
     }
 
     fn slot(&self, config: &OAuth2) -> Arc<Slot> {
+        if config.client_id.is_empty() {
+            // Nothing tells whether two assertions belong to the same client.
+            return Arc::default();
+        }
         let key =
             (config.client_id.clone(), config.token_url.to_string(), config.scope.clone(), config.extra_params.clone());
         self.0.lock().entry(key).or_default().clone()
@@ -270,8 +276,8 @@ impl Slot {
         Ok(header)
     }
 
-    /// A 401 drops the token that was used, once. It drops neither a token that another attempt has fetched
-    /// meanwhile, nor the new one that was fetched because of a 401.
+    /// A refusal drops the token that was used, once. It drops neither a token that another attempt has fetched
+    /// meanwhile, nor the new one that was fetched because of a refusal.
     fn answered(&self, used: &HeaderValue, refused: bool) {
         let mut state = self.lock();
         let Some(token) = state.token.as_mut().filter(|token| token.header == *used) else { return };
@@ -345,6 +351,14 @@ impl Grant {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("grant_type", "client_credentials");
         let login = match self.config.client_authentication {
+            _ if self.config.is_assertion => {
+                if !self.config.client_id.is_empty() {
+                    form.append_pair("client_id", &self.config.client_id);
+                }
+                form.append_pair("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer");
+                form.append_pair("client_assertion", &secret);
+                None
+            }
             ClientAuthentication::Form => {
                 form.append_pair("client_id", &self.config.client_id);
                 form.append_pair("client_secret", &secret);

@@ -138,8 +138,22 @@ impl Endpoint {
         Ok(Self { client, headers, url: (!is_secret).then(|| url.clone()), secrets, template: None })
     }
 
+    /// Path and query for all messages of a request. Transforms can give them different ones.
+    pub(super) fn common_target(&self, deliveries: &[Delivery]) -> Result<Uri, Fault> {
+        let (Some(_), [first, others @ ..]) = (&self.template, deliveries) else {
+            return Ok(self.client.target().clone());
+        };
+        let target = self.target(first)?;
+        for other in others {
+            if self.target(other)? != target {
+                return Err(Fault::refused("url", "the messages of a batch have different URLs"));
+            }
+        }
+        Ok(target)
+    }
+
     /// Path and query for one message.
-    pub(super) fn target(&self, delivery: &Delivery) -> Result<Uri, Fault> {
+    fn target(&self, delivery: &Delivery) -> Result<Uri, Fault> {
         delivery.demand_json_if(|| self.template.as_ref().is_some_and(UrlTemplate::needs_payload))?;
         let Some(template) = &self.template else { return Ok(self.client.target().clone()) };
         let refused = |error: &dyn std::fmt::Display| Fault::refused("url", format!("http.url: {error}"));

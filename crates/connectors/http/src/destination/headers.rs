@@ -60,6 +60,15 @@ impl Base {
         Ok(Self { headers, content_type: queuebox_core::headers::last(configured, "content-type").map(str::to_owned) })
     }
 
+    /// A batch has no header of any one message.
+    pub(super) fn of_batch(&self, credential: Option<&(HeaderName, HeaderValue)>) -> HeaderMap {
+        let mut headers = self.headers.clone();
+        if let Some((name, value)) = credential {
+            headers.insert(name, value.clone());
+        }
+        headers
+    }
+
     pub(super) fn of(
         &self,
         delivery: &Delivery,
@@ -144,6 +153,7 @@ mod tests {
             format: Default::default(),
             headers: headers.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect(),
             attempt: 3,
+            created_at_us: 0,
             scheduled_at: 0,
             routing_key: None,
             time_left: Duration::from_secs(30),

@@ -2,16 +2,18 @@
 //!
 //! Invariants:
 //! - One request per attempt, and a second one if an access token has ended early.
-//! - Redirects are never followed, and only a 2xx completes.
+//! - Redirects are never followed, and only a 2xx or one of `successStatuses` completes.
 //! - The whole attempt ends within its time-out, whatever the receiver does, and its fault names the phase.
 //! - No fault contains a secret: known values are removed from what receivers respond, then the text is redacted.
 
 mod access_tokens;
 mod answer;
 pub mod auth;
+mod batch;
 mod endpoint;
 mod headers;
 pub mod signing;
+mod success;
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,7 +26,7 @@ pub use queuebox_core::settings::StatusRule;
 use queuebox_core::{
     Class, Fault, Signal,
     ports::{Delivery, Destination},
-    settings::HttpMethod,
+    settings::{BatchSettings, HttpMethod},
 };
 use tokio::time::{Instant, timeout_at};
 use url::Url;
@@ -38,6 +40,7 @@ pub use self::{
     endpoint::Target,
     headers::HeaderError,
     signing::Signing,
+    success::SuccessCondition,
 };
 pub use crate::client::{UrlError, proxy::Proxy};
 use crate::{
@@ -70,6 +73,12 @@ pub struct HttpDestinationConfig {
     pub tls: TlsFiles,
     /// Statuses that make the message a dead letter at once.
     pub permanent_statuses: Vec<StatusRule>,
+    /// Statuses that count like 2xx.
+    pub success_statuses: Vec<u16>,
+    /// The condition that their responses must meet.
+    pub success_when: Option<Arc<dyn SuccessCondition>>,
+    /// Each body is a batch, also that of a single message. `headers` names its content type.
+    pub batch: Option<BatchSettings>,
     /// Bytes of an error response to keep.
     pub error_body_bytes_max: usize,
     /// Refuses private addresses, at each connection.
@@ -95,6 +104,9 @@ impl HttpDestinationConfig {
             signing: None,
             tls: TlsFiles::default(),
             permanent_statuses: Vec::new(),
+            success_statuses: Vec::new(),
+            success_when: None,
+            batch: None,
             error_body_bytes_max: 2048,
             block_private_addresses: false,
             idle_connections_max: 64,
@@ -141,6 +153,9 @@ pub struct HttpDestination {
     signing: Option<Signing>,
     proxy: Option<Proxy>,
     permanent: Vec<StatusRule>,
+    success_statuses: Vec<u16>,
+    success_when: Option<Arc<dyn SuccessCondition>>,
+    batch: Option<BatchSettings>,
     error_body_bytes_max: usize,
 }
 
@@ -164,27 +179,67 @@ impl HttpDestination {
             signing: config.signing,
             proxy: config.proxy,
             permanent: config.permanent_statuses,
+            success_statuses: config.success_statuses,
+            success_when: config.success_when,
+            batch: config.batch,
             error_body_bytes_max: config.error_body_bytes_max,
         })
     }
 
-    async fn attempt(&self, endpoint: &Endpoint, delivery: &Delivery) -> Result<(), Fault> {
-        let budget = self.timeout.min(delivery.time_left);
+    async fn attempt(&self, endpoint: &Endpoint, deliveries: &[Delivery]) -> Result<(), Fault> {
+        let budget = deliveries.iter().map(|delivery| delivery.time_left).fold(self.timeout, Duration::min);
         let deadline = Instant::now() + budget;
         let mut may_repeat = true;
         let (answer, credential) = loop {
             let progress = Progress::new();
-            let exchanged = timeout_at(deadline, self.exchange(endpoint, delivery, &progress)).await;
+            let exchanged = timeout_at(deadline, self.exchange(endpoint, deliveries, &progress)).await;
             let (answer, credential) = exchanged.map_err(|_| timed_out(&progress, budget))??;
-            let is_outdated = self.auth.answered(&credential, answer.head.status);
+            let status = if self.is_success(answer.head.status) { StatusCode::OK } else { answer.head.status };
+            let is_outdated = self.auth.answered(&credential, status);
             if !(is_outdated && std::mem::take(&mut may_repeat)) {
                 break (answer, credential);
             }
         };
-        if answer.head.status.is_success() {
-            finish(&endpoint.client, answer, deadline, budget).await
-        } else {
-            Err(Box::pin(self.fault(endpoint, answer, &credential, deadline, budget)).await)
+        if !self.is_success(answer.head.status) {
+            return Err(Box::pin(self.fault(endpoint, answer, &credential, deadline, budget)).await);
+        }
+        let Some(condition) = &self.success_when else {
+            return finish(&endpoint.client, answer, deadline, budget).await;
+        };
+        let status = answer.head.status;
+        let judged = Box::pin(timeout_at(deadline, self.judge(&**condition, endpoint, answer, &credential))).await;
+        judged.unwrap_or_else(|_| Err(did_not_end(status, budget)))
+    }
+
+    fn is_success(&self, status: StatusCode) -> bool {
+        status.is_success() || self.success_statuses.contains(&status.as_u16())
+    }
+
+    async fn judge(
+        &self,
+        condition: &dyn SuccessCondition,
+        endpoint: &Endpoint,
+        mut answer: Answer,
+        used: &auth::Used,
+    ) -> Result<(), Fault> {
+        let body = answer::read(&mut answer.body, success::BODY_BYTES_MAX).await;
+        let is_whole = body.is_whole;
+        let result = success::judge(condition, &answer.head, &body).await.map_err(|reason| {
+            let secrets = [self.secrets(), used.secrets()].concat();
+            success::fault(&reason, &answer.head, body, &self.rule(endpoint, &secrets))
+        });
+        if is_whole {
+            endpoint.client.keep(answer);
+        }
+        result
+    }
+
+    fn rule<'a>(&'a self, endpoint: &'a Endpoint, secrets: &'a [Arc<str>]) -> answer::Rule<'a> {
+        answer::Rule {
+            permanent: &self.permanent,
+            url: endpoint.url.as_ref(),
+            secrets: secrets.iter().chain(&endpoint.secrets).map(AsRef::as_ref).collect(),
+            body_bytes_max: self.error_body_bytes_max,
         }
     }
 
@@ -192,11 +247,11 @@ impl HttpDestination {
     async fn exchange(
         &self,
         endpoint: &Endpoint,
-        delivery: &Delivery,
+        deliveries: &[Delivery],
         progress: &Progress,
     ) -> Result<(Answer, auth::Used), Fault> {
         let credential = self.auth.current(progress).await?;
-        let request = || self.request(endpoint, delivery, credential.header());
+        let request = || self.request(endpoint, deliveries, credential.header());
         let answer = endpoint.client.send(request()?, || request().ok(), progress).await;
         Ok((answer.map_err(|error| endpoint.redact(classify(&error)))?, credential))
     }
@@ -204,18 +259,17 @@ impl HttpDestination {
     fn request(
         &self,
         endpoint: &Endpoint,
-        delivery: &Delivery,
+        deliveries: &[Delivery],
         credential: Option<&(http::HeaderName, http::HeaderValue)>,
     ) -> Result<Request<Full<Bytes>>, Fault> {
-        let target = endpoint.target(delivery)?;
-        let mut headers = endpoint.headers.of(delivery, credential).map_err(|error| {
-            let hint = match error {
-                HeaderError::Column(name) => format!("correct the column {name} of the row"),
-                _ => "correct the header in the row, or remove it".to_owned(),
-            };
-            Fault::refused("header", format!("{error}; {hint}"))
-        })?;
-        let mut body = delivery.payload.clone();
+        let target = endpoint.common_target(deliveries)?;
+        let (id, mut headers, mut body) = match (&self.batch, deliveries) {
+            (Some(settings), _) => {
+                (batch::id(deliveries), endpoint.headers.of_batch(credential), batch::body(deliveries, settings)?)
+            }
+            (None, [one]) => (one.id, endpoint.headers.of(one, credential).map_err(header_fault)?, one.payload.clone()),
+            (None, _) => return Err(Fault::refused("batch", "this destination takes one message at a time")),
+        };
         if self.method == Method::GET {
             body.clear();
             headers.remove(http::header::CONTENT_TYPE);
@@ -224,7 +278,7 @@ impl HttpDestination {
             headers.insert(http::header::CONTENT_LENGTH, 0.into());
         }
         if let Some(signing) = &self.signing {
-            signing.sign(&mut headers, &delivery.id, &body)?;
+            signing.sign(&mut headers, &id, &body)?;
         }
         let mut request = Request::new(Full::new(body));
         *request.method_mut() = self.method.clone();
@@ -244,12 +298,7 @@ impl HttpDestination {
         budget: Duration,
     ) -> Fault {
         let secrets = [self.secrets(), used.secrets()].concat();
-        let rule = answer::Rule {
-            permanent: &self.permanent,
-            url: endpoint.url.as_ref(),
-            secrets: secrets.iter().chain(&endpoint.secrets).map(AsRef::as_ref).collect(),
-            body_bytes_max: self.error_body_bytes_max,
-        };
+        let rule = self.rule(endpoint, &secrets);
         let body = timeout_at(deadline, answer::read(&mut answer.body, rule.keep())).await.map_err(|_| {
             format!("its body did not end within {} ms; timed out while {}", budget.as_millis(), Phase::Reading)
         });
@@ -290,7 +339,18 @@ impl Destination for HttpDestination {
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         let endpoint = self.endpoints.current()?;
-        self.attempt(&endpoint, &delivery).await
+        self.attempt(&endpoint, std::slice::from_ref(&delivery)).await
+    }
+
+    async fn publish_batch(&self, deliveries: Vec<Delivery>) -> Result<(), Fault> {
+        let endpoint = self.endpoints.current()?;
+        self.attempt(&endpoint, &deliveries).await
+    }
+
+    fn drop_idle_connections(&self) {
+        if let Ok(endpoint) = self.endpoints.current() {
+            endpoint.client.drop_idle_connections();
+        }
     }
 
     /// Connects, completes TLS, and checks credential and signature. Sends no request, since that would be a
@@ -323,12 +383,22 @@ async fn finish(client: &Client, mut answer: Answer, deadline: Instant, budget: 
             }
             Ok(())
         }
-        // The whole response belongs to the attempt (contract 7.5), so without its end it is not complete.
-        Err(_) => {
-            let what = format!("{}, but the response did not end", status_name(answer.head.status));
-            Err(out_of_time(Class::Ambiguous, Phase::Reading, budget, &what))
-        }
+        Err(_) => Err(did_not_end(answer.head.status, budget)),
     }
+}
+
+/// The whole response belongs to the attempt (contract 7.5), so without its end it is not complete.
+fn did_not_end(status: StatusCode, budget: Duration) -> Fault {
+    let what = format!("{}, but the response did not end", status_name(status));
+    out_of_time(Class::Ambiguous, Phase::Reading, budget, &what)
+}
+
+fn header_fault(error: HeaderError) -> Fault {
+    let hint = match error {
+        HeaderError::Column(name) => format!("correct the column {name} of the row"),
+        _ => "correct the header in the row, or remove it".to_owned(),
+    };
+    Fault::refused("header", format!("{error}; {hint}"))
 }
 
 fn timed_out(progress: &Progress, budget: Duration) -> Fault {

@@ -153,6 +153,7 @@ fn oauth2(endpoint: &Receiver) -> OAuth2 {
     OAuth2 {
         client_id: "client one".to_owned(),
         client_secret: Secret::fixed("canary-7731&"),
+        is_assertion: false,
         client_authentication: ClientAuthentication::Form,
         token_url: format!("http://{}/token", endpoint.address).parse().unwrap(),
         scope: Some("orders:write".to_owned()),

@@ -351,6 +351,7 @@ async fn private_addresses_are_refused() {
         config.auth = Some(OutboundAuth::OAuth2(OAuth2 {
             client_id: "c".to_owned(),
             client_secret: Secret::fixed("s"),
+            is_assertion: false,
             client_authentication: Default::default(),
             token_url: format!("http://127.0.0.1:{port}/token").parse().unwrap(),
             scope: None,

@@ -107,7 +107,7 @@ mod tests {
             compression: Compression::None,
             cluster: Cluster::default(),
             topic: Address::Template(Template::parse(topic, Vocabulary::Address).unwrap()),
-            key: Template::parse("{{ key }}", Vocabulary::RecordKey).unwrap(),
+            key: Template::parse("{{ key }}", Vocabulary::Address).unwrap(),
             headers: vec![("X-Team".into(), "a".into()), ("x-kept".into(), "d".into())],
             timeout: Duration::from_secs(30),
         }
@@ -130,6 +130,7 @@ mod tests {
                 ("traceparent".into(), "00-1-2-01".into()),
             ],
             attempt: 2,
+            created_at_us: 0,
             scheduled_at: 0,
             routing_key: None,
             time_left: Duration::from_secs(30),

@@ -446,7 +446,7 @@ pub fn destination(cluster: Cluster, topic: &str, timeout: Duration) -> Destinat
         topic: Address::Template(Template::parse(topic, Vocabulary::Address).unwrap()),
         allow_auto_create_topics: true,
         compression: Compression::None,
-        key: Template::parse("{{ key }}", Vocabulary::RecordKey).unwrap(),
+        key: Template::parse("{{ key }}", Vocabulary::Address).unwrap(),
         headers: Vec::new(),
         timeout,
     }

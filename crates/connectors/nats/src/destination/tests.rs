@@ -41,6 +41,7 @@ fn delivery() -> Delivery {
             ("Content-Length".to_owned(), "3".to_owned()),
         ],
         attempt: 0,
+        created_at_us: 0,
         scheduled_at: 0,
         routing_key: None,
         time_left: Duration::from_secs(30),

@@ -49,6 +49,7 @@ fn delivery() -> Delivery {
             ("bcc".to_owned(), "other".to_owned()),
         ],
         attempt: 2,
+        created_at_us: 0,
         scheduled_at: 0,
         routing_key: None,
         time_left: Duration::from_secs(30),

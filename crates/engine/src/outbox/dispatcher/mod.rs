@@ -37,7 +37,7 @@ use self::{
 use super::{
     condition,
     publish::Publisher,
-    scheduler::{Action, Decision, DueRow, Evaluation, Failure, Loaded, Scheduler},
+    scheduler::{Action, Decision, DueRow, Evaluation, Failure, Published, Scheduler},
     trail::Trail,
 };
 use crate::{
@@ -103,9 +103,6 @@ pub(crate) struct Parts {
     pub attempts: Arc<parking_lot::Mutex<Attempts>>,
     pub seed: u64,
 }
-
-/// Id and `max_attempts` of a row, and the result of its publish.
-type Published = (Uuid, Option<i32>, Result<(), Failure>);
 
 pub(crate) struct Dispatcher {
     parts: Parts,
@@ -241,12 +238,20 @@ impl Dispatcher {
 
     fn perform(&mut self, action: Action, now: Instant) {
         match action {
-            Action::Publish(Loaded { row, destination, route, .. }) => {
-                if !self.changed.is_empty() && self.changed.remove(&row.id) {
-                    self.report_lost(row.id, true);
+            Action::Publish { messages, is_probe } => {
+                let Some(first) = messages.first() else { return };
+                let (publisher, max_attempts) = (self.publishers[first.destination].clone(), first.row.max_attempts);
+                let ids: Vec<Uuid> = messages.iter().map(|message| message.row.id).collect();
+                for id in &ids {
+                    if !self.changed.is_empty() && self.changed.remove(id) {
+                        self.report_lost(*id, true);
+                    }
                 }
-                let publisher = self.publishers[destination].clone();
-                self.publishes.spawn(async move { (row.id, row.max_attempts, publisher.publish(row, route).await) });
+                if is_probe {
+                    publisher.destination.port.drop_idle_connections();
+                }
+                self.publishes
+                    .spawn(async move { Published { result: publisher.publish(messages).await, ids, max_attempts } });
             }
             Action::Evaluate(evaluation, routes, subject) => {
                 self.evaluations.spawn(async move { (evaluation, condition::first_match(&routes, &subject).await) });
@@ -316,13 +321,14 @@ impl Dispatcher {
         }
     }
 
-    fn on_published(&mut self, (id, max_attempts, result): Published, now: Instant) {
-        let Some(message) = self.scheduler.message(id) else { return };
-        if !matches!(result, Err(Failure::Dead(DeadCode::Cancelled, _))) {
-            self.report_publish(message, result.is_ok(), now);
+    fn on_published(&mut self, published: Published, now: Instant) {
+        for message in published.attempted().iter().filter_map(|id| self.scheduler.message(*id)) {
+            if !matches!(published.result, Err(Failure::Dead(DeadCode::Cancelled, _))) {
+                self.report_publish(message, published.result.is_ok(), now);
+            }
+            self.record_attempt(message, &published.result, now);
         }
-        self.record_attempt(message, &result, now);
-        self.scheduler.published(id, max_attempts, result, now);
+        self.scheduler.published(published, now);
     }
 
     fn on_pauses(&mut self, pauses: &[Pause], now: Instant) {

@@ -18,8 +18,8 @@ const MESSAGE_OVERHEAD: u64 = 256;
 
 /// What the dispatcher is to do or to report. Destinations are known by their index in the configuration.
 pub enum Action {
-    /// [`published`](super::Scheduler::published) takes the result.
-    Publish(Loaded),
+    /// Send these in one request. [`published`](super::Scheduler::published) takes the result.
+    Publish { messages: Vec<Loaded>, is_probe: bool },
     /// Test these routes. [`evaluated`](super::Scheduler::evaluated) takes the result.
     Evaluate(Evaluation, Candidates, Subject),
     /// Probe the connection. [`connected`](super::Scheduler::connected) takes the result.
@@ -67,6 +67,10 @@ pub struct Loaded {
     pub route: usize,
     pub bytes: u64,
     pub expires_at: Option<Instant>,
+    /// The end of `batch.maxWait`, unless that had passed when the row was read.
+    pub waits_until: Option<Instant>,
+    /// The hash of its URL, if that decides with which messages it can share a request.
+    pub url: u64,
 }
 
 impl Loaded {
@@ -96,7 +100,7 @@ pub struct Message {
     /// The index of its destination, or that of the router.
     pub destination: usize,
     pub stage: Stage,
-    /// Its place in flow control, while it is in flight.
+    /// Its place in flow control, while it is in flight as the first message of its request.
     pub(super) ticket: Option<Ticket>,
     pub created_at_us: Option<i64>,
     pub read_at: Instant,

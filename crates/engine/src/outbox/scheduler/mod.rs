@@ -19,7 +19,7 @@
 //! | Part | Job |
 //! |---|---|
 //! | [`search`] | Finds pending rows in the worker's [`lanes`], without their payloads |
-//! | [`queues`] | Reads the queue of each key that was found, and starts its messages one at a time |
+//! | [`queues`] | Reads the queue of each key that was found, and starts its messages, in one request at a time |
 //! | [`flow`] | Says for one destination whether a message may start, and which |
 //! | [`router`] | Decides where a row goes, if that must be written into the row first |
 //! | [`writes`] | Gathers claims, routings and outcomes into statements, and repeats those that fail |
@@ -69,7 +69,7 @@ use self::{
 pub use self::{
     flow::{DestinationState, FlowState, GroupState, SharedLimit, Slowdown},
     message::{Action, Failure, Loaded, Look, Message, Refusal, Stage},
-    queues::{DueRow, Startable},
+    queues::{DueRow, Published, Startable},
     router::{Decision, Evaluation},
     writes::{Request, Statement},
 };
@@ -197,14 +197,18 @@ impl Scheduler {
     /// When to [`advance`](Self::advance) without any other event.
     pub fn next_timer(&self, now: Instant) -> Option<Instant> {
         let flows = self.flows.iter().filter_map(|flow| flow.next_timer(now));
-        flows.chain(self.writes.timers()).chain(self.router.next_timer()).filter(|at| *at > now).min()
+        flows
+            .chain(self.writes.timers())
+            .chain(self.router.next_timer())
+            .chain(self.queues.next_request_at())
+            .filter(|at| *at > now)
+            .min()
     }
 
-    /// Takes the result of a publish. `max_attempts` is that of its row.
-    pub fn published(&mut self, id: Uuid, max_attempts: Option<i32>, result: Result<(), Failure>, now: Instant) {
-        let Some(destination) = self.message(id).map(|message| message.destination) else { return };
+    pub fn published(&mut self, published: Published, now: Instant) {
+        let Some(destination) = self.message(published.ids[0]).map(|message| message.destination) else { return };
         self.report_changes_of(destination, now, |it| {
-            it.queues.published(&mut it.flows, id, max_attempts, result, &mut it.rng, now);
+            it.queues.published(&mut it.flows, published, &mut it.rng, now);
         });
         self.apply_effects(now);
     }
@@ -257,7 +261,9 @@ impl Scheduler {
     fn apply_effects(&mut self, now: Instant) {
         while let Some(effect) = self.queues.next_effect() {
             match effect {
-                Effect::Publish(message) => self.actions.push_back(Action::Publish(message)),
+                Effect::Publish { messages, is_probe } => {
+                    self.actions.push_back(Action::Publish { messages, is_probe })
+                }
                 Effect::Claim(id) => self.writes.add_claim(id),
                 Effect::Settle(id) => self.writes.add_outcome(id),
                 Effect::Revisit { reader, row } => self.search.revisit(reader, row),

@@ -34,7 +34,7 @@ use crate::{
 const SECOND: Duration = Duration::from_secs(1);
 
 fn template(text: &str) -> Option<Arc<Template>> {
-    Some(Arc::new(Template::parse(text, Vocabulary::Group).unwrap()))
+    Some(Arc::new(Template::parse(text, Vocabulary::Address).unwrap()))
 }
 
 /// Some of the random worlds have groups. By topic, the messages of a key are in many of them.

@@ -56,11 +56,19 @@ impl Destination for Receiver {
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
-        let sent_as = delivery.id;
-        let delivery = Delivery { id: self.row_of(&delivery), ..delivery };
-        let _flight = self.takes_off(&delivery);
-        self.expects_no_pause(&delivery);
-        self.expects_fresh(delivery.id);
+        self.publish_batch(vec![delivery]).await
+    }
+
+    async fn publish_batch(&self, mut deliveries: Vec<Delivery>) -> Result<(), Fault> {
+        let sent_as: Vec<Uuid> = deliveries.iter().map(|delivery| delivery.id).collect();
+        for delivery in &mut deliveries {
+            delivery.id = self.row_of(delivery);
+            self.expects_no_pause(delivery);
+            self.expects_fresh(delivery.id);
+        }
+        let mut keys = std::collections::HashSet::new();
+        let _flights: Vec<_> =
+            deliveries.iter().filter(|it| keys.insert(it.key.clone())).map(|it| self.takes_off(it)).collect();
         let (roll, before, after) = {
             let mut rng = self.rng.lock().unwrap();
             (rng.random_range(0.0..1.0_f64), rng.random_range(200..6_000), rng.random_range(200..6_000))
@@ -69,7 +77,9 @@ impl Destination for Receiver {
             return Err(Fault::not_connected("away", "the broker is away"));
         }
         let weather = if self.world.is_calm() { Weather::CALM } else { self.world.plan.weather };
-        *self.world.log.lock().unwrap().requests.entry(delivery.id).or_default() += 1;
+        for delivery in &deliveries {
+            *self.world.log.lock().unwrap().requests.entry(delivery.id).or_default() += 1;
+        }
         if self.world.plan.sabotage == Sabotage::MarkBeforeSend && roll < 0.2 {
             return Ok(());
         }
@@ -81,10 +91,11 @@ impl Destination for Receiver {
             return Err(Fault::transient("refused", "connection refused").tripping());
         }
         if roll > 1.0 - weather.dead_letters {
-            self.world.trace(|| format!("{} is refused for good by {}", short(delivery.id), self.name));
+            self.world.trace(|| format!("{} is refused for good by {}", short(deliveries[0].id), self.name));
             return Err(Fault::refused("invalid", "the message is invalid"));
         }
-        if self.world.poison_messages.lock().unwrap().contains(&delivery.id) && !self.dead.swap(true, Ordering::SeqCst)
+        if let Some(delivery) = deliveries.iter().find(|it| self.world.poison_messages.lock().unwrap().contains(&it.id))
+            && !self.dead.swap(true, Ordering::SeqCst)
         {
             self.world.trace(|| format!("{} kills worker {}", short(delivery.id), self.worker));
             let _ = self.world.victims.send(self.worker);
@@ -92,7 +103,7 @@ impl Destination for Receiver {
         if self.dead.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
         }
-        self.arrives(&delivery, sent_as);
+        deliveries.iter().zip(sent_as).for_each(|(delivery, sent_as)| self.arrives(delivery, sent_as));
         tokio::time::sleep(Duration::from_micros(after)).await;
         let roll = roll - weather.publish_fails;
         if roll < weather.answer_lost {

@@ -78,7 +78,7 @@ async fn version_11_is_upgraded_and_keeps_its_indexes() {
     let store = h.open();
     let migrated = store.migrate(MigrateOptions::default()).await.unwrap();
     assert_eq!((migrated.from, migrated.to, migrated.adopted), (Some(11), 18, Some(11)));
-    assert_eq!(migrated.applied.len(), 6, "{:?}", migrated.applied);
+    assert_eq!(migrated.applied.len(), 7, "{:?}", migrated.applied);
     let report = store.check().await.unwrap();
     assert_eq!((report.version, report.notes.len()), (18, 1), "{:?}", report.notes);
     let note = &report.notes[0];
@@ -119,7 +119,7 @@ async fn classic_history_is_adopted_only_when_the_tables_have_it() {
     let fault = store.migrate(MigrateOptions::default()).await.unwrap_err();
     assert!(fault.detail.contains("--baseline"), "{fault}");
     let migrated = store.migrate(MigrateOptions { baseline: Some(9), ..MigrateOptions::default() }).await.unwrap();
-    assert_eq!(migrated.applied.len(), 8, "{:?}", migrated.applied);
+    assert_eq!(migrated.applied.len(), 9, "{:?}", migrated.applied);
     store.check().await.unwrap();
 }
 

@@ -93,7 +93,7 @@ impl Flow {
     pub fn new(config: DestinationConfig, now: Instant) -> Self {
         Self {
             ceiling: 1,
-            rate: config.rate.map(|it| TokenBucket::new(it.per_second.max(1).into(), it.burst.into(), now.into())),
+            rate: config.rate.map(|it| TokenBucket::new(it.per_second, it.burst.into(), now.into())),
             pause: None,
             connection: Breaker::default(),
             is_connecting: false,

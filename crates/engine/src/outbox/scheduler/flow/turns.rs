@@ -34,6 +34,12 @@ pub struct Ticket {
     pub(super) probe_began: Option<Instant>,
 }
 
+impl Ticket {
+    pub fn is_probe(&self) -> bool {
+        self.probe_began.is_some()
+    }
+}
+
 impl Flow {
     pub(super) fn access(&self, id: LineId, now: Instant) -> Access {
         let group = &self.groups[id.group];

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     config::Route,
     outbox::{
+        copies,
         holds::Holds,
         publish,
         scheduler::{
@@ -33,16 +34,23 @@ use crate::{
 /// Longer names of groups are cut, so that their state is bounded.
 const NAME_BYTES_MAX: usize = 255;
 
-fn group_name(template: &Template, row: &OutboxRow) -> Option<GroupName> {
+/// The text of a template before any transform, unless a value is missing.
+pub fn render(template: &Template, row: &OutboxRow) -> Option<String> {
     let headers = if template.needs_headers() { headers::parse(&row.headers).ok()? } else { Vec::new() };
-    let name = template.render_complete(&TemplateContext {
+    template.render_complete(&TemplateContext {
+        id: copies::message_id(row.id, row.parent_id),
+        created_at_us: row.created_at_us,
         topic: &row.topic,
         key: row.key.as_deref(),
         aggregate_type: row.aggregate_type.as_deref(),
         payload: if let Payload::Loaded(bytes) = &row.payload { bytes } else { &[] },
         headers: &headers,
         ..TemplateContext::default()
-    })?;
+    })
+}
+
+fn group_name(template: &Template, row: &OutboxRow) -> Option<GroupName> {
+    let name = render(template, row)?;
     Some(GroupName::Value(name[..name.floor_char_boundary(NAME_BYTES_MAX)].into()))
 }
 

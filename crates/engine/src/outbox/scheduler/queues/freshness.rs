@@ -19,8 +19,14 @@ use crate::outbox::scheduler::{
 };
 
 impl Batch {
+    pub fn is_fresh(&self, now: Instant) -> bool {
+        now <= self.read_at + FRESH_FOR
+    }
+
+    /// A batch is also read again after `batch.maxWait`, for the rows that its key has got meanwhile.
     fn is_stale_in(&self, to: usize, line: LineId, now: Instant) -> bool {
-        now > self.read_at + FRESH_FOR && self.is_ready_in(to, line)
+        let has_waited = self.waiting.front().and_then(|next| next.waits_until).is_some_and(|at| at <= now);
+        (has_waited || !self.is_fresh(now)) && self.is_ready_in(to, line)
     }
 }
 
@@ -39,11 +45,12 @@ impl Queues {
             return batch.keeps_turn && batch.destination == to && batch.line == Some(line);
         }
         let count = self.loads[to].expected_starts().max(flows[to].ceiling()) / flows[to].lines_in_memory().max(1);
-        let ready = flows[to].ready(line);
+        let per_request = flows[to].config().batch.as_ref().map_or(1, |batch| batch.settings.max_messages);
+        let (ready, count) = (flows[to].ready(line), count.max(per_request - 1));
         let next: Vec<QueueId> = ready.to_claim.iter().chain(&ready.to_publish).take(count).cloned().collect();
         for queue in [queue].into_iter().chain(&next) {
             let Some(batch) = self.batches.get_mut(queue).filter(|it| it.is_stale_in(to, line, now)) else { continue };
-            batch.rows_wanted = (batch.rows_read - batch.waiting.len() + 1) * 2;
+            batch.rows_wanted = (batch.rows_read - batch.waiting.len() + per_request) * 2;
             self.read_again(flows, queue);
             if let Some(batch) = self.batches.get_mut(queue) {
                 // A batch that first waits for a write has just had its turn, and that write may take long.

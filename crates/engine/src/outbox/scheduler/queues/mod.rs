@@ -23,6 +23,7 @@ mod freshness;
 mod inspection;
 mod publishing;
 mod reading;
+mod requests;
 mod rerouting;
 
 use std::{collections::VecDeque, sync::Arc};
@@ -35,7 +36,10 @@ use queuebox_core::{
 };
 
 use self::batch::Batch;
-pub use self::inspection::{DueRow, Hindrances, Startable};
+pub use self::{
+    inspection::{DueRow, Hindrances, Startable},
+    requests::Published,
+};
 use super::{
     Map,
     message::{Loaded, Message, Messages, QueueId},
@@ -47,7 +51,10 @@ use crate::{
 
 /// What the queues have for the other parts of the scheduler.
 pub enum Effect {
-    Publish(Loaded),
+    Publish {
+        messages: Vec<Loaded>,
+        is_probe: bool,
+    },
     /// The claim of this message is to be written.
     Claim(Uuid),
     /// Its outcome is to be written.
@@ -91,6 +98,7 @@ pub struct Queues {
     floors: floors::Floors,
     checked: rerouting::Checked,
     claims: claims::Claims,
+    requests: requests::Requests,
     effects: VecDeque<Effect>,
 }
 
@@ -104,6 +112,7 @@ impl Queues {
             loads: vec![Default::default(); config.destinations.len() + 2],
             wanted: VecDeque::new(),
             wanted_later: Vec::new(),
+            requests: Default::default(),
             last_read: Default::default(),
             started: Map::default(),
             just_ended: HashSet::default(),

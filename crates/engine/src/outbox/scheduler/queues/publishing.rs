@@ -12,15 +12,16 @@ use queuebox_core::{
 use rand::Rng;
 use tokio::time::Instant;
 
-use super::{Effect, Queues, admission::part_that_is_down, claims::needs_claim};
+use super::{Effect, Published, Queues, admission::part_that_is_down, claims::needs_claim};
 use crate::outbox::scheduler::{
-    flow::{Flow, LineId},
-    message::{Failure, Message, QueueId, Refusal, Stage},
+    flow::{Flow, LineId, Ticket},
+    message::{Failure, Loaded, Message, QueueId, Refusal, Stage},
 };
 
 impl Queues {
     /// Starts as many messages as the destinations take.
     pub fn start(&mut self, flows: &mut [Flow], in_recovery: LaneSet, now: Instant) {
+        self.requests.next_at = None;
         for to in 0..flows.len() {
             if !flows[to].takes_messages(now) && self.loads[to].bytes > 0 {
                 self.read_again_where(flows, |batch| batch.destination == to && !batch.waiting.is_empty());
@@ -36,10 +37,14 @@ impl Queues {
                 };
                 let (id, needs_claim) = (row.position.id, needs_claim(&row, in_recovery));
                 let ticket = flows[to].begin_request(line, now);
-                flows[to].end_turn(line);
                 self.loads[to].starts += 1;
                 self.add_message(queue, row, Stage::Claim, Some(ticket));
-                if needs_claim { self.effects.push_back(Effect::Claim(id)) } else { self.publish(flows, id, now) }
+                if needs_claim {
+                    self.effects.push_back(Effect::Claim(id));
+                } else {
+                    self.publish(flows, id, Some((line, in_recovery)), now);
+                }
+                flows[to].end_turn(line);
             }
             passed.into_iter().rev().for_each(|line| flows[to].postpone_turn(line));
             flows[to].note_limit(now);
@@ -58,6 +63,8 @@ impl Queues {
             // A probe costs an attempt, so it takes the message that has had the fewest.
             let attempts = |queue: &QueueId| Some(self.batches.get(queue)?.waiting.front()?.row.attempt);
             flows[to].ready(line).to_publish.make_contiguous().sort_by_key(attempts);
+        } else if self.waits_for_more(&mut flows[to], line, now) {
+            return None;
         }
         loop {
             while let Some(queue) = flows[to].ready(line).to_claim.pop_front() {
@@ -109,17 +116,38 @@ impl Queues {
         Some(next.row.as_ref().into())
     }
 
-    fn publish(&mut self, flows: &mut [Flow], id: Uuid, now: Instant) {
-        let Some(message) = self.started.get_mut(&id) else { return };
+    /// Makes a request for a started message. Others join it from the line that it `shares`, outside of the lanes in recovery.
+    fn publish(&mut self, flows: &mut [Flow], id: Uuid, shares: Option<(LineId, LaneSet)>, now: Instant) {
         // A stop or a pause may have dropped the payload while the row was being claimed.
-        let next = self.batches.get_mut(&message.queue).and_then(|batch| batch.waiting.pop_front());
-        let Some(next) = next else { return self.finish(flows, id, Outcome::Release) };
-        (message.stage, message.published_at) = (Stage::Publish { bytes: next.bytes }, Some(now));
-        self.effects.push_back(Effect::Publish(next));
+        let Some(first) = self.take_payload(id, now) else { return self.finish(flows, id, Outcome::Release) };
+        let is_probe = self.started.get(&id).and_then(|message| message.ticket.as_ref()).is_some_and(Ticket::is_probe);
+        let messages = self.fill_request(&mut flows[first.destination], first, shares.filter(|_| !is_probe), now);
+        self.effects.push_back(Effect::Publish { messages, is_probe });
     }
 
-    /// Takes the result of a publish. `max_attempts` is that of its row.
-    pub fn published(
+    pub(super) fn take_payload(&mut self, id: Uuid, now: Instant) -> Option<Loaded> {
+        let message = self.started.get_mut(&id)?;
+        let next = self.batches.get_mut(&message.queue)?.waiting.pop_front()?;
+        (message.stage, message.published_at) = (Stage::Publish { bytes: next.bytes }, Some(now));
+        Some(next)
+    }
+
+    /// Takes the result of a request.
+    pub fn published(&mut self, flows: &mut [Flow], published: Published, rng: &mut impl Rng, now: Instant) {
+        let (is_divided, is_sent) = (published.attempted().is_empty(), published.result.is_ok());
+        if is_divided {
+            self.divide(flows, &published, now);
+        } else {
+            self.end_attempt(flows, published.ids[0], published.max_attempts, published.result, rng, now);
+        }
+        for id in published.ids.into_iter().skip(usize::from(!is_divided)) {
+            self.started.entry(id).and_modify(|message| message.may_have_arrived = is_sent);
+            self.finish(flows, id, if is_sent { Outcome::Sent } else { Outcome::Release });
+        }
+    }
+
+    /// Ends the first message of a request. `max_attempts` is that of its row.
+    fn end_attempt(
         &mut self,
         flows: &mut [Flow],
         id: Uuid,
@@ -175,9 +203,10 @@ impl Queues {
     /// Frees what a started message took of the capacity of its destination.
     fn end_flight(&mut self, flows: &mut [Flow], id: Uuid) {
         let Some(message) = self.started.get_mut(&id) else { return };
-        let Some(ticket) = message.ticket.take() else { return };
         self.loads[message.destination].bytes -= if let Stage::Publish { bytes } = message.stage { bytes } else { 0 };
-        flows[message.destination].end_request(ticket);
+        if let Some(ticket) = message.ticket.take() {
+            flows[message.destination].end_request(ticket);
+        }
     }
 
     /// Moves a message on whose stage is written, or `is_lost` because another process had changed its row. Returns the
@@ -201,7 +230,7 @@ impl Queues {
                     self.finish(flows, id, Outcome::Release);
                     return None;
                 }
-                self.publish(flows, id, now);
+                self.publish(flows, id, None, now);
             }
             Stage::Route(Destinations::One(ref to)) if to == DROPPED && !is_lost => {
                 message.stage = Stage::Settle(Outcome::Sent);

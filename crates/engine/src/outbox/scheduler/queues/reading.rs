@@ -12,6 +12,7 @@ use super::{
     admission::line_of,
     batch::BatchStage,
     blocked::{Front, Reason},
+    requests::{url_hash, wait_end},
 };
 use crate::outbox::{
     expiry::time_left,
@@ -225,7 +226,8 @@ impl Queues {
             let expires_at = flows[destination].config().max_age.and_then(|max_age| {
                 now.checked_add(time_left(max_age, self.last_read.ages.get(&row.id).copied(), row.due_in_us))
             });
-            taken.push(Loaded { row: Box::new(row), destination, route, bytes, expires_at });
+            let (url, waits_until) = (url_hash(&flows[destination], &row), wait_end(&flows[destination], &row, now));
+            taken.push(Loaded { row: Box::new(row), destination, route, bytes, expires_at, waits_until, url });
         }
         let Some(batch) = self.batches.get_mut(&queue) else { return true };
         (batch.rows_read, batch.rows_wanted) = (taken.len(), batch.rows_wanted.saturating_mul(2));

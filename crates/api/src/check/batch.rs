@@ -1,0 +1,66 @@
+//! Rules of `Destination.spec.batch`.
+
+use std::time::Duration;
+
+use queuebox_core::settings::{BatchElement, BatchFormat, BatchSettings, CloudEventsMode, HttpMethod};
+
+use super::Case;
+use crate::spec::DestinationSpec;
+
+/// After a much longer wait, the watchdog would report the message as stuck.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<BatchSettings> {
+    let (spec, defaults) = (destination.batch?, BatchSettings::default());
+    let Some(http) = &destination.connector.http else {
+        case.error("spec.batch", "supported only with http");
+        return None;
+    };
+    let (events, max_wait) = (destination.cloud_events.as_ref(), spec.max_wait.map_or(defaults.max_wait, |it| it.0));
+    let refuse = |is_wrong: bool, at: &str, reason: &str| {
+        if is_wrong {
+            case.error(at, reason);
+        }
+    };
+    refuse(
+        http.method == Some(HttpMethod::Get),
+        "spec.batch",
+        "requires a body, and GET sends none; change http.method",
+    );
+    refuse(max_wait > WAIT_MAX, "spec.batch.maxWait", "must be at most 5s");
+    refuse(destination.max_age.is_some_and(|it| it.0 <= max_wait), "spec.batch.maxWait", "must be less than maxAge");
+    refuse(
+        destination.header_templates.is_some() && events.is_none(),
+        "spec.headerTemplates",
+        "unsupported with batch, because the messages of a request have different values",
+    );
+    refuse(
+        http.success_statuses.is_some(),
+        "spec.http.successStatuses",
+        "unsupported with batch: a response about one message would mark all messages of its request as sent",
+    );
+    if let Some(events) = events {
+        refuse(events.mode == Some(CloudEventsMode::Binary), "spec.cloudEvents.mode", "must be Structured with batch");
+        refuse(spec.format == Some(BatchFormat::JsonLines), "spec.batch.format", "must be JsonArray with cloudEvents");
+        refuse(
+            spec.element.is_some(),
+            "spec.batch.element",
+            "unsupported with cloudEvents, where each element is an event",
+        );
+        for name in destination.header_templates.iter().flat_map(|templates| templates.keys()) {
+            let is_header = queuebox_core::cloud_events::attribute(name, "").is_none();
+            refuse(
+                is_header,
+                &format!("spec.headerTemplates.{name}"),
+                "must be an attribute such as ce-subject with batch",
+            );
+        }
+    }
+    Some(BatchSettings {
+        max_messages: spec.max_messages.map_or(defaults.max_messages, |count| count as usize),
+        max_bytes: spec.max_bytes.map_or(defaults.max_bytes, |size| size.0),
+        max_wait,
+        format: spec.format.unwrap_or_default(),
+        element: if events.is_some() { BatchElement::Payload } else { spec.element.unwrap_or_default() },
+    })
+}

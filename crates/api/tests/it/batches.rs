@@ -1,0 +1,54 @@
+//! What `batch`, `headerTemplates`, `successWhen` and token logins do not combine with.
+
+use queuebox_api::{Manifests, Target, check};
+
+fn findings(kind: &str, spec: &str) -> String {
+    let mut manifests = Manifests::default();
+    manifests.add_text(
+        kind,
+        &format!("apiVersion: queuebox.io/v1alpha1\nkind: {kind}\nmetadata: {{name: a}}\nspec: {{{spec}}}"),
+    );
+    let report = check(&manifests, Target::Local);
+    format!("{:?} {:?}", report.problems, report.warnings)
+}
+
+#[test]
+fn settings_of_a_destination_that_cannot_work_are_named() {
+    for (http, others, expected) in [
+        ("method: GET", "batch: {}", "GET sends none"),
+        ("successStatuses: [409]", "batch: {}", "would mark all messages"),
+        ("", "batch: {maxWait: 6s}", "at most 5s"),
+        ("", "batch: {maxWait: 2s}, maxAge: 1s", "less than maxAge"),
+        ("", "batch: {maxMessages: 0}", "maxMessages"),
+        ("", "batch: {}, cloudEvents: {mode: Binary}", "must be Structured"),
+        ("", "batch: {format: JsonLines}, cloudEvents: {}", "must be JsonArray"),
+        ("", "batch: {}, headerTemplates: {A: '{{ key }}'}", "different values"),
+        ("", "headers: {a: b}, headerTemplates: {A: '{{ key }}'}", "duplicate header"),
+        ("", "headerTemplates: {Host: '{{ key }}'}", "must not depend"),
+        ("", "headerTemplates: {X-Topic: '{{ key }}'}", "has no effect"),
+        ("", "limits: {requestsPerSecond: 1, requestsPerMinute: 1}", "at most one"),
+        ("", "transform: {expression: '$kye'}", "unknown variable $kye"),
+        ("successWhen: '$key = 1'", "", "unknown variable $key"),
+        ("successStatuses: [200]", "", "successStatuses[0]"),
+        ("successStatuses: [409], permanentStatuses: [409]", "", "also in permanentStatuses"),
+    ] {
+        let found = findings("Destination", &format!("http: {{url: 'https://h/', {http}}}, {others}"));
+        assert!(found.contains(expected), "{http} {others}: {found}");
+    }
+    assert!(
+        findings("Destination", "kafka: {bootstrapServers: 'h:1', topic: t}, batch: {}").contains("only with http")
+    );
+}
+
+#[test]
+fn a_token_replaces_the_password_and_needs_tls() {
+    let server = "host: h, database: d, username: u, oauth2: {tokenUrl: 'https://h/', clientAssertionFrom: {file: /t}}";
+    for kind in ["postgres", "mysql", "sqlserver"] {
+        for (more, expected) in
+            [("passwordFrom: {env: P}", "replaces the password"), ("tls: {mode: Prefer}", "requires TLS")]
+        {
+            let found = findings("Relay", &format!("database: {{{kind}: {{{server}, {more}}}}}"));
+            assert!(found.contains(expected), "{kind}: {found}");
+        }
+    }
+}

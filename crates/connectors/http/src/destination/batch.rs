@@ -1,0 +1,78 @@
+//! The body of a request with several messages.
+
+use std::collections::BTreeMap;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use bytes::Bytes;
+use queuebox_core::{
+    Fault, Uuid,
+    ports::{Delivery, destination::BATCH_TOO_LARGE},
+    settings::{BatchElement, BatchFormat, BatchSettings},
+};
+use serde::Serialize;
+use serde_json::value::RawValue;
+use sha2::{Digest, Sha256};
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Element<'a> {
+    id: String,
+    topic: &'a str,
+    key: Option<&'a str>,
+    headers: BTreeMap<&'a str, &'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload: Option<&'a RawValue>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    content_type: Option<&'a str>,
+}
+
+pub(super) fn body(deliveries: &[Delivery], settings: &BatchSettings) -> Result<Bytes, Fault> {
+    let (start, separator, end): (&[u8], u8, u8) = match settings.format {
+        BatchFormat::JsonArray => (b"[", b',', b']'),
+        BatchFormat::JsonLines => (b"", b'\n', b'\n'),
+    };
+    let mut body = start.to_vec();
+    for (place, delivery) in deliveries.iter().enumerate() {
+        body.extend((place > 0).then_some(separator));
+        let begin = body.len();
+        write_element(&mut body, delivery, settings.element).map_err(|reason| Fault::refused("not_json", reason))?;
+        if settings.format == BatchFormat::JsonLines {
+            // Valid JSON has line breaks only between its tokens.
+            body[begin..].iter_mut().filter(|byte| matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
+        }
+    }
+    body.push(end);
+    if deliveries.len() > 1 && body.len() as u64 > settings.max_bytes {
+        return Err(Fault::refused(BATCH_TOO_LARGE, "the body exceeds batch.maxBytes"));
+    }
+    Ok(body.into())
+}
+
+fn write_element(body: &mut Vec<u8>, delivery: &Delivery, element: BatchElement) -> Result<(), String> {
+    let invalid = |error: serde_json::Error| format!("a payload in a batch must be valid JSON: {error}");
+    // Not every table makes sure of JSON, and other text could add elements to the body.
+    let parse = || serde_json::from_slice::<&RawValue>(&delivery.payload).map_err(invalid);
+    let payload = delivery.format.is_json().then(parse).transpose()?;
+    if element == BatchElement::Payload {
+        delivery.format.demand_json("batch.element Payload")?;
+        return serde_json::to_writer(body, &payload).map_err(invalid);
+    }
+    let element = Element {
+        id: delivery.id.to_string(),
+        topic: &delivery.topic,
+        key: delivery.key.as_deref(),
+        headers: delivery.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
+        payload,
+        payload_base64: payload.is_none().then(|| BASE64.encode(&delivery.payload)),
+        content_type: delivery.format.content_type(),
+    };
+    serde_json::to_writer(body, &element).map_err(invalid)
+}
+
+/// The id that is signed. Receivers may drop a request whose id they know, so only the same messages give the same id.
+pub(super) fn id(deliveries: &[Delivery]) -> Uuid {
+    let digest = deliveries.iter().fold(Sha256::new(), |sum, it| sum.chain_update(it.id.as_bytes())).finalize();
+    uuid::Builder::from_custom_bytes(std::array::from_fn(|place| digest[place])).into_uuid()
+}
