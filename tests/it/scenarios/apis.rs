@@ -55,7 +55,8 @@ async fn values_reach_url_headers_and_body_as_text_on_sqlite() {
 
 #[tokio::test]
 async fn probes_use_new_connections_on_sqlite() {
-    let settings = json!({ "breaker": { "failures": 2, "openFor": "200ms" }, "limits": { "maxInFlight": 1 } });
+    let settings =
+        json!({ "breaker": { "mode": "Auto", "failures": 2, "openFor": "200ms" }, "limits": { "maxInFlight": 1 } });
     let world = World::on(Kind::Sqlite).await.destination("receiver", settings);
     let first = std::sync::OnceLock::new();
     world.receiver.answer_with(move |it| {

@@ -127,7 +127,7 @@ async fn bad_messages_cost_the_others_no_attempt_and_are_not_overtaken() {
             assert_eq!((row.state, row.attempt), expected, "seed {seed}");
         }
         let requests = requests.lock().unwrap();
-        assert!(requests.len() < 150, "seed {seed}: {} requests", requests.len());
+        assert!(requests.len() < ids.len() / 2, "seed {seed}: {} requests", requests.len());
         let counted = requests.iter().filter(|(all, status)| *status == 200 || all.len() == 1).flat_map(|(all, _)| all);
         for key in (0..keys).map(|key| Some(key.to_string())) {
             let places = counted.clone().filter(|it| it.key == key).map(|it| ids.iter().position(|id| *id == it.id));
