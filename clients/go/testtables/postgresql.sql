@@ -24,7 +24,8 @@ CREATE TABLE IF NOT EXISTS outbox (
     crashes INTEGER NOT NULL DEFAULT 0,
     payload_bytes BYTEA,
     content_type VARCHAR(255),
-    failed_attempts TEXT
+    failed_attempts TEXT,
+    first_due_at TIMESTAMPTZ
 ) WITH (fillfactor = 50);
 ALTER SEQUENCE outbox_sequence_seq OWNED BY outbox.sequence;
 CREATE INDEX IF NOT EXISTS idx_outbox_pending ON outbox (sequence) WHERE state = 'pending';

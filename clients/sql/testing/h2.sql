@@ -23,5 +23,6 @@ CREATE TABLE IF NOT EXISTS outbox (
     crashes INTEGER NOT NULL DEFAULT 0,
     payload_bytes BYTEA,
     content_type VARCHAR(255),
-    failed_attempts TEXT
+    failed_attempts TEXT,
+    first_due_at TIMESTAMP WITH TIME ZONE
 )

@@ -35,7 +35,8 @@ CREATE TABLE IF NOT EXISTS outbox (
     payload_bytes LONGBLOB,
     content_type VARCHAR(255),
     failed_attempts MEDIUMTEXT,
-    CONSTRAINT ck_outbox_id CHECK (id REGEXP '^[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$|^[0-9A-Fa-f]{32}$')
+    CONSTRAINT ck_outbox_id CHECK (id REGEXP '^[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$|^[0-9A-Fa-f]{32}$'),
+    first_due_at DATETIME(6)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 /*M! COLLATE utf8mb4_nopad_bin */ /*!80000 COLLATE utf8mb4_0900_bin */;
 CREATE TABLE IF NOT EXISTS inbox (
     id CHAR(36) CHARACTER SET ascii COLLATE ascii_general_ci NOT NULL DEFAULT (UUID()) PRIMARY KEY,

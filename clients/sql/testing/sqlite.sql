@@ -25,7 +25,8 @@ CREATE TABLE IF NOT EXISTS outbox (
     crashes INTEGER NOT NULL DEFAULT 0,
     payload_bytes BLOB,
     content_type TEXT,
-    failed_attempts TEXT
+    failed_attempts TEXT,
+    first_due_at TEXT
 );
 CREATE INDEX IF NOT EXISTS idx_outbox_pending ON outbox (sequence) WHERE state = 'pending';
 CREATE INDEX IF NOT EXISTS idx_outbox_later ON outbox (scheduled_at) WHERE state = 'pending' AND scheduled_at > created_at;
