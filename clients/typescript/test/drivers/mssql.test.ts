@@ -55,7 +55,7 @@ test("the claim is one command, and a handler's message is published before the 
     await publish(tx, { schema: "shop", id: row.id, topic: "next", key: "k", payload, scheduledAt: createdAt });
   });
   assert.match(claim, /^SET NOCOUNT.*@Resource = "orders".*TOP \(50\).*FROM \[shop\]\.inbox\n.*COMMIT TRANSACTION;/s);
-  const columns = /^SELECT (LOWER.*)\n {2}FROM \[shop\]\.inbox i\n/m.exec(claim)?.[1] ?? "";
+  const columns = /^SELECT (LOWER.*)\n {2}FROM \[shop\]\.inbox i\b/m.exec(claim)?.[1] ?? "";
   assert.deepEqual(columns.match(/(?<= AS )\w+/g), Object.keys(row));
   assert.deepEqual(others.map((sql) => sql.split(/\s/)[0]), ["begin", "SELECT", "INSERT", "SELECT", "UPDATE", "commit"]);
   const values = `"${row.id}","next","{\\"order\\":7}","k","2030-01-02 03:04:05.678000"`;
