@@ -373,12 +373,12 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
         )),
         status::DestinationState::BreakerOpen => Some(down(
             CauseKind::DestinationBreakerOpen,
-            "held by its breaker",
+            "blocked by its breaker",
             failures(seen).or_else(|| seen.held_because.clone())?,
         )),
         status::DestinationState::Throttled => {
             let left = words(seen.throttled_until?.saturating_duration_since(Instant::now()));
-            let why = format!("its receiver has asked for a pause with Retry-After; its messages wait {left} more");
+            let why = format!("its receiver has asked for a back-off with Retry-After; its messages wait {left} more");
             Some(Cause::new(CauseKind::DestinationThrottled, format!("Destination {name} throttled"), why))
         }
         status::DestinationState::Failing => {

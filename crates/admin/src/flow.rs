@@ -39,7 +39,7 @@ pub(crate) fn causes(seen: &DestinationState) -> impl Iterator<Item = Cause> {
             "groups that fail or wait for Retry-After: {}. The other groups go on. The console and the admin API name them",
             seen.flow.held_groups
         );
-        found.push(Cause::new(CauseKind::GroupsHeld, format!("Groups of Destination {name} held"), why));
+        found.push(Cause::new(CauseKind::GroupsHeld, format!("Groups of Destination {name} blocked"), why));
     }
     found.into_iter().map(move |cause| cause.about(name))
 }

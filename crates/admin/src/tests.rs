@@ -346,7 +346,7 @@ async fn causes_have_their_reason_and_duration() {
         state.dispatcher.destinations[0].breaker = 2;
         state.dispatcher.destinations[0].held_because = Some("its breaker is open".to_owned());
     };
-    assert_eq!(causes(held).await, [format!("Destination hook held by its breaker for 0s: {why}")]);
+    assert_eq!(causes(held).await, [format!("Destination hook blocked by its breaker for 0s: {why}")]);
     let silent = causes(|state| hook(state).silent_since = Some(ago(7))).await;
     assert_eq!(silent, ["Destination hook silent for 7s: deliveries in progress: 3, and none got a response"]);
 }

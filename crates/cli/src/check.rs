@@ -214,7 +214,7 @@ async fn explain(relay: &Relay, topic: &str, sample: &Sample, output: Output) ->
         outln!("  -> {name}{text}");
     }
     if route.destinations.len() > 1 {
-        outln!("Each destination receives every message. Order holds per destination and key.");
+        outln!("Each destination receives every message. Order is kept per destination and key.");
     }
     Ok(())
 }

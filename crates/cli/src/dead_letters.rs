@@ -105,7 +105,7 @@ pub struct Filters {
     #[arg(long, value_name = "TYPE")]
     event_type: Option<String>,
 
-    /// Inbox: aggregate ID.
+    /// Inbox: aggregate ID, the key that orders received messages.
     #[arg(long, value_name = "ID")]
     aggregate_id: Option<String>,
 

@@ -119,9 +119,10 @@ async fn short_lived_owner(loaded: &Loaded, store: &dyn Store) -> Option<Finding
     let DatabaseLogin::Parts { username: Setting::From(_), .. } = server.login else { return None };
     let owner = store.replaceable_owner().await.ok()??;
     let detail = format!(
-        "the login {owner:?} owns the tables; if it is replaced, the next one cannot use them, and DROP OWNED drops them"
+        "the user {owner:?} owns the tables; if it is replaced, the next one cannot use them, and DROP OWNED drops them"
     );
-    let fix = "give them to a lasting role with REASSIGN OWNED, and create each login with ALTER ROLE … SET ROLE to that role";
+    let fix =
+        "give them to a lasting role with REASSIGN OWNED, and create each user with ALTER ROLE … SET ROLE to that role";
     Some(finding("owner", "warning", &detail, Some(fix)))
 }
 
@@ -185,7 +186,7 @@ fn unreachable_database(fault: &Fault) -> Finding {
         "database",
         "error",
         &fault.detail,
-        Some("check that the database is running, and address, login and TLS in Relay.spec.database"),
+        Some("check that the database is running, and address, user and TLS in Relay.spec.database"),
     )
 }
 

@@ -54,7 +54,7 @@ metrics! {
     DESTINATION_MESSAGES = "queuebox_outbox_destination_messages_total" "counter" ["destination", "outcome"] "Delivery attempts by destination: success, failure";
     QUEUE_DEPTH = "queuebox_outbox_queue_depth" "gauge" ["destination"] "Messages in memory that wait for their delivery";
     LATENCY = "queuebox_delivery_latency_seconds" "histogram" ["destination"] "Time from inserting a message to its delivery";
-    DESTINATION_UP = "queuebox_destination_up" "gauge" ["destination"] "0 = for this worker it is unavailable, failing, throttled, held by its breaker or without its secret. Otherwise 1";
+    DESTINATION_UP = "queuebox_destination_up" "gauge" ["destination"] "0 = for this worker it is unavailable, failing, throttled, blocked by its breaker or without its secret. Otherwise 1";
     PAUSED = "queuebox_destination_paused" "gauge" ["destination"] "1 = paused by its manifest or by a user";
     BREAKER = "queuebox_destination_breaker_state" "gauge" ["destination"] "Circuit breaker: 0 = closed, 1 = half open, 2 = open";
     WINDOW = "queuebox_destination_window" "gauge" ["destination"] "Deliveries that this worker may have in flight now";

@@ -83,7 +83,7 @@ async fn open_breaker_is_named_with_its_reason(kind: Kind) {
     world.receiver.answer_always(Answer::status(500).body("out of paper"));
     let worker = world.start().await;
     world.db.insert_all((0..5).map(|n| OutboxRow::new("order", n))).await;
-    let parts = ["Destination receiver held by its breaker for ", "in a row failed", "500", "out of paper"];
+    let parts = ["Destination receiver blocked by its breaker for ", "in a row failed", "500", "out of paper"];
     both_say(&world, &worker, &parts).await;
     world.finish().await;
 }

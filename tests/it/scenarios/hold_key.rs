@@ -51,7 +51,7 @@ async fn correct_an_order(kind: Kind, destinations: &[&str]) {
     let ids = world.db.insert_all((1..=4).map(|n| message("order", "order-7", n))).await;
     world.db.insert_all((2..=3).map(|n| message("order", "order-8", n))).await;
     let worker = world.start().await;
-    said(&world, &worker, "explain", &["Keys held by dead letters", "3 messages are held"]).await;
+    said(&world, &worker, "explain", &["Keys blocked by dead letters", "3 messages are blocked"]).await;
 
     // Another destination's dead letter releases its key. Retention deletes it, and spares the two older ones.
     world.db.insert_all((2..=3).map(|n| message("note", "note-1", n))).await;
@@ -82,11 +82,11 @@ async fn correct_an_order(kind: Kind, destinations: &[&str]) {
     .await;
     let cause = status["causes"].as_array().unwrap().iter().find(|cause| cause["kind"] == "KeysHeld").unwrap();
     let reason = cause["reason"].as_str().unwrap();
-    let dead_letter = &reason.split_once("held by dead letter ").unwrap().1[..36];
+    let dead_letter = &reason.split_once("blocked by dead letter ").unwrap().1[..36];
     // The status needs no login.
     assert!(!status.to_string().contains("order-"), "{status}");
     let console = worker.get("/console").await.body;
-    assert!(console.contains("holds order-7") && console.contains("holds order-8"), "{console}");
+    assert!(console.contains("blocks order-7") && console.contains("blocks order-8"), "{console}");
     assert!(console.contains(&format!("/console/messages/outbox/{dead_letter}")), "{console}");
 
     let shown: Value = serde_json::from_str(&dead_letters(&world, &["show", dead_letter]).await).unwrap();
@@ -125,7 +125,7 @@ async fn a_dead_letter_holds_its_key_wherever_conditions_could_send_it() {
     let failing = world.db.insert(message("order", "new", 2).payload(r#"{"n": "two"}"#)).await;
     world.db.insert_all(["old", "new"].map(|key| message("order", key, 3))).await;
     let worker = world.start().await;
-    said(&world, &worker, "explain", &["2 messages are held"]).await;
+    said(&world, &worker, "explain", &["2 messages are blocked"]).await;
 
     dead_letters(&world, &["correct", &failing, "--payload", r#"{"n": 2}"#]).await;
     wait_requests(&world, "/events", "new", &[2, 3]).await;

@@ -33,7 +33,7 @@ async fn the_text_of_a_receiver_needs_a_login_on_sqlite() {
     assert_eq!(serde_json::from_slice::<Value>(&line).unwrap()["error"], "attempts: HTTP 500");
     let span = async || collector.requests().first().map(|it| String::from_utf8_lossy(&it.body).into_owned());
     for open in [
-        said(&world, &worker, "explain", &["held by its breaker"]).await,
+        said(&world, &worker, "explain", &["blocked by its breaker"]).await,
         worker.get("/status").await.body,
         worker.get("/health/ready").await.body,
         eventually("the span", PATIENCE, span).await,

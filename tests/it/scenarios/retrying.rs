@@ -34,7 +34,7 @@ async fn handlers_are_visible(kind: Kind) {
     }
     let worker = world.start().await;
     let failing = format!("message {}: handler: no <b>stock.", text(&rows[0], "id"));
-    let held = format!("2 held; replay, correct or discard dead letter {}", text(&rows[1], "id"));
+    let held = format!("2 blocked; replay, correct or discard dead letter {}", text(&rows[1], "id"));
     said(
         &world,
         &worker,

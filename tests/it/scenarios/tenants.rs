@@ -51,7 +51,7 @@ async fn failing_group_is_held_alone_and_named_only_behind_the_login(kind: Kind)
     world.db.insert_all(orders("healthy", 20).chain([OutboxRow::new("without-tenant", 0)])).await;
     world.db.wait_states("outbox", &[("pending", 200), ("sent", 21)]).await;
 
-    let explained = said(&world, &worker, "explain", &["Groups of Destination receiver held"]).await;
+    let explained = said(&world, &worker, "explain", &["Groups of Destination receiver blocked"]).await;
     let public = [explained, worker.get("/status").await.body, worker.get("/metrics").await.body].concat();
     assert!(!public.contains("broken"), "{public}");
     assert_eq!(worker.get("/admin/fairness").await.status, 401);

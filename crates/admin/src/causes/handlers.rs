@@ -45,8 +45,9 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
         found.push(Cause::new(CauseKind::InboxAbandoned, what, why).since(since(abandoned)));
     }
     if let Some(id) = blocking.example {
-        let what = format!("Aggregates of source {source} held by dead letters");
-        let why = format!("{} held; replay, correct or discard dead letter {id} (1 of {})", held.count, blocking.count);
+        let what = format!("Aggregates of source {source} blocked by dead letters");
+        let why =
+            format!("{} blocked; replay, correct or discard dead letter {id} (1 of {})", held.count, blocking.count);
         found.push(Cause::new(CauseKind::AggregatesHeld, what, why));
     }
     if age(due) >= LATE {

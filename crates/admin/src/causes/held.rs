@@ -20,8 +20,8 @@ pub(super) fn keys_held(held: &HeldKeys) -> Option<Cause> {
     let messages =
         if held.messages == 1 { "1 message is".to_owned() } else { format!("{} messages are", held.messages) };
     let why = format!(
-        "{messages} held by {}; `queuebox dead-letters show` names a key, and `replay`, `correct` or `discard` releases it",
+        "{messages} blocked by {}; `queuebox dead-letters show` names a key, and `replay`, `correct` or `discard` releases it",
         holders.join(", ")
     );
-    Some(Cause::new(CauseKind::KeysHeld, "Keys held by dead letters", why))
+    Some(Cause::new(CauseKind::KeysHeld, "Keys blocked by dead letters", why))
 }

@@ -19,7 +19,7 @@ pub(super) fn hazard(hazard: &Hazard) -> Cause {
         HazardKind::OtherTables => (CauseKind::OtherTables, "Second set of tables found"),
         HazardKind::SequenceUnordered => (CauseKind::SequenceUnordered, "Order of messages at risk"),
         HazardKind::LocalTimes => (CauseKind::LocalTimes, "Messages may leave early or late"),
-        HazardKind::SequenceBehind => (CauseKind::SequenceBehind, "Counter behind waiting messages"),
+        HazardKind::SequenceBehind => (CauseKind::SequenceBehind, "Sequence behind waiting messages"),
     };
     let cause = Cause::new(kind, what, format!("{}; {}", hazard.detail, hazard.fix));
     if hazard.is_blocking { cause.down(&["outbox-poller"]) } else { cause.counted() }
@@ -29,7 +29,7 @@ pub(super) fn hazard(hazard: &Hazard) -> Cause {
 pub(super) fn routes_outdated(state: &WorkerState) -> Option<Cause> {
     let worker = &state.lease.fence.as_ref().filter(|_| state.dispatcher.has_outdated_routes)?.worker;
     let why = format!(
-        "another worker has newer routes than {worker}, so messages that this one would drop or cannot route hold \
+        "another worker has newer routes than {worker}, so messages that this one would drop or cannot route block \
          their keys; give it the same manifests, or stop it"
     );
     Some(Cause::new(CauseKind::RoutesOutdated, "Routes outdated", why))

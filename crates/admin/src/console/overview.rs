@@ -76,7 +76,7 @@ fn verdict(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
                 ol.causes { @for cause in &holding { li { (sentence(cause)) } } }
             }
             @for held in &state.backlog.held.first {
-                p { a href={ "/console/messages/outbox/" (held.dead_letter) } { "See the dead letter that holds " (held.key) } }
+                p { a href={ "/console/messages/outbox/" (held.dead_letter) } { "See the dead letter that blocks " (held.key) } }
             }
             @for cause in counted.iter().filter(|cause| cause.kind != CauseKind::DeadLetters) { p { (cause.message()) "." } }
             @if counted.iter().any(|cause| cause.kind == CauseKind::DeadLetters) { p { a href="/console/dead-letters" { "See why messages are dead letters, and send them again" } } }
@@ -158,7 +158,7 @@ fn destinations(
         let (tone, word) = match causes::destination_state(destination, seen) {
             DestinationState::Paused => (Tone::Quiet, "Paused"),
             DestinationState::Down => (Tone::Bad, "Unavailable"),
-            DestinationState::BreakerOpen => (Tone::Bad, "Held by breaker"),
+            DestinationState::BreakerOpen => (Tone::Bad, "Blocked by breaker"),
             DestinationState::Throttled => (Tone::Warning, "Throttled"),
             DestinationState::Failing => (Tone::Bad, "Failing"),
             _ if slowdown.is_some() => (Tone::Warning, "Slowed down"),

@@ -138,7 +138,7 @@ pub(super) async fn preview(
         }
         @if outcome.left_rejected > 0 {
             p.note {
-                (count(outcome.left_rejected, "message")) " more hold a body that was never accepted. They would go out as they were received: "
+                (count(outcome.left_rejected, "message")) " more have a body that was never accepted. They would go out as they were received: "
                 a href={ "?" (super::query(&pairs)) "&includeRejected=true" } { "include them" } "."
             }
         }

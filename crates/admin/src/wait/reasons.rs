@@ -94,7 +94,7 @@ async fn reason(
     let dead = history.page(Scope::Outbox, &filter, Direction::OldestFirst, None, 100).await.ok()?;
     let holds = |dead: &&HistoryRow| dead.sequence < row.sequence && dead.destination.as_ref().is_none_or(goes_to);
     let is_cancelled = |dead: &HistoryRow| dead.last_error.as_deref().is_some_and(|it| DeadCode::Cancelled.begins(it));
-    Some(format!("dead letter {} holds its key", dead.iter().filter(|dead| !is_cancelled(dead)).find(holds)?.id))
+    Some(format!("dead letter {} blocks its key", dead.iter().filter(|dead| !is_cancelled(dead)).find(holds)?.id))
 }
 
 fn largest(groups: &[Group]) -> Vec<&Group> {

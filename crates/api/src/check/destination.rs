@@ -101,7 +101,7 @@ fn group_by(case: &Case<'_>, spec: &DestinationSpec) -> Option<Template> {
         case.error(AT, "must contain a placeholder, such as {{ payload.tenant }}");
     }
     if spec.retry_after_scope == Some(RetryAfterScope::Destination) {
-        case.warning("spec.retryAfterScope", "with fairness, Retry-After holds only the group of the message");
+        case.warning("spec.retryAfterScope", "with fairness, Retry-After delays only the group of the message");
     }
     Some(template)
 }

@@ -81,7 +81,7 @@ impl Reading<'_> {
             if is_bare && !block.keys().any(|key| same(key, "auth")) {
                 url = parsed.to_string();
                 block.insert("auth".to_owned(), json!({"basic": {"username": username, "password": password}}));
-                self.out.notes.push(format!("{path}: the login moved from the URL to auth.basic"));
+                self.out.notes.push(format!("{path}: the credentials moved from the URL to auth.basic"));
             }
         }
         block.insert("url".to_owned(), json!(url));

@@ -92,7 +92,7 @@ impl Reading<'_> {
         if !has_login && let Some(username) = username.as_ref().and_then(Value::as_str) {
             let is_set = parsed.set_username(username).is_ok() && parsed.set_password(password.as_deref()).is_ok();
             if !is_set {
-                self.problem(path, "cannot add the login to the URL", None);
+                self.problem(path, "cannot add the credentials to the URL", None);
             }
         }
         for part in ["host", "port", "database"] {

@@ -186,7 +186,7 @@ fn add_field_hint(relay: &Relay, mut fault: Fault) -> Fault {
     }
     let DatabaseServer::Postgres(server) = &relay.database.server else { return fault };
     if fault.code == "login" && matches!(server.login, DatabaseLogin::Url(_)) {
-        fault.detail += "; the login is in Relay.spec.database.postgres.urlFrom";
+        fault.detail += "; the credentials are in Relay.spec.database.postgres.urlFrom";
     }
     fault
 }

@@ -37,7 +37,7 @@ impl fmt::Display for Blocker {
                 application.iter().try_for_each(|name| write!(f, " (application {name:?})"))?;
                 age.iter().try_for_each(|age| write!(f, ", whose transaction has been open for {}s", age.as_secs()))
             }
-            Self::UnknownConnection => f.write_str("a lock whose holder this login cannot see"),
+            Self::UnknownConnection => f.write_str("a lock whose holder this user cannot see"),
             Self::Standby => f.write_str("a synchronous standby that confirms no commit"),
         }
     }

@@ -132,7 +132,7 @@ impl Db {
         if matches!(&error, sqlx::Error::Configuration(cause) if cause.to_string().contains("mysql-rsa")) {
             return Error::Misconfigured {
                 code: "login",
-                detail: format!("MySQL at {place}: this login needs TLS; {USE_TLS}"),
+                detail: format!("MySQL at {place}: this user needs TLS; {USE_TLS}"),
             };
         }
         Error::Connect { place, advice: advice(&error, target), error: Box::new(error) }
@@ -233,7 +233,7 @@ fn advice(error: &sqlx::Error, target: &Target) -> String {
     match number(error) {
         Some(1049) => format!("; create it (CREATE DATABASE `{database}`), or correct {fields}.database"),
         Some(1045) if is_plain_socket => {
-            format!("; correct {fields}.username or passwordFrom. If they are right, this login needs TLS: {USE_TLS}")
+            format!("; correct {fields}.username or passwordFrom. If they are right, this user needs TLS: {USE_TLS}")
         }
         Some(1045 | 1698) => format!(
             "; correct {fields}.username or passwordFrom, or give the user that password (ALTER USER '{username}' IDENTIFIED BY '…')"
@@ -242,7 +242,7 @@ fn advice(error: &sqlx::Error, target: &Target) -> String {
         Some(1130) => format!("; let the user in from here (CREATE USER '{username}'@'%' IDENTIFIED BY '…')"),
         Some(_) => String::new(),
         None if error.to_string().contains("mysql_cleartext_plugin") => {
-            format!("; this login sends the password as it is: set {fields}.tls.mode to VerifyFull or Require")
+            format!("; this user sends the password as it is: set {fields}.tls.mode to VerifyFull or Require")
         }
         // The driver reports a failed handshake as an error of the connection.
         None if error.to_string().contains("invalid peer certificate") => {

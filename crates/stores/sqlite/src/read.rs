@@ -308,7 +308,7 @@ fn whole_row(row: &SqliteRow, now_us: i64) -> Result<OutboxRow, String> {
     let (found, mut flaw) = found_row(row, now_us)?;
     let max_attempts = number(row, 13).map(clamped);
     if max_attempts.is_none() && bytes(row, 13).is_some() {
-        flaw.note("column max_attempts", "holds no integer");
+        flaw.note("column max_attempts", "is not an integer");
     }
     let content = Content::read(&mut RowReader::at(row, 15), flaw).map_err(|fault| fault.detail)?;
     let header_columns = if row.len() > SIZE + 2 { bytes(row, SIZE + 2) } else { None };

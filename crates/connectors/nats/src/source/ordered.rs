@@ -134,7 +134,7 @@ impl<'a> Reader<'a> {
                 tracing::warn!(
                     stream = config.stream,
                     durable = config.durable,
-                    "the durable has other readers, so its order may not hold; stop them, or set nats.readers: All"
+                    "the durable has other readers, so its order may be lost; stop them, or set nats.readers: All"
                 );
             }
             self.deliveries = Deliveries::Complete { last: durable.delivered.consumer_sequence };

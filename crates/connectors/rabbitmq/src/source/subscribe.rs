@@ -76,7 +76,7 @@ impl RabbitSource {
                 Ok(_) if began.elapsed() > OTHERS_WAIT => {
                     tracing::warn!(
                         queue,
-                        "the queue has other consumers, so its order may not hold; stop them, or set rabbitmq.readers: All"
+                        "the queue has other consumers, so its order may be lost; stop them, or set rabbitmq.readers: All"
                     );
                     return Ok(());
                 }
@@ -89,7 +89,7 @@ impl RabbitSource {
                     tracing::warn!(
                         queue,
                         reason,
-                        "cannot count the consumers of the queue, so its order may not hold after a lost connection"
+                        "cannot count the consumers of the queue, so its order may be lost after a lost connection"
                     );
                     return Ok(());
                 }

@@ -77,7 +77,7 @@ impl Dispatcher {
 
     pub(super) fn report_throttling(&mut self, index: usize, until: Instant, now: Instant) {
         let (destination, pause_ms) = (self.name(index), (until - now).as_millis());
-        tracing::info!(destination, pause_ms, "holding all messages of the destination for Retry-After");
+        tracing::info!(destination, pause_ms, "delaying all messages of the destination for Retry-After");
         self.show_state(now);
     }
 

@@ -112,7 +112,7 @@ impl MysqlStore {
             notes.push(("the outbox lacks the indexes of version 15, so a large table is slow".to_owned(), Some(fix)));
         }
         if self.login_rests_on_cache().await {
-            let note = "this login works without TLS only while the server has it in its cache, and fails after a restart of the server";
+            let note = "this user works without TLS only while the server has it in its cache, and fails after a restart of the server";
             notes.push((note.to_owned(), Some(USE_TLS.to_owned())));
         }
         notes.extend(look.fit(&self.names).notes());

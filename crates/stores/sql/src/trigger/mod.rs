@@ -175,7 +175,7 @@ impl Plan {
         for (column, needed) in [(topic, label.chars().count() + ".created".len()), (key, KEY_MIN)] {
             if column.length < needed {
                 return Err(refusal(format!(
-                    "outbox column {:?} must hold a text of {needed} characters; change its type",
+                    "outbox column {:?} must fit a string of {needed} characters; change its type",
                     column.name
                 )));
             }

@@ -351,7 +351,7 @@ async fn a_value_of_another_type_hurts_only_its_row() {
     w.insert(Insert::key("k").with("attempt", "1.5")).await;
     assert_eq!(queuebox_conformance::store::found_ids(&w.pending(&fence).await), [blob, word]);
     assert_eq!(w.found(&fence, blob).await.key, None, "no text would find its queue");
-    for (id, reason) in [(blob, "the key is a blob, not a text"), (word, "the column max_attempts holds no integer")] {
+    for (id, reason) in [(blob, "the key is a blob, not a text"), (word, "the column max_attempts is not an integer")] {
         assert_eq!(w.load(&fence, id).await.payload, queuebox_core::message::Payload::Unreadable(reason.to_owned()));
     }
     let page = w.store.page(Scope::Outbox, &HistoryFilter::default(), Direction::OldestFirst, None, 10).await.unwrap();

@@ -107,7 +107,7 @@ impl SqlServerStore {
         let mut notes = Vec::new();
         if !server.has_versions {
             notes.push((
-                "this database keeps no row versions: a message in an open transaction holds back the later ones of its key, and one \
+                "this database keeps no row versions: a message in an open transaction blocks the later ones of its key, and one \
                  that is deleted or finished in a transaction that rolls back may be overtaken"
                     .to_owned(),
                 Some("ALTER DATABASE CURRENT SET READ_COMMITTED_SNAPSHOT ON, while no other connection is open".to_owned()),

@@ -275,7 +275,7 @@ impl Flow {
             None if self.is_broken() => {
                 format!("circuit breaker open after {} failures in a row", self.history.failing?.0)
             }
-            None => self.throttled_until(now).map(|_| "its receiver has asked for a pause".to_owned())?,
+            None => self.throttled_until(now).map(|_| "its receiver has asked for a back-off".to_owned())?,
         })
     }
 
