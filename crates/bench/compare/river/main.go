@@ -1,4 +1,4 @@
-// Compares the pull inbox and its Go library with River. See docs/guide/consume.md.
+// Compares the pull inbox and its Go library with River. See crates/bench/README.md.
 //
 // It empties the inbox of the database in BENCH_DATABASE_URL, which `queuebox migrate` has prepared.
 package main
