@@ -2,7 +2,7 @@
 //!
 //! How soon it does is tested with a fake clock, in the operator's `plan/tests/outages.rs`.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use queuebox_testkit::{self as testkit, Process, ProcessBuilder};
 use serde_json::{Value, json};
@@ -70,8 +70,18 @@ async fn a_password_that_changes_under_running_workers_is_named() {
     prober.delivered(20).await;
     team.postgres.psql("postgres", &format!("ALTER ROLE {ROLE} PASSWORD 'two'")).await;
     let end = format!("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE usename = '{ROLE}'");
-    team.postgres.psql("postgres", &end).await;
-    told(&team, &refused_login()).await;
+    // A session that was just logging in with the old password is not listed yet, and one is enough for a worker.
+    let end_sessions = async {
+        loop {
+            team.postgres.psql("postgres", &end).await;
+            tokio::time::sleep(Duration::from_secs(2)).await;
+        }
+    };
+    let refusal = refused_login();
+    tokio::select! {
+        () = told(&team, &refusal) => {}
+        () = end_sessions => {}
+    }
     team.apply(&[team.secret("two")]).await;
     told(&team, "Delivering").await;
     prober.delivered(20).await;
