@@ -4296,8 +4296,8 @@ spec:
               http:
                 description: Sends messages to an HTTP endpoint.
                 x-kubernetes-validations:
-                - message: set exactly one of url, urlFrom
-                  rule: "[has(self.url), has(self.urlFrom)].filter(x, x).size() == 1"
+                - message: set exactly one of url, urlFrom, endpointsFrom
+                  rule: "[has(self.url), has(self.urlFrom), has(self.endpointsFrom)].filter(x, x).size() == 1"
                 properties:
                   auth:
                     description: Credentials that are sent.
@@ -4519,6 +4519,54 @@ spec:
                         - tokenUrl
                         type: object
                     type: object
+                  endpointsFrom:
+                    description: >-
+                      Sends each message to the endpoints of its tenant, which a table of the
+                      application lists, instead of url.
+                    type: object
+                    properties:
+                      allowHttp:
+                        description: Allows URLs that begin with http://. Default false.
+                        type: boolean
+                      allowPrivateAddresses:
+                        description: Allows addresses that are not on the internet. Default false.
+                        type: boolean
+                      disableAfter:
+                        description: Disables an endpoint whose attempts have all failed for this long. Default 5d.
+                        maxLength: 32
+                        type: string
+                        pattern: >-
+                          ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                      disabledTopic:
+                        description: >-
+                          Topic of a message that is published when an endpoint is disabled. By default
+                          there is none.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      maxAttempts:
+                        description: |-
+                          Failed attempts after which a copy becomes a dead letter. Default: outbox.maxAttempts if the Relay sets it, else 24,
+                          which take about three days.
+                        format: int32
+                        maximum: 1000000
+                        minimum: 1
+                        type: integer
+                      table:
+                        description: >-
+                          NAME in the schema of the outbox, or SCHEMA.NAME. "queuebox generate endpoints"
+                          prints the table.
+                        minLength: 1
+                        type: string
+                        maxLength: 2048
+                      tenant:
+                        description: Template that gives the tenant of a message, such as {{ headers.tenant }}.
+                        minLength: 1
+                        type: string
+                        maxLength: 2048
+                    required:
+                    - table
+                    - tenant
                   method:
                     description: Method of the requests. GET sends no body. Default POST.
                     enum:

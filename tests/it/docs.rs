@@ -341,3 +341,33 @@ async fn changes_of_a_table_are_published_as_documented_on_postgres() {
     assert_eq!((request.header("x-topic"), request.header("x-message-key")), ("orders.updated", "orders:7"));
     assert_eq!(request.json(), serde_json::from_str::<Value>(&payload).unwrap());
 }
+
+/// The receiver of the page verifies each request with the official library of Standard Webhooks.
+#[tokio::test]
+async fn the_tutorial_for_customer_webhooks_is_right() {
+    let page = std::fs::read_to_string(testkit::workspace_root().join("docs/tutorials/customer-webhooks.md")).unwrap();
+    let ports =
+        format!("spec:\n  http: {{port: {}, managementPort: {}}}\n", testkit::free_port(), testkit::free_port());
+    let page = page.replace("8099", &testkit::free_port().to_string()).replacen("spec:\n", &ports, 1);
+    let (folder, program) = (tempfile::tempdir().unwrap(), testkit::queuebox_binary());
+    let libraries = testkit::cache_dir().join("webhooks/senders");
+    let libraries = testkit::installed("webhooks", || libraries.exists().then(|| libraries.clone())).unwrap();
+    let mut script = format!(
+        "set -euo pipefail\nexport PATH='{}':\"{}\" PYTHONPATH='{}'\ntrap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n",
+        program.parent().unwrap().display(),
+        std::env::var("PATH").unwrap_or_default(),
+        libraries.display()
+    );
+    for (info, text) in blocks(&page) {
+        match info.split_once(' ') {
+            Some(("python" | "yaml", file)) => std::fs::write(folder.path().join(file), text).unwrap(),
+            None if info == "sh" => script.push_str(&text),
+            _ => {}
+        }
+    }
+    let (status, out, log) = Process::program("/bin/bash").arg("-c").arg(script).dir(folder.path()).run(PATIENCE).await;
+    let received = std::fs::read_to_string(folder.path().join("received.txt")).unwrap_or_default();
+    assert!(status.success(), "{out}{log}\nreceived: {received}");
+    assert_eq!(received, "/acme {'order': 1}\n/globex {'order': 2}\n");
+    assert!(out.contains(r#""status":410"#) && out.contains(r#""status":204"#), "{out}");
+}

@@ -234,7 +234,7 @@ fn fields(body: &[u8]) -> Result<Map<String, Value>, Failure> {
 async fn list(State(admin): Shared, uri: Uri, table: Scope) -> Result<Json<replay::Page>, Failure> {
     let request = Request::parse(table, Verb::List, &parameters(&uri)?)?;
     let page = replay::list(admin.history.as_ref(), &admin.relay.routes, table, &request).await?;
-    Ok(Json(page.with_max_attempts(admin.relay.outbox.max_attempts)))
+    Ok(Json(page.with_max_attempts(&admin.relay)))
 }
 
 async fn show(
@@ -246,7 +246,7 @@ async fn show(
     refuse_parameters(&uri)?;
     let id = Uuid::parse_str(&id).map_err(|_| Failure::invalid(format!("invalid UUID {id:?}")))?;
     let entry = replay::show(admin.history.as_ref(), table, id).await?;
-    let mut entry = entry.map(|entry| entry.with_max_attempts(admin.relay.outbox.max_attempts));
+    let mut entry = entry.map(|entry| entry.with_max_attempts(&admin.relay));
     if let Some(entry) = entry.as_mut().filter(|_| !admin.relay.admin.as_ref().is_none_or(|admin| admin.show_payloads))
     {
         entry.hide_payload();

@@ -140,7 +140,7 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
         let seen = state.dispatcher.destinations.iter().find(|seen| seen.name == destination.name);
         let cause = seen.and_then(|seen| self::destination(destination, seen, state));
         found.extend(cause.map(|cause| cause.about(&destination.name)));
-        found.extend(seen.into_iter().flat_map(crate::flow::causes));
+        found.extend(seen.filter(|_| destination.endpoints().is_none()).into_iter().flat_map(crate::flow::causes));
         found.extend(paused(destination, seen));
     }
     if let (Some(refused), None) = (&state.dispatcher.refused, &state.dispatcher.failing) {
@@ -152,6 +152,7 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
         found.extend(late(state));
     }
     found.extend(held::keys_held(&state.backlog.held));
+    found.extend(failing_endpoints(state));
     found.extend(inbox(&parts.relay, state));
     // Without the database none of this works, and its own cause says so.
     if unreachable.is_none() {
@@ -458,6 +459,15 @@ fn inbox(relay: &checked::Relay, state: &WorkerState) -> Vec<Cause> {
         );
     }
     found
+}
+
+/// Customers' failures are normal, so this is only a count.
+fn failing_endpoints(state: &WorkerState) -> Option<Cause> {
+    let waiting = state.backlog.held.for_failing_endpoints;
+    let why = format!(
+        "waiting messages: {waiting}. Other endpoints go on. The console and the table queuebox_endpoint name those that fail"
+    );
+    (waiting > 0).then(|| Cause::new(CauseKind::EndpointsFailing, "Customers' endpoints failing", why).counted())
 }
 
 fn dead_letters(state: &WorkerState) -> Vec<Cause> {

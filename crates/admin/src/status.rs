@@ -106,6 +106,7 @@ fn backlog(state: &WorkerState) -> Option<Backlog> {
         outbox: OutboxBacklog {
             pending: signed(backlog.outbox.pending),
             held: Some(signed(backlog.held.messages)).filter(|held| *held > 0),
+            for_failing_endpoints: Some(signed(backlog.held.for_failing_endpoints)).filter(|count| *count > 0),
             dead: signed(backlog.outbox.dead),
             oldest_pending_age_seconds: seconds(backlog.outbox.oldest_pending_age_us),
             oldest_due_age_seconds: seconds(backlog.outbox.oldest_due_age_us),

@@ -71,6 +71,14 @@ pub struct Relay {
 }
 
 impl Relay {
+    /// Failed attempts until a row with this `destination` is a dead letter, unless the row has its own limit.
+    pub fn max_attempts(&self, destination: Option<&str>) -> i32 {
+        let name = destination.map(|name| current_name(&self.routes, name));
+        let endpoints =
+            self.destinations.iter().find(|it| Some(it.name.as_str()) == name).and_then(Destination::endpoints);
+        endpoints.map_or(self.outbox.max_attempts, |from| from.max_attempts)
+    }
+
     /// The UID, in local runs `local/<namespace>/<name>` (contract 2.7).
     pub fn uid(&self) -> String {
         self.uid.clone().unwrap_or_else(|| format!("local/{}/{}", self.namespace, self.name))
@@ -277,7 +285,9 @@ pub struct Route {
 }
 
 /// The name of the Destination that is, or was, called `name`.
+/// The id of an endpoint after the name is left out.
 pub fn current_name<'a>(routes: &'a [Route], name: &'a str) -> &'a str {
+    let (name, _) = queuebox_core::ports::endpoints::split_destination(name);
     routes.iter().find_map(|route| route.former_names.get(name)).map_or(name, String::as_str)
 }
 

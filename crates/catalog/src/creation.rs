@@ -7,7 +7,11 @@ use queuebox_api::{
     checked::{self, DatabaseLogin, DatabaseServer},
 };
 use queuebox_core::Fault;
-use queuebox_sql::{Names, Quote, migrations::refuse_renamed};
+use queuebox_sql::{
+    Names, Quote,
+    endpoints::{self, Dialect},
+    migrations::refuse_renamed,
+};
 
 use crate::store::{names_fault, postgres, sqlserver, table_names};
 
@@ -44,6 +48,43 @@ pub fn creation_statements(
         }
         other => Err(Fault::misconfigured("database_kind", format!("this release does not support {}", other.kind()))),
     }
+}
+
+/// The script that creates the tables of the Relay's `endpointsFrom`, with grants for `role`.
+///
+/// # Errors
+/// No Destination has `endpointsFrom`, SQLite is given a role, or only an unreadable URL can name the schema.
+pub fn endpoints_script(
+    relay: &checked::Relay,
+    secrets: &Arc<dyn SecretResolver>,
+    role: Option<&str>,
+) -> Result<String, Fault> {
+    let mut tables: Vec<&str> =
+        relay.destinations.iter().filter_map(|it| Some(it.endpoints()?.table.as_str())).collect();
+    tables.sort_unstable();
+    tables.dedup();
+    let refuse = |detail| Err(Fault::misconfigured("endpoints", detail));
+    let (dialect, catalog, schema) = match &relay.database.server {
+        _ if tables.is_empty() => return refuse("no route leads to a Destination with http.endpointsFrom"),
+        DatabaseServer::Sqlite { .. } if role.is_some() => return refuse("SQLite has no roles; remove --role"),
+        DatabaseServer::Sqlite { .. } => (Dialect::Sqlite, &queuebox_sqlite::CATALOG, None),
+        DatabaseServer::Mysql(_) => (Dialect::Mysql, &queuebox_mysql::CATALOG, None),
+        DatabaseServer::Postgres(server) => (
+            Dialect::Postgres,
+            &queuebox_postgres::CATALOG,
+            schema(server, "postgres", || Ok(postgres(relay, server, secrets)?.schema))?,
+        ),
+        DatabaseServer::SqlServer(server) => (
+            Dialect::SqlServer,
+            &queuebox_sqlserver::CATALOG,
+            schema(server, "sqlserver", || Ok(sqlserver(relay, server, secrets)?.schema))?
+                .or_else(|| Some("dbo".to_owned())),
+        ),
+        _ => return refuse("this release does not support the database"),
+    };
+    let names = Names::check(&table_names(&relay.database), dialect.quote(), schema.as_deref())
+        .map_err(|errors| names_fault(&errors))?;
+    Ok(endpoints::script(dialect, catalog, &names, &tables, role))
 }
 
 /// The statements of a migration as one text for the database's command-line client.

@@ -37,6 +37,7 @@ pub(crate) fn build(
         retry_after_scope: destination.retry_after_scope,
         on_dead_letter: destination.on_dead_letter,
         max_age: destination.max_age,
+        endpoints: destination.endpoints().cloned().map(Arc::new),
         header_templates: destination.header_templates.clone(),
         batch: destination.batch.map(|settings| BatchConfig { settings, url: url_template(destination) }),
         protected_headers: match destination.header_precedence {

@@ -29,7 +29,7 @@ use queuebox_engine::{
 
 pub use self::{
     connectors::inbound_auth,
-    creation::{creation_statements, script},
+    creation::{creation_statements, endpoints_script, script},
     libpq_variables::restart_without_hostaddr,
     source::{BrokerSource, HttpSourceParts, Sources},
     store::{Opened, connection_string_problem, open_store},

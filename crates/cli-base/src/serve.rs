@@ -29,7 +29,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub use self::database::{forwards, lacking_column, token_login_fix};
+pub use self::database::{check_endpoints, forwards, lacking_column, token_login_fix};
 use self::{
     kept_secrets::KeptSecrets,
     ports::Ports,

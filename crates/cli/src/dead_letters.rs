@@ -93,6 +93,10 @@ pub struct Filters {
     #[arg(long, value_name = "NAME")]
     destination: Option<String>,
 
+    /// Outbox: the copies for this endpoint of endpointsFrom.
+    #[arg(long, value_name = "ID")]
+    endpoint: Option<String>,
+
     /// Outbox: key.
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
@@ -239,6 +243,7 @@ impl Filters {
         let of_outbox = [
             ("--topic", !self.topics.is_empty()),
             ("--destination", self.destination.is_some()),
+            ("--endpoint", self.endpoint.is_some()),
             ("--key", self.key.is_some()),
         ];
         let of_inbox = [
@@ -299,7 +304,7 @@ async fn print_list(find: &Find) -> anyhow::Result<()> {
     let request = find.filters.request(Verb::List, find)?;
     let (relay, store) = open(&find.filters.given).await?;
     let page = list(store.as_ref(), &relay.routes, find.filters.table.scope(), &request).await?;
-    let page = page.with_max_attempts(relay.outbox.max_attempts);
+    let page = page.with_max_attempts(&relay);
     if find.output == Output::Json {
         return print_json(&page);
     }
@@ -347,7 +352,7 @@ async fn print_row(one: &Show) -> anyhow::Result<()> {
     let Some(entry) = show(store.as_ref(), one.table.scope(), one.id).await? else {
         bail!("message {} not found in the {:?} table", one.id, one.table);
     };
-    let entry = entry.with_max_attempts(relay.outbox.max_attempts);
+    let entry = entry.with_max_attempts(&relay);
     let has_failed = one.table == TableName::Outbox && entry.entry.row.attempt > 0;
     if let Some(lack) = store.lack("outbox", "failed_attempts").filter(|_| has_failed) {
         eprintln!("Only the last error is kept. To keep all attempts: {lack}");

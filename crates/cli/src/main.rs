@@ -95,7 +95,7 @@ enum Command {
     Demo(demo::Options),
     /// Measure the speed of QueueBox on this machine.
     Bench(bench::Options),
-    /// Print generated files, such as the CRDs.
+    /// Print generated files, such as the CRDs or the table of endpoints.
     #[command(subcommand)]
     Generate(generate::Generate),
 }
@@ -132,10 +132,7 @@ async fn run() -> anyhow::Result<()> {
         Command::Lab(lab) => lab::run(lab).await,
         Command::Demo(options) => demo::run(&options).await,
         Command::Bench(options) => bench::run(options).await,
-        Command::Generate(what) => {
-            generate::run(what, &mut <Arguments as clap::CommandFactory>::command());
-            Ok(())
-        }
+        Command::Generate(what) => generate::run(what, &mut <Arguments as clap::CommandFactory>::command()),
     }
 }
 

@@ -1,5 +1,7 @@
 //! The failed attempts of a message, as the column `failed_attempts` has them: one line of JSON each, oldest first.
 //!
+//! A delivery to an endpoint adds a line without `error`, so that the column is its whole delivery log.
+//!
 //! Stores only append lines. A long column loses a part of its middle, which leaves lines that are not JSON. Lines are
 //! ASCII, so that every database can store and cut them, whatever its encoding.
 
@@ -49,6 +51,11 @@ impl FailedAttempt {
     }
 }
 
+/// The line of an attempt that succeeded.
+pub fn success_line(at_us: i64, duration_ms: u64, status: u16) -> String {
+    format!("{{\"at_us\":{at_us},\"duration_ms\":{duration_ms},\"status\":{status}}}\n")
+}
+
 /// As much of an error as fits into a line.
 fn excerpt(error: &str) -> String {
     let mut length = FRAME_MAX;
@@ -80,6 +87,7 @@ impl FailedAttempts {
         for line in column.lines() {
             match serde_json::from_str(line) {
                 Ok(attempt) => all.kept.push(attempt),
+                Err(_) if serde_json::from_str::<serde_json::Value>(line).is_ok_and(|success| success.is_object()) => {}
                 Err(_) => all.gap_before = Some(all.kept.len()),
             }
         }

@@ -117,11 +117,15 @@ pub enum DeadCode {
     Cancelled,
     /// It was not delivered within `maxAge` of its destination.
     Expired,
+    /// It has no tenant, so its endpoints are unknown.
+    NoTenant,
+    /// Its endpoint was disabled while it waited.
+    EndpointDisabled,
 }
 
 impl DeadCode {
     /// Every code, in the order of the contract.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 19] = [
         Self::Attempts,
         Self::NoRoute,
         Self::Condition,
@@ -139,6 +143,8 @@ impl DeadCode {
         Self::Handler,
         Self::Cancelled,
         Self::Expired,
+        Self::NoTenant,
+        Self::EndpointDisabled,
     ];
 
     /// The code as it stands in `last_error`.
@@ -161,6 +167,8 @@ impl DeadCode {
             Self::Handler => "handler",
             Self::Cancelled => "cancelled",
             Self::Expired => "expired",
+            Self::NoTenant => "no_tenant",
+            Self::EndpointDisabled => "endpoint_disabled",
         }
     }
 

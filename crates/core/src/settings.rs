@@ -298,6 +298,25 @@ impl Default for BatchSettings {
     }
 }
 
+/// `http.endpointsFrom`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EndpointsFrom {
+    /// `NAME` or `SCHEMA.NAME`, made of letters, digits and underscores.
+    pub table: String,
+    /// Gives the tenant of a message.
+    pub tenant: crate::template::Template,
+    /// Whether URLs may lead to addresses that are not on the internet.
+    pub allow_private_addresses: bool,
+    /// Whether URLs may begin with `http://`.
+    pub allow_http: bool,
+    /// An endpoint is disabled when its attempts have all failed for this long.
+    pub disable_after: std::time::Duration,
+    /// The topic of the message that announces a disabling.
+    pub disabled_topic: Option<String>,
+    /// Failed attempts until a copy is a dead letter, unless its row says otherwise.
+    pub max_attempts: i32,
+}
+
 /// Type of a RabbitMQ exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[schemars(description = "")]

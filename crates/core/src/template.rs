@@ -260,6 +260,18 @@ impl Template {
         texts.collect()
     }
 
+    /// The same with headers exactly as they are stored, for values whose blanks make a difference.
+    pub fn render_exact(&self, context: &TemplateContext<'_>) -> Option<String> {
+        let header = |name: &str| context.headers.iter().rfind(|(given, _)| given.eq_ignore_ascii_case(name));
+        let texts = self.parts.iter().map(|part| match part {
+            Part::Literal(literal) => Some(Cow::from(literal)),
+            Part::Value(Placeholder::Header(name)) => header(name).map(|(_, value)| Cow::from(value)),
+            Part::Value(placeholder) => placeholder.value(context),
+            Part::Missing => None,
+        });
+        texts.map(|text| text.filter(|text| !text.is_empty())).collect()
+    }
+
     /// Rendering reads the event type.
     pub fn needs_event_type(&self) -> bool {
         self.placeholders().any(|placeholder| *placeholder == Placeholder::EventType)

@@ -3,8 +3,13 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use queuebox_core::settings::{BatchSettings, OnDeadLetter, RetryAfterScope};
-use queuebox_core::{pattern::Pattern, ports::Destination, retry::RetrySchedule, template::Template};
+use queuebox_core::settings::{BatchSettings, EndpointsFrom, OnDeadLetter, RetryAfterScope};
+use queuebox_core::{
+    pattern::Pattern,
+    ports::{Destination, endpoints::split_destination},
+    retry::RetrySchedule,
+    template::Template,
+};
 
 use crate::{outbox::cloud_events::CloudEvents, transform::Transform};
 
@@ -31,11 +36,17 @@ pub struct RelayConfig {
 impl RelayConfig {
     /// Whether each destination has its own queue of a key, so that rows are routed in the database first.
     pub fn routes_in_database(&self) -> bool {
-        self.routes.iter().any(|route| route.destinations.len() > 1 || route.when.is_some())
+        self.routes.iter().any(|route| route.destinations.len() > 1 || route.when.is_some()) || self.has_endpoints()
     }
 
-    /// The name of the destination that is, or was, called `name`.
+    /// Whether some destination has `endpointsFrom`.
+    pub fn has_endpoints(&self) -> bool {
+        self.destinations.values().any(|destination| destination.endpoints.is_some())
+    }
+
+    /// The name of the destination that is, or was, called `name`. The id of an endpoint after the name is left out.
     pub fn current_name<'a>(&'a self, name: &'a str) -> &'a str {
+        let (name, _) = split_destination(name);
         self.routes.iter().find_map(|route| route.former_names.get(name)).map_or(name, String::as_str)
     }
 
@@ -190,6 +201,8 @@ pub struct DestinationConfig {
     pub header_templates: Vec<(String, Template)>,
     /// Sends several messages in a request.
     pub batch: Option<BatchConfig>,
+    /// Makes a copy for each endpoint of a message's tenant.
+    pub endpoints: Option<Arc<EndpointsFrom>>,
 }
 
 /// `batch`.

@@ -60,6 +60,8 @@ metrics! {
     WINDOW = "queuebox_destination_window" "gauge" ["destination"] "Deliveries that this worker may have in flight now";
     SLOWED = "queuebox_destination_slowed" "gauge" ["destination", "reason"] "1 = it gets less than its limits allow: http_429, http_503, timeout, slow_responses";
     GROUPS_HELD = "queuebox_destination_groups_held" "gauge" ["destination"] "Groups of fairness.groupBy that wait for their breaker or for Retry-After";
+    ENDPOINT_EVENTS = "queuebox_endpoint_events_total" "counter" ["destination", "event"] "With endpointsFrom: no_subscriber (a message matched no endpoint), disabled (an endpoint was disabled)";
+    FOR_FAILING_ENDPOINTS = "queuebox_outbox_messages_for_failing_endpoints" "gauge" [] "Waiting messages whose endpoint fails. They do not count for the age of the oldest due message";
     HTTP_RESPONSES = "queuebox_http_publish_responses_total" "counter" ["status_class"] "Responses of HTTP destinations: 1xx to 5xx, other";
     TRANSFORM_FAILURES = "queuebox_transform_failures_total" "counter" ["strategy"] "Failed transforms of routes and destinations";
     INBOX_MESSAGES = "queuebox_inbox_messages_total" "counter" ["status"] "Messages received (new, duplicate) and forwarded";
@@ -130,6 +132,8 @@ pub struct Metrics {
     pub window: IntGaugeVec,
     pub slowed: IntGaugeVec,
     pub groups_held: IntGaugeVec,
+    pub endpoint_events: IntCounterVec,
+    pub for_failing_endpoints: IntGauge,
     pub http_responses: IntCounterVec,
     pub transform_failures: IntCounterVec,
     pub inbox_messages: IntCounterVec,
@@ -233,6 +237,8 @@ impl Metrics {
             window: to.int_gauges(WINDOW)?,
             slowed: to.int_gauges(SLOWED)?,
             groups_held: to.int_gauges(GROUPS_HELD)?,
+            endpoint_events: to.counters(ENDPOINT_EVENTS)?,
+            for_failing_endpoints: to.int_gauge(FOR_FAILING_ENDPOINTS)?,
             http_responses: to.counters(HTTP_RESPONSES)?,
             transform_failures: to.counters(TRANSFORM_FAILURES)?,
             inbox_messages: to.counters(INBOX_MESSAGES)?,

@@ -183,6 +183,7 @@ fn start(store: &Arc<dyn Store>, shipping: &Arc<Shipping>) -> anyhow::Result<Wor
         max_age: None,
         protected_headers: Vec::new(),
         header_templates: Vec::new(),
+        endpoints: None,
         batch: None,
         transform: None,
     };

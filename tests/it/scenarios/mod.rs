@@ -23,6 +23,7 @@ mod console;
 mod database_faults;
 mod database_layouts;
 mod doctor;
+mod endpoints;
 mod erase;
 mod expiry;
 mod fan_out;

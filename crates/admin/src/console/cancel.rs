@@ -69,7 +69,7 @@ fn filters(table: Scope, pairs: &Pairs) -> Markup {
         p.muted { "In the " (table_name(table)) ". " a href={ "/console/cancel?table=" (other) } { "Look in the " (other) " instead" } }
         form.filters action="/console/cancel" {
             input type="hidden" name="table" value=(table_name(table));
-            @for (name, title) in texts.into_iter().chain([("ids", "Id")]) {
+            @for (name, title) in texts.into_iter().chain((table == Scope::Outbox).then_some(("endpoint", "Endpoint"))).chain([("ids", "Id")]) {
                 label { (title) input type="text" name=(name) value=[value(pairs, name)]; }
             }
             @for (name, title) in [("createdAfter", "Created after (UTC)"), ("createdBefore", "Created before (UTC)")] {

@@ -177,7 +177,7 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause]) 
         [] => "no destination".to_owned(),
         all => all.join(", "),
     };
-    let attempts_max = row.max_attempts.unwrap_or(console.parts.relay.outbox.max_attempts);
+    let attempts_max = row.max_attempts.unwrap_or(console.parts.relay.max_attempts(row.destination.as_deref()));
     let is_due = row.scheduled_at_us <= jiff::Timestamp::now().as_microsecond();
     let holding = |cause: &&Cause| {
         let holds = |name: &String| {

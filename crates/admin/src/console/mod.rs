@@ -20,6 +20,7 @@ mod binary;
 mod cancel;
 mod dead_letters;
 mod edit;
+mod endpoints;
 mod erase;
 mod format;
 mod groups;

@@ -37,10 +37,12 @@ pub(super) async fn show(
 ) -> Html<String> {
     let (state, causes) = causes::now(&console.parts, &console.database).await;
     let waiting = waiting(&console, &state).await;
+    let failing_endpoints = super::endpoints::section(&console).await;
     let content = html! {
         (verdict(&console, &state, &causes))
         (figures(&console, &state))
         (destinations(&console, &visitor, &state, &causes, &waiting))
+        (failing_endpoints)
         (super::groups::section(&crate::flow::groups(&state)))
         (sources(&console, &state, &causes))
         (super::handlers::section(&state.backlog.pull))

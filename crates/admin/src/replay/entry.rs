@@ -1,6 +1,7 @@
 //! Rows for display: pages of rows, and one row with all its fields (contract 12.3).
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use queuebox_api::checked::Relay;
 use queuebox_api::checked::Route;
 use queuebox_core::{
     Fault, Uuid,
@@ -54,17 +55,17 @@ pub struct Entry {
 }
 
 /// Rows of the inbox, which have a source, have no such limit.
-fn fill_max_attempts(row: &mut HistoryRow, default: i32) {
+fn fill_max_attempts(row: &mut HistoryRow, relay: &Relay) {
     if row.source.is_none() {
-        row.max_attempts.get_or_insert(default);
+        row.max_attempts.get_or_insert(relay.max_attempts(row.destination.as_deref()));
     }
 }
 
 impl Page {
     /// Gives `default` to the outbox rows that do not set `max_attempts`.
     #[must_use]
-    pub fn with_max_attempts(mut self, default: i32) -> Self {
-        self.items.iter_mut().for_each(|item| fill_max_attempts(&mut item.0, default));
+    pub fn with_max_attempts(mut self, relay: &Relay) -> Self {
+        self.items.iter_mut().for_each(|item| fill_max_attempts(&mut item.0, relay));
         self
     }
 }
@@ -81,9 +82,9 @@ impl Entry {
 
     /// As [`Page::with_max_attempts`], for the row and its children.
     #[must_use]
-    pub fn with_max_attempts(mut self, default: i32) -> Self {
-        fill_max_attempts(&mut self.entry.row, default);
-        self.children.iter_mut().for_each(|child| fill_max_attempts(&mut child.0, default));
+    pub fn with_max_attempts(mut self, relay: &Relay) -> Self {
+        fill_max_attempts(&mut self.entry.row, relay);
+        self.children.iter_mut().for_each(|child| fill_max_attempts(&mut child.0, relay));
         self
     }
 

@@ -57,7 +57,7 @@ impl Scan {
             // It may have been replayed or deleted since its page was read.
             let entry = history.entry(*table, row.id).await?;
             let Some(entry) = entry.filter(|entry| states.contains(&entry.row.state)) else { continue };
-            let mut entry = Entry::of(entry, Vec::new()).with_max_attempts(relay.outbox.max_attempts);
+            let mut entry = Entry::of(entry, Vec::new()).with_max_attempts(relay);
             if !with_payloads {
                 entry.hide_payload();
             }

@@ -5,7 +5,10 @@ use queuebox_api::checked::{Route, current_name};
 use queuebox_core::{
     message::{DeadCode, State},
     pattern::Pattern,
-    ports::history::{HistoryFilter, HistoryRow},
+    ports::{
+        endpoints::endpoint_of,
+        history::{HistoryFilter, HistoryRow},
+    },
 };
 
 pub(super) use super::routing::destinations;
@@ -60,6 +63,7 @@ impl Matcher<'_> {
         filter.topic.as_ref().is_some_and(|topic| is_pattern(topic) || !filter.topics.is_empty())
             || filter.topics.iter().any(is_pattern)
             || filter.destination.is_some()
+            || filter.endpoint.is_some()
             || filter.error.is_some()
             || filter.reason.is_some()
             || (filter.source.is_some() && !filter.sources.is_empty())
@@ -97,6 +101,7 @@ impl Matcher<'_> {
         let same = |wanted: &Option<String>, found: &Option<String>| wanted.is_none() || wanted == found;
         filter.topic.as_ref().is_none_or(topic)
             && (filter.topics.is_empty() || filter.topics.iter().any(topic))
+            && filter.endpoint.as_deref().is_none_or(|id| endpoint_of(row.destination.as_deref()) == Some(id))
             && same(&filter.key, &row.key)
             && same(&filter.source, &row.source)
             && (filter.sources.is_empty() || row.source.as_ref().is_some_and(|source| filter.sources.contains(source)))

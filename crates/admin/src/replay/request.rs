@@ -55,6 +55,8 @@ pub struct Filter {
     pub topics: Vec<Pattern>,
     /// Outbox: the destination of the row.
     pub destination: Option<String>,
+    /// Outbox: the copies for the endpoint with this id.
+    pub endpoint: Option<String>,
     /// Outbox: `key`. Inbox: `aggregateId`.
     pub key: Option<String>,
     /// Inbox.
@@ -107,12 +109,13 @@ pub struct Request {
     pub(super) given: String,
 }
 
-const OUTBOX_FILTERS: [&str; 11] = [
+const OUTBOX_FILTERS: [&str; 12] = [
     "state",
     "ids",
     "topic",
     "topics",
     "destination",
+    "endpoint",
     "key",
     "code",
     "error",
@@ -188,6 +191,7 @@ impl Request {
             "topic" => filter.topic = Some(pattern(text(value)?)?),
             "topics" => filter.topics = list(value, pattern)?,
             "destination" => filter.destination = Some(text(value)?.to_owned()),
+            "endpoint" => filter.endpoint = Some(text(value)?.to_owned()),
             "key" | "aggregateId" => filter.key = Some(text(value)?.to_owned()),
             "source" => filter.source = Some(text(value)?.to_owned()),
             "sources" => filter.sources = list(value, |source| Ok(source.to_owned()))?,

@@ -14,6 +14,7 @@ use queuebox_core::{
     message::{DROPPED, DeadCode, State},
     ports::{
         MessageHistory, Scope,
+        endpoints::{endpoint_of, join_destination},
         history::{Expansion, HistoryRow},
     },
 };
@@ -71,7 +72,7 @@ impl<'a> Requeue<'a> {
             self.history.expand(&expansions).await?;
         }
         let wanted = self.to.or(self.matcher.destination());
-        let mut redirected: BTreeMap<&str, Vec<Uuid>> = BTreeMap::new();
+        let mut redirected: BTreeMap<String, Vec<Uuid>> = BTreeMap::new();
         // Each id that moves comes with that of its row, because they are counted as the dry run counts them.
         let (mut chosen, mut outdated) = (Vec::new(), Vec::new());
         for (row, expansion) in rows {
@@ -84,13 +85,16 @@ impl<'a> Requeue<'a> {
                 outdated.extend(self.is_outdated(row).then_some(row.id));
                 if let Some(column) = row.destination.as_deref().filter(|_| row.parent_id.is_some()) {
                     let to = self.to.unwrap_or_else(|| current_name(self.matcher.routes, column));
-                    redirected.entry(to).or_default().extend((to != column).then_some(row.id));
+                    let to = join_destination(to, endpoint_of(Some(column)));
+                    if to != column {
+                        redirected.entry(to).or_default().push(row.id);
+                    }
                 }
             }
         }
         self.history.set_destinations(&outdated, None).await?;
         for (to, children) in redirected {
-            self.history.set_destinations(&children, Some(to)).await?;
+            self.history.set_destinations(&children, Some(&to)).await?;
         }
         let ids: Vec<Uuid> = chosen.iter().map(|(id, _)| *id).collect();
         let moved: HashSet<Uuid> = self.history.requeue(Scope::Outbox, &ids, states).await?.into_iter().collect();

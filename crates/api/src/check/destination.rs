@@ -8,10 +8,10 @@ use queuebox_core::{
     template::{Template, Vocabulary},
 };
 
-use super::{Case, batch, cloud_events, http, ignored, relay};
+use super::{Case, batch, cloud_events, endpoints, http, ignored, relay};
 use crate::{
     checked::{self, Breaker, Rate, Transform},
-    connectors::DestinationConnector,
+    connectors::{DestinationConnector, http::HttpUrl},
     spec::{
         DestinationSpec,
         destination::{BreakerMode, LimitsSpec},
@@ -56,6 +56,7 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
             sending.check_destination(case, &spec);
         }
     }
+    endpoints::check_destination(case, &spec);
     let group_by = group_by(case, &spec);
     let (header_templates, batch) = (header_templates(case, &spec), batch::check(case, &spec));
     Draft { spec: Some(spec), transform, group_by, header_templates, batch, cloud_events, connector }
@@ -124,10 +125,15 @@ impl Draft {
         }
     }
 
+    fn default_schedule(&self, relay: &relay::Draft) -> RetrySchedule {
+        let with_endpoints = self.spec.as_ref().filter(|spec| endpoints::is_set(spec));
+        with_endpoints.map_or(relay.schedule(), |spec| endpoints::schedule(spec, relay.spec(), relay.schedule()))
+    }
+
     /// `backoff.initial` is at most `backoff.max`, with what the Relay says where the Destination says nothing.
     pub fn check_schedule(&self, case: &Case<'_>, relay: Option<&relay::Draft>) {
         let backoff = self.spec.as_ref().and_then(|spec| spec.backoff).unwrap_or_default();
-        let of_relay = relay.map(relay::Draft::schedule);
+        let of_relay = relay.map(|relay| self.default_schedule(relay));
         let initial = backoff.initial.map(|it| it.0).or(of_relay.map(|it| it.initial));
         let max = backoff.max.map(|it| it.0).or(of_relay.map(|it| it.max));
         if (backoff.initial.is_some() || backoff.max.is_some())
@@ -145,14 +151,24 @@ impl Draft {
     /// The checked value, with what the Relay says where the Destination says nothing.
     pub fn finish(&self, case: &Case<'_>, relay: &relay::Draft) -> Option<checked::Destination> {
         let spec = self.spec.as_ref()?;
-        let connector = self.connector.clone()?;
+        let mut connector = self.connector.clone()?;
         let limits = spec.limits.unwrap_or_default();
         let backoff = spec.backoff.unwrap_or_default();
-        let of_relay = relay.schedule();
+        let of_relay = self.default_schedule(relay);
         let breaker = spec.breaker.unwrap_or_default();
-        let max_in_flight = connector.default_max_in_flight().unwrap_or(relay.max_in_flight());
+        let mut max_in_flight = connector.default_max_in_flight().unwrap_or(relay.max_in_flight());
+        if let DestinationConnector::Http(http) = &mut connector
+            && let HttpUrl::Endpoints(from) = &mut http.url
+        {
+            endpoints::finish(case, from, spec, relay.spec());
+            max_in_flight = endpoints::MAX_IN_FLIGHT.min(relay.max_in_flight());
+        }
         // With groups, the wider scope is the group.
-        let scope = if self.group_by.is_some() { RetryAfterScope::Destination } else { RetryAfterScope::Message };
+        let scope = if self.group_by.is_some() || endpoints::is_set(spec) {
+            RetryAfterScope::Destination
+        } else {
+            RetryAfterScope::Message
+        };
         Some(checked::Destination {
             name: case.object.name.clone(),
             paused: spec.paused.unwrap_or(false),

@@ -12,6 +12,7 @@ pub(crate) mod body;
 mod case;
 mod cloud_events;
 mod destination;
+pub(crate) mod endpoints;
 pub(crate) mod http;
 mod ignored;
 pub(crate) mod inbound_auth;

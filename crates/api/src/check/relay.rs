@@ -102,6 +102,11 @@ impl Draft {
         self.parts.as_ref().map_or_else(RetrySchedule::default, |parts| parts.outbox.schedule)
     }
 
+    /// The settings as they were written.
+    pub fn spec(&self) -> &RelaySpec {
+        &self.spec
+    }
+
     /// `outbox.maxInFlight`.
     pub fn max_in_flight(&self) -> u32 {
         self.parts.as_ref().map_or(512, |parts| parts.outbox.max_in_flight)
@@ -129,6 +134,7 @@ impl Draft {
     pub fn warn(&self, case: &Case<'_>, sources: &[checked::Source], destinations: &[checked::Destination]) {
         let Some(parts) = &self.parts else { return };
         super::ignored::routing_keys(case, &parts.routes, destinations);
+        super::endpoints::check_routes(case, &parts.routes, destinations);
         let env = self.spec.pod.as_ref().and_then(|pod| pod.env.as_ref()).map(|it| &it.0);
         let variables: Vec<String> = list::<EnvVar>(env).unwrap_or_default().into_iter().map(|it| it.name).collect();
         super::ignored::proxy_variables(case, &variables, destinations);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use queuebox_core::settings::{BatchSettings, HeaderPrecedence, OnDeadLetter, RetryAfterScope};
+use queuebox_core::settings::{BatchSettings, EndpointsFrom, HeaderPrecedence, OnDeadLetter, RetryAfterScope};
 use queuebox_core::{retry::RetrySchedule, settings::CloudEventsMode, template::Template};
 
 use super::Transform;
-use crate::connectors::DestinationConnector;
+use crate::connectors::{DestinationConnector, http::HttpUrl};
 
 /// A Destination, with what the Relay that uses it adds.
 #[derive(Debug, Clone, PartialEq)]
@@ -48,6 +48,14 @@ pub struct Destination {
     pub breaker: Option<Breaker>,
     /// Where it sends.
     pub connector: DestinationConnector,
+}
+
+impl Destination {
+    /// `http.endpointsFrom`.
+    pub fn endpoints(&self) -> Option<&EndpointsFrom> {
+        let DestinationConnector::Http(http) = &self.connector else { return None };
+        if let HttpUrl::Endpoints(from) = &http.url { Some(from) } else { None }
+    }
 }
 
 /// `cloudEvents`.

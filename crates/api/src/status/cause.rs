@@ -96,6 +96,8 @@ pub enum CauseKind {
     DestinationSlowed,
     /// Groups of a Destination wait for their breaker or for `Retry-After`.
     GroupsHeld,
+    /// Messages wait for customers' endpoints that fail.
+    EndpointsFailing,
     /// The last attempts at a Destination failed.
     DestinationFailing,
     /// A Destination has not responded to deliveries in progress.

@@ -206,6 +206,9 @@ pub struct OutboxBacklog {
     /// Those of them that wait for a dead letter of their key, if there are any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<i64>,
+    /// Pending messages whose endpoint fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_failing_endpoints: Option<i64>,
     /// Dead rows.
     pub dead: i64,
     /// Age of the oldest pending row, due or not.

@@ -21,7 +21,7 @@ fn warnings(relay: &str, destination: &str) -> Vec<String> {
 #[test]
 fn invalid_urls_and_proxies_are_refused() {
     for (http, path, message) in [
-        ("url: 'https://h/', urlFrom: {env: U}", "", "set exactly one of url, urlFrom"),
+        ("url: 'https://h/', urlFrom: {env: U}", "", "set exactly one of url, urlFrom, endpointsFrom"),
         ("url: 'https://{{ key }}.h/'", ".url", "only in the path and the query"),
         ("url: 'https://h/{{ kye }}'", ".url", "unknown placeholder"),
         ("url: 'https://h/../{{ key }}'", ".url", "segments"),
@@ -81,4 +81,40 @@ fn a_setting_without_effect_gets_a_warning() {
         "spec.pod.env[0]: HTTPS_PROXY has no effect on Destination out: set its http.proxy",
     ];
     assert_eq!(warnings(relay, http), expected);
+}
+
+const ENDPOINTS: &str = "endpointsFrom: {table: hooks, tenant: '{{ key }}'}";
+
+#[test]
+fn endpoints_refuse_what_would_leak_or_be_ignored() {
+    for (destination, path) in [
+        ("http: {@, auth: {bearer: {tokenFrom: {env: T}}}}", "spec.http.auth"),
+        ("http: {@, signing: {hmac: {secretFrom: {env: T}}}}", "spec.http.signing"),
+        ("http: {@, proxy: {url: 'http://p'}}", "spec.http.proxy"),
+        ("http: {@, url: 'http://h'}", "spec.http"),
+        ("http: {@}, batch: {}", "spec.batch"),
+        ("http: {@}, fairness: {groupBy: '{{ key }}'}", "spec.fairness"),
+        ("http: {@}, headers: {Host: h}", "spec"),
+        ("http: {endpointsFrom: {table: 'a; --', tenant: '{{ key }}'}}", "spec.http.endpointsFrom.table"),
+        ("http: {endpointsFrom: {table: a, tenant: '{{ messageId }}'}}", "spec.http.endpointsFrom.tenant"),
+    ] {
+        let problems = report(RELAY, &destination.replace('@', ENDPOINTS)).problems;
+        assert_eq!(problems.iter().map(|it| it.path.as_str()).collect::<Vec<_>>(), [path], "{destination}");
+    }
+}
+
+#[test]
+fn retries_to_endpoints_last_three_days_unless_the_relay_says_otherwise() {
+    let hours = |relay: &str| {
+        let relay = report(relay, &format!("http: {{{ENDPOINTS}}}")).into_relay(None).unwrap();
+        let schedule = relay.destinations[0].schedule;
+        let delays =
+            (0..relay.max_attempts(Some("out/7")) - 1).map(|n| (schedule.initial * (1 << n)).min(schedule.max));
+        delays.sum::<std::time::Duration>().as_secs() / 3_600
+    };
+    assert_eq!(hours(RELAY), 71);
+    assert_eq!(
+        hours(&RELAY.replace("{routes", "{outbox: {maxAttempts: 3, backoff: {initial: 1h, max: 1h}}, routes")),
+        2
+    );
 }

@@ -26,6 +26,7 @@ pub(super) fn destination(
     let DestinationContext { object, relay, secrets } = context;
     let mut config = HttpDestinationConfig::new(match &http.url {
         manifest::HttpUrl::Fixed(url) => Target::Fixed(url.clone()),
+        manifest::HttpUrl::Endpoints(from) => Target::Customers { allows_http: from.allow_http },
         manifest::HttpUrl::Template { origin, template } => {
             Target::Template { origin: origin.clone(), template: (**template).clone() }
         }
@@ -45,7 +46,8 @@ pub(super) fn destination(
     config.tls = http.tls.as_ref().map(|tls| tls_files(tls, secrets)).unwrap_or_default();
     config.permanent_statuses.clone_from(&http.permanent_statuses);
     config.error_body_bytes_max = usize::try_from(relay.http.max_error_body_bytes).unwrap_or(usize::MAX);
-    config.block_private_addresses = relay.http.block_private_addresses;
+    config.block_private_addresses =
+        relay.http.block_private_addresses || object.endpoints().is_some_and(|from| !from.allow_private_addresses);
     config.idle_connections_max = object.max_in_flight as usize;
     config.success_statuses.clone_from(&http.success_statuses);
     if let Some(when) = &http.success_when {

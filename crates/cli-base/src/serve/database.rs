@@ -15,6 +15,7 @@ use queuebox_core::{
     message::Consumption,
     ports::{
         Store,
+        endpoints::By,
         schema::{Hazard, SchemaReport},
     },
     retry::Backoff,
@@ -134,13 +135,17 @@ pub(super) async fn try_open(
             }
         }
         let mut report = store.check().await?;
-        if let Some(unfinished) = migration.as_mut().filter(|_| lacking_column(relay, store.as_ref()).is_some()) {
+        let has_endpoints = relay.destinations.iter().any(|destination| destination.endpoints().is_some());
+        if let Some(unfinished) =
+            migration.as_mut().filter(|_| has_endpoints || lacking_column(relay, store.as_ref()).is_some())
+        {
             unfinished.finish(|step| startup.report_step(step)).await?;
             report = store.check().await?;
         }
         if let Some(lack) = lacking_column(relay, store.as_ref()) {
             return Err(Fault::misconfigured("schema", lack));
         }
+        check_endpoints(relay, store.as_ref()).await?;
         if forwards(relay) {
             store.forwarding_problems().iter().for_each(|problem| tracing::warn!("{problem}"));
         }
@@ -175,8 +180,31 @@ pub fn lacking_column(relay: &Relay, store: &dyn Store) -> Option<String> {
     if let Some((source, lack)) = relay.sources.iter().find(has_bytes).zip(store.lack("inbox", "payload_bytes")) {
         return Some(format!("Source {} has payloadFormat Bytes; {lack}", source.name));
     }
+    let with_endpoints = relay.destinations.iter().find(|destination| destination.endpoints().is_some());
+    if let Some((destination, lack)) = with_endpoints.zip(store.lack("outbox", "failed_attempts")) {
+        return Some(format!("Destination {} has endpointsFrom; {lack}", destination.name));
+    }
     let destination = relay.destinations.iter().find(|destination| destination.max_age.is_some())?;
     Some(format!("Destination {} has maxAge; {}", destination.name, store.lack("outbox", "first_due_at")?))
+}
+
+/// Reads the tables that `endpointsFrom` needs.
+///
+/// # Errors
+/// A table, a column or a right is missing, or the database failed.
+pub async fn check_endpoints(relay: &Relay, store: &dyn Store) -> Result<(), Fault> {
+    for (name, from) in relay.destinations.iter().filter_map(|it| Some((&it.name, it.endpoints()?))) {
+        let explained = |table: &str, fault: Fault| Fault {
+            detail: format!(
+                "Destination {name} needs the table {table}, which \"queuebox generate endpoints\" prints with its grants: {fault}"
+            ),
+            ..fault
+        };
+        let tables = store.endpoints()?;
+        tables.find(&from.table, By::Tenant, &[]).await.map_err(|fault| explained(&from.table, fault))?;
+        tables.forget_failing(&[]).await.map_err(|fault| explained("queuebox_endpoint", fault))?;
+    }
+    Ok(())
 }
 
 /// The store names the fields of a login. With a URL, all of them are in one field, and `awsIam` has no password.

@@ -1,5 +1,5 @@
-//! `queuebox generate`: files that are part of the repository. CI compares them with the program (`cargo xtask gen
-//! --check`).
+//! `queuebox generate`: the table of endpoints, and files that are part of the repository. CI compares those with the
+//! program (`cargo xtask gen --check`).
 
 mod manifests;
 mod surface;
@@ -9,11 +9,22 @@ use std::fmt::Write;
 use clap::{Command, Subcommand};
 use queuebox_engine::metrics::METRICS;
 
+use crate::manifests::{Given, load};
+
 /// `queuebox generate`.
-#[derive(Debug, Clone, Copy, Subcommand)]
+#[derive(Debug, Subcommand)]
 pub enum Generate {
     /// The custom resource definitions.
     Crds,
+    /// The SQL that creates the table of endpointsFrom, for the database of your manifests.
+    Endpoints {
+        #[command(flatten)]
+        given: Given,
+
+        /// The role of the workers, which gets the rights that they need. On MySQL: USER or USER@HOST.
+        #[arg(long)]
+        role: Option<String>,
+    },
     /// The reference of metrics.
     Metrics,
     /// The reference of the command line.
@@ -31,8 +42,12 @@ pub enum Generate {
 }
 
 /// Prints a file.
-pub fn run(what: Generate, command: &mut Command) {
+pub fn run(what: Generate, command: &mut Command) -> anyhow::Result<()> {
     match what {
+        Generate::Endpoints { given, role } => {
+            let loaded = load(&given)?;
+            out!("{}", queuebox_catalog::endpoints_script(&loaded.relay, &loaded.secrets, role.as_deref())?);
+        }
         Generate::Crds => {
             let documents: Vec<String> = queuebox_api::crds().into_iter().map(|(_, yaml)| yaml).collect();
             out!("{}", documents.join("---\n"));
@@ -44,6 +59,7 @@ pub fn run(what: Generate, command: &mut Command) {
         Generate::Cli => out!("{}", cli(command)),
         Generate::Manifests => out!("{}", manifests::page()),
     }
+    Ok(())
 }
 
 const METRICS_HEAD: &str = "| name | type | labels | meaning |\n|---|---|---|---|\n";

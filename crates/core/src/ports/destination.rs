@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 
+use super::endpoints::Endpoint;
 use crate::{Fault, message::Format, template::Template};
 
 /// The code of the fault for several messages that together exceed `batch.maxBytes`.
@@ -80,6 +81,12 @@ pub trait Destination: Send + Sync + 'static {
     /// Publishes several messages in one request, which succeeds or fails as a whole.
     async fn publish_batch(&self, _deliveries: Vec<Delivery>) -> Result<(), Fault> {
         Err(Fault::refused("batch", "this destination takes one message at a time"))
+    }
+
+    /// Publishes one message to a customer's endpoint, and returns the status of the response. No failure of the
+    /// endpoint is `NotConnected`, because that would hold the other endpoints.
+    async fn publish_to(&self, _endpoint: &Endpoint, _delivery: Delivery) -> Result<u16, Fault> {
+        Err(Fault::refused("endpoint", "this destination has no endpoints"))
     }
 
     /// Lets the next publish open a new connection, so that a changed address is noticed.

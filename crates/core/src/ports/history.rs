@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use uuid::Uuid;
 
 use super::{
+    endpoints::Endpoints,
     lanes::Scope,
     outbox::{Child, PruneRule},
     undelivered::{Undelivered, UndeliveredFilter},
@@ -317,6 +318,14 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// The ids of rows in the order of their first delivery. No index need have that order, so a call may read the whole table.
     async fn select(&self, table: Scope, select: &Select) -> Result<Selected, Fault>;
 
+    /// The tables of customers' endpoints in the same database.
+    ///
+    /// # Errors
+    /// The store has no such tables.
+    fn endpoints(&self) -> Result<Box<dyn Endpoints + '_>, Fault> {
+        Err(Fault::misconfigured("endpoints", "this store cannot read a table of endpoints"))
+    }
+
     /// One row whole.
     async fn entry(&self, table: Scope, id: Uuid) -> Result<Option<HistoryEntry>, Fault>;
 
@@ -375,7 +384,8 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// writes later changes nothing. At most 1,000 ids a call.
     async fn cancel(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<Vec<Uuid>, Fault>;
 
-    /// Counts up to `bound` dead letters that were neither cancelled nor expired, by source. The outbox has one empty source.
+    /// Counts up to `bound` dead letters that were not cancelled, expired or caused by an endpoint, by source.
+    /// The outbox has one empty source.
     async fn count_failed(&self, table: Scope, bound: u64) -> Result<Vec<(String, u64)>, Fault>;
 
     /// Sets `processed_at` of dead letters in the inbox that have none. At most 1,000 ids a call.

@@ -6,6 +6,7 @@
 
 pub mod blocker;
 pub mod destination;
+pub mod endpoints;
 pub mod erasure;
 pub mod history;
 pub mod inbox;

@@ -54,8 +54,8 @@ pub struct Settle {
     pub version: RowVersion,
     /// What to write.
     pub outcome: Outcome,
-    /// The [line](crate::attempts::FailedAttempt::line) for `failed_attempts`, of a retry or a dead letter. A table without that
-    /// column keeps none.
+    /// The [line](crate::attempts::FailedAttempt::line) for `failed_attempts`, of a retry, a dead letter or a delivery to an
+    /// endpoint. A table without that column keeps none.
     pub failed_attempt: Option<String>,
 }
 
@@ -63,6 +63,11 @@ impl Settle {
     /// Whether it was delivered.
     pub fn is_sent(&self) -> bool {
         self.outcome == Outcome::Sent
+    }
+
+    /// Whether it was delivered, and nothing else is to be recorded. Stores have a faster statement for that.
+    pub fn is_only_sent(&self) -> bool {
+        self.is_sent() && self.failed_attempt.is_none()
     }
 }
 

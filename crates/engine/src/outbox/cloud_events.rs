@@ -40,13 +40,13 @@ pub struct CloudEvents {
 
 impl CloudEvents {
     /// Replaces the attributes among the headers of `delivery` by those of this mode and binding.
-    pub(super) fn apply(&self, delivery: &mut Delivery, created_at_us: i64) -> Result<(), Fault> {
+    pub(super) fn apply(&self, delivery: &mut Delivery) -> Result<(), Fault> {
         delivery.demand_json_if(|| self.event_type.needs_payload())?;
         // The content type of the Destination is that of JSON, so bytes must not fall back to it.
         if delivery.format == Format::Bytes(None) {
             delivery.format = Format::Bytes(delivery.format.sent_as(None).map(str::to_owned));
         }
-        let attributes = self.take_attributes(delivery, created_at_us)?;
+        let attributes = self.take_attributes(delivery)?;
         match self.mode {
             CloudEventsMode::Binary => {
                 let is_header = |name: &str| name != "datacontenttype" || self.binding == Binding::Nats;
@@ -63,12 +63,12 @@ impl CloudEvents {
         Ok(())
     }
 
-    fn take_attributes(&self, delivery: &mut Delivery, created_at_us: i64) -> Result<BTreeMap<String, String>, Fault> {
+    fn take_attributes(&self, delivery: &mut Delivery) -> Result<BTreeMap<String, String>, Fault> {
         let mut attributes = BTreeMap::from([
             ("id".to_owned(), delivery.id.to_string()),
             ("source".to_owned(), self.source.clone()),
             ("type".to_owned(), self.event_type.render(&TemplateContext::from(&*delivery))),
-            ("time".to_owned(), iso_8601(created_at_us)),
+            ("time".to_owned(), iso_8601(delivery.created_at_us)),
         ]);
         attributes.extend(self.attributes.iter().cloned());
         delivery.headers.retain(|(header, value)| {
@@ -159,7 +159,7 @@ mod tests {
             format,
             headers: headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
             attempt: 0,
-            created_at_us: 0,
+            created_at_us: 1_790_000_000_123_456,
             scheduled_at: 0,
             routing_key: None,
             time_left: Duration::from_secs(30),
@@ -173,7 +173,7 @@ mod tests {
             attributes: vec![("tenant".to_owned(), "a".to_owned())],
             precedence: HeaderPrecedence::Message,
         };
-        settings.apply(&mut delivery, 1_790_000_000_123_456).map(|()| delivery)
+        settings.apply(&mut delivery).map(|()| delivery)
     }
 
     #[test]

@@ -7,7 +7,11 @@
 //! Then the copies go out under the id of their parent. Their own ids say so: they are UUIDs of version 8, and all other
 //! copies have version 4. So the choice is made once, and holds through every retry, replay and change of routes.
 
-use queuebox_core::{Uuid, message::OutboxRow, ports::outbox::Child};
+use queuebox_core::{
+    Uuid,
+    message::OutboxRow,
+    ports::{endpoints::endpoint_of, outbox::Child},
+};
 
 /// The header in which every copy carries the id that the application inserted.
 pub const ORIGINAL_ID: &str = "x-original-message-id";
@@ -31,6 +35,8 @@ pub enum SentBefore {
 pub fn children(destinations: &[String], sent: SentBefore, mut random: impl FnMut() -> [u8; 16]) -> Vec<Child> {
     let child = |(index, destination): (usize, &String)| {
         let id = match (sent, index) {
+            // An endpoint has never got the row itself.
+            _ if endpoint_of(Some(destination)).is_some() => uuid::Builder::from_random_bytes(random()),
             (SentBefore::Yes, _) | (SentBefore::Perhaps, 0) => uuid::Builder::from_custom_bytes(random()),
             _ => uuid::Builder::from_random_bytes(random()),
         };

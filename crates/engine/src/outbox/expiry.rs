@@ -2,16 +2,21 @@
 //!
 //! The scheduler looks at the age before each attempt, so no expired message starts. Messages also expire while they have no
 //! turn, for example during a pause. So a [`Sweeper`] looks for those in the table, and hands them to the scheduler, which
-//! alone knows what is being sent.
+//! alone knows what is being sent. The same sweep finds the copies whose endpoint was deleted or disabled.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use queuebox_core::{
     Fault, LaneSet, Uuid,
-    message::Position,
+    message::{DeadCode, Position},
     ports::{
         Store,
-        outbox::{FoundRow, Polled, Read, Scan},
+        endpoints::{endpoint_of, split_destination},
+        outbox::{FRESH_FOR, FoundRow, Polled, Read, Scan},
     },
 };
 use tokio::{
@@ -21,6 +26,7 @@ use tokio::{
 
 use super::{
     dispatcher::Command,
+    endpoints::Directories,
     routing::{Routes, Way},
 };
 use crate::{
@@ -42,6 +48,11 @@ pub fn time_left(max_age: Duration, age_us: Option<i64>, due_in_us: i64) -> Dura
     max_age.saturating_sub(duration(age_us.unwrap_or(due_in_us.saturating_neg())))
 }
 
+/// The `last_error` of an expired row.
+pub fn error() -> String {
+    DeadCode::Expired.because("not delivered within maxAge of its Destination")
+}
+
 fn duration(us: i64) -> Duration {
     Duration::from_micros(us.max(0).unsigned_abs())
 }
@@ -60,6 +71,7 @@ pub async fn add_ages(store: &dyn Store, mut polled: Polled) -> Result<Polled, F
 pub struct Sweeper {
     pub relay: Arc<RelayConfig>,
     pub store: Arc<dyn Store>,
+    pub directories: Arc<Directories>,
     pub lease: watch::Receiver<LeaseState>,
     pub backlog: watch::Receiver<Backlog>,
     pub commands: mpsc::UnboundedSender<Command>,
@@ -68,7 +80,8 @@ pub struct Sweeper {
 impl Sweeper {
     /// Runs until it is dropped.
     pub async fn run(self) {
-        let Some(shortest) = self.relay.shortest_max_age() else { return std::future::pending().await };
+        let ages = self.relay.shortest_max_age().into_iter().chain(self.relay.has_endpoints().then_some(FRESH_FOR));
+        let Some(shortest) = ages.min() else { return std::future::pending().await };
         let mut routes = Routes::new(self.relay.clone());
         loop {
             sleep(SWEEP_EVERY).await;
@@ -101,7 +114,9 @@ impl Sweeper {
             let began = Instant::now();
             let page = self.store.poll(&fence, &[], Some(&read)).await?;
             next = page.scanned.last().map(|row| row.position).filter(|_| !page.scan_ended);
-            let mut rows = self.expired_among(page.scanned, routes).await?;
+            let mut rows = self.without_endpoint(&page.scanned).await;
+            let error = error();
+            rows.extend(self.expired_among(page.scanned, routes).await?.into_iter().map(|row| (row, error.clone())));
             in_vain += if rows.is_empty() { began.elapsed() } else { Duration::ZERO };
             while !rows.is_empty() {
                 let (answer, left) = oneshot::channel();
@@ -111,6 +126,27 @@ impl Sweeper {
             }
         }
         Ok(in_vain)
+    }
+
+    /// The copies whose endpoint is deleted or disabled, each with its `last_error`.
+    async fn without_endpoint(&self, rows: &[FoundRow]) -> Vec<(FoundRow, String)> {
+        let mut by_destination = BTreeMap::<&str, Vec<&FoundRow>>::new();
+        for row in rows {
+            if let Some((name, Some(id))) = row.destination.as_deref().map(split_destination)
+                && !id.is_empty()
+            {
+                by_destination.entry(name).or_default().push(row);
+            }
+        }
+        let mut ended = Vec::new();
+        for (name, rows) in by_destination {
+            let Some(directory) = self.directories.get(name) else { continue };
+            let ids: Vec<&str> = rows.iter().filter_map(|row| endpoint_of(row.destination.as_deref())).collect();
+            // The directory reports a table that cannot be read.
+            let errors = directory.ended(&ids).await.unwrap_or_default();
+            ended.extend(rows.iter().zip(&ids).filter_map(|(row, id)| Some(((*row).clone(), errors.get(id)?.clone()))));
+        }
+        ended
     }
 
     async fn expired_among(&self, mut rows: Vec<FoundRow>, routes: &mut Routes) -> Result<Vec<FoundRow>, Fault> {

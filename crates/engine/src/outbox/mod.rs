@@ -7,6 +7,7 @@ pub mod cloud_events;
 pub mod condition;
 pub mod copies;
 pub mod dispatcher;
+pub(crate) mod endpoints;
 pub(crate) mod expiry;
 pub(crate) mod holds;
 mod publish;

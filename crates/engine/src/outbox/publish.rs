@@ -4,15 +4,17 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use queuebox_core::{
-    Fault, headers,
+    Fault, cloud_events, headers,
     message::{DeadCode, Format, OutboxRow, Payload},
     ports::{Delivery, destination::BATCH_TOO_LARGE},
-    template::Template,
+    template::{Template, TemplateContext},
 };
 use tokio::time::Instant;
 
 use super::{
-    condition, copies, routing,
+    condition, copies,
+    endpoints::Directory,
+    routing,
     scheduler::{Failure, Loaded},
 };
 use crate::{
@@ -31,6 +33,7 @@ pub struct Publisher {
     pub name: String,
     pub destination: DestinationConfig,
     pub relay: Arc<RelayConfig>,
+    pub directory: Option<Arc<Directory>>,
     /// A route with a condition leads to this destination.
     pub has_conditions: bool,
     /// When the worker got its routes, in microseconds since 1970.
@@ -42,16 +45,20 @@ pub struct Publisher {
 impl Publisher {
     /// Checks whether the server is reachable.
     pub async fn probe(&self) -> Result<(), Fault> {
+        if let Some(directory) = &self.directory {
+            directory.probe().await?;
+        }
         AssertUnwindSafe(self.destination.port.probe()).catch_unwind().await.unwrap_or_else(|_| Err(panicked()))
     }
 
-    pub async fn publish(&self, mut messages: Vec<Loaded>) -> Result<(), Failure> {
+    /// Returns the status of an endpoint's response, for its delivery log.
+    pub async fn publish(&self, mut messages: Vec<Loaded>) -> Result<Option<u16>, Failure> {
         let spans: Vec<_> = messages.iter_mut().filter_map(|message| self.span(&mut message.row)).collect();
         let attempt = AssertUnwindSafe(self.attempt(messages)).catch_unwind().await;
         let result = attempt.unwrap_or_else(|_| Err(Failure::Attempt(panicked())));
         for span in spans.into_iter().map(Some) {
             match &result {
-                Ok(()) => spans::end(span, None),
+                Ok(_) => spans::end(span, None),
                 Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.summary())),
                 Err(Failure::Dead(code, _)) => spans::end(span, Some(code.as_str())),
             }
@@ -97,7 +104,34 @@ impl Publisher {
         self.prepare(row, &self.relay.routes[route]).await
     }
 
-    async fn attempt(&self, messages: Vec<Loaded>) -> Result<(), Failure> {
+    async fn attempt_at_endpoint(
+        &self,
+        directory: &Directory,
+        Loaded { row, route, .. }: Loaded,
+    ) -> Result<u16, Failure> {
+        // A transform may be slow, so the endpoint is looked up after it.
+        let delivery = self.delivery(row.clone(), route).await?;
+        let (endpoint, began) = (directory.endpoint_for(&row).await?, Instant::now());
+        let mut outcome = self.destination.port.publish_to(&endpoint, delivery).await;
+        directory.record(&endpoint, &mut outcome);
+        self.counted(outcome, began)
+    }
+
+    fn counted<T>(&self, outcome: Result<T, Fault>, began: Instant) -> Result<T, Failure> {
+        let kind = self.destination.port.kind();
+        self.metrics.publish_took(kind, began.elapsed());
+        if let Some(class) = status_class(kind, &outcome) {
+            self.metrics.http_responses.with_label_values(&[class]).inc();
+        }
+        outcome.map_err(Failure::Attempt)
+    }
+
+    async fn attempt(&self, mut messages: Vec<Loaded>) -> Result<Option<u16>, Failure> {
+        if let Some(directory) = &self.directory
+            && messages.len() == 1
+        {
+            return Box::pin(self.attempt_at_endpoint(directory, messages.remove(0))).await.map(Some);
+        }
         let (mut deliveries, mut bytes) = (Vec::with_capacity(messages.len()), 0);
         for Loaded { row, route, .. } in messages {
             // Transforms can make payloads much larger than the scheduler has seen them.
@@ -111,12 +145,7 @@ impl Publisher {
         let (port, began) = (&self.destination.port, Instant::now());
         let publish =
             if deliveries.len() == 1 { port.publish(deliveries.remove(0)) } else { port.publish_batch(deliveries) };
-        let outcome = publish.await;
-        self.metrics.publish_took(port.kind(), began.elapsed());
-        if let Some(class) = status_class(port.kind(), &outcome) {
-            self.metrics.http_responses.with_label_values(&[class]).inc();
-        }
-        outcome.map_err(Failure::Attempt)
+        self.counted(publish.await, began).map(|()| None)
     }
 
     /// Begins the span of an attempt, whose context goes out with the message.
@@ -210,10 +239,21 @@ impl Publisher {
             time_left: PUBLISH_MAX,
         };
         add_headers(&mut delivery, &self.destination.header_templates).map_err(Failure::Attempt)?;
+        // The template of the event's type may still read the other headers, so those go last.
+        self.hide_from_customers(&mut delivery, |name| cloud_events::attribute(name, "").is_some());
         if let Some(events) = &self.destination.cloud_events {
-            events.apply(&mut delivery, row.created_at_us).map_err(Failure::Attempt)?;
+            events.apply(&mut delivery).map_err(Failure::Attempt)?;
         }
+        self.hide_from_customers(&mut delivery, |name| cloud_events::attribute(name, "").is_none());
         Ok(delivery)
+    }
+
+    /// Removes the matching headers on the way to an endpoint, except those of `headerTemplates`.
+    fn hide_from_customers(&self, delivery: &mut Delivery, matches: fn(&str) -> bool) {
+        if self.directory.is_some() {
+            let is_named = |name: &str| self.destination.header_templates.iter().any(|(named, _)| named == name);
+            delivery.headers.retain(|(name, _)| !matches(name) || is_named(name));
+        }
     }
 }
 
@@ -230,6 +270,33 @@ fn add_headers(delivery: &mut Delivery, templates: &[(String, Template)]) -> Res
         delivery.headers.extend(value.map(|value| (name.clone(), value)));
     }
     Ok(())
+}
+
+/// The text of a template before any transform, unless a value is missing.
+pub fn render(template: &Template, row: &OutboxRow) -> Option<String> {
+    render_with(template, row, Template::render_complete)
+}
+
+/// The same by another method of templates.
+pub fn render_with(
+    template: &Template,
+    row: &OutboxRow,
+    method: fn(&Template, &TemplateContext<'_>) -> Option<String>,
+) -> Option<String> {
+    let headers = if template.needs_headers() { headers::parse(&row.headers).ok()? } else { Vec::new() };
+    method(
+        template,
+        &TemplateContext {
+            id: copies::message_id(row.id, row.parent_id),
+            created_at_us: row.created_at_us,
+            topic: &row.topic,
+            key: row.key.as_deref(),
+            aggregate_type: row.aggregate_type.as_deref(),
+            payload: if let Payload::Loaded(bytes) = &row.payload { bytes } else { &[] },
+            headers: &headers,
+            ..TemplateContext::default()
+        },
+    )
 }
 
 /// Asks the connector to which queue, stream or partition a row goes. Transforms do not run for that.
@@ -258,7 +325,7 @@ fn panicked() -> Fault {
 
 /// Class of the status that an HTTP receiver answered with; `None` without an answer. All successful statuses count as 2xx, and the code of any
 /// other answer is `http_<status>`.
-fn status_class(kind: &str, outcome: &Result<(), Fault>) -> Option<&'static str> {
+fn status_class<T>(kind: &str, outcome: &Result<T, Fault>) -> Option<&'static str> {
     if kind != "http" {
         return None;
     }

@@ -4,12 +4,14 @@
 //! If that route has a condition, the router evaluates it once and writes the result into the row. The row keeps this
 //! destination for as long as a route that it could take leads there.
 //!
+//! A row for a destination with endpoints is undecided too, until it is a copy that names its endpoint.
+//!
 //! A former name in a row stands for the current one. The router replaces it where the queue of the row depends on it.
 
 use std::sync::Arc;
 
 use foldhash::HashMap;
-use queuebox_core::settings::OnDeadLetter;
+use queuebox_core::{ports::endpoints::endpoint_of, settings::OnDeadLetter};
 
 use super::condition::Condition;
 use crate::config::{RelayConfig, Route};
@@ -24,7 +26,7 @@ pub enum Way {
     Several {
         route: usize,
     },
-    /// It depends on a condition.
+    /// It depends on a condition, or on the endpoints of its tenant.
     Undecided,
     Dropped,
     Nowhere,
@@ -42,6 +44,7 @@ pub type Candidates = Arc<[(usize, Option<Condition>)]>;
 /// A destination, and the routes that lead only to it.
 struct Target {
     index: usize,
+    has_endpoints: bool,
     own_routes: Vec<usize>,
 }
 
@@ -55,9 +58,9 @@ pub struct Routes {
 
 impl Routes {
     pub fn new(config: Arc<RelayConfig>) -> Self {
-        let targets = config.destinations.keys().enumerate().map(|(index, name)| {
+        let targets = config.destinations.iter().enumerate().map(|(index, (name, destination))| {
             let own = (0..config.routes.len()).filter(|route| config.routes[*route].destinations == [name.as_str()]);
-            (name.clone(), Target { index, own_routes: own.collect() })
+            (name.clone(), Target { index, has_endpoints: destination.endpoints.is_some(), own_routes: own.collect() })
         });
         Self { fans_out: config.routes_in_database(), targets: targets.collect(), config, cache: HashMap::default() }
     }
@@ -68,10 +71,16 @@ impl Routes {
         if let Some(name) = to.filter(|_| is_child && way != Way::Dropped).map(|name| self.config.current_name(name)) {
             let mut routes = self.config.routes.iter();
             let route = routes.position(|route| names(route, name) && matches(route, topic));
-            return route.map_or(Way::Nowhere, |route| self.one(name, route));
+            return match (route, self.has_endpoints(name), endpoint_of(to)) {
+                (None, ..) | (_, false, Some(_)) => Way::Nowhere,
+                (_, true, None) => Way::Undecided,
+                (Some(route), ..) => self.one(name, route),
+            };
         }
         let target = |name| self.targets.get(name).or_else(|| self.targets.get(self.config.current_name(name)));
-        let Some(target) = to.filter(|_| way == Way::Undecided).and_then(target) else { return way };
+        let Some(target) = to.filter(|_| way == Way::Undecided).and_then(target).filter(|it| !it.has_endpoints) else {
+            return way;
+        };
         let is_candidate = |route: &usize| candidates.binary_search_by_key(route, |(index, _)| *index).is_ok();
         let route = target.own_routes.iter().copied().find(is_candidate);
         route.map_or(way, |route| Way::One { destination: target.index, route })
@@ -86,6 +95,7 @@ impl Routes {
     pub fn of_route(&self, route: usize) -> Way {
         match self.config.routes[route].destinations.as_slice() {
             [] => Way::Dropped,
+            names if names.iter().any(|name| self.has_endpoints(name)) => Way::Undecided,
             [name] => self.one(name, route),
             _ => Way::Several { route },
         }
@@ -130,6 +140,10 @@ impl Routes {
             self.cache.insert(topic.to_owned(), (way, candidates.clone()));
         }
         (way, candidates)
+    }
+
+    fn has_endpoints(&self, name: &str) -> bool {
+        self.targets.get(name).is_some_and(|target| target.has_endpoints)
     }
 
     fn one(&self, name: &str, route: usize) -> Way {

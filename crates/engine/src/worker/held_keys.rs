@@ -1,7 +1,8 @@
-//! Counts the messages that [wait for a dead letter](crate::outbox::holds), in all lanes.
+//! Counts the messages that [wait for a dead letter](crate::outbox::holds) or for a failing endpoint, in all lanes.
 //!
 //! Only the routes say which dead letters hold their keys, so no statement can count them. The pending rows are scanned instead,
-//! without payloads, and only while the table has dead letters. A long scan is followed by a long rest.
+//! without payloads, and only while there are dead letters or failing endpoints.
+//! A long scan is followed by a long rest.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -10,7 +11,8 @@ use queuebox_core::{
     message::Position,
     ports::{
         Fence, Store,
-        outbox::{OutboxBacklog, Read, Scan},
+        endpoints::endpoint_of,
+        outbox::{FoundRow, OutboxBacklog, Read, Scan},
     },
 };
 use tokio::time::Instant;
@@ -49,11 +51,14 @@ pub struct HeldKeys {
     pub keys: u64,
     /// The keys of the oldest of them.
     pub first: Vec<HeldKey>,
+    /// Further messages, whose endpoint fails.
+    pub for_failing_endpoints: u64,
     /// For how long the oldest of the other messages has been due, in microseconds.
     pub(super) others_due_age_us: i64,
 }
 
 pub(super) struct HeldCounter {
+    relay: Arc<RelayConfig>,
     routes: Routes,
     store: Arc<dyn Store>,
     last: HeldKeys,
@@ -61,9 +66,10 @@ pub(super) struct HeldCounter {
 }
 
 impl HeldCounter {
-    /// `None` if no key can be held.
+    /// `None` if no message can wait for either.
     pub fn new(relay: &Arc<RelayConfig>, store: &Arc<dyn Store>) -> Option<Self> {
-        relay.holds_keys().then(|| Self {
+        (relay.holds_keys() || relay.has_endpoints()).then(|| Self {
+            relay: relay.clone(),
             routes: Routes::new(relay.clone()),
             store: store.clone(),
             last: HeldKeys::default(),
@@ -74,7 +80,8 @@ impl HeldCounter {
     /// The last count stays while the database fails, or the worker is not registered.
     pub async fn count(&mut self, fence: Option<Fence>, backlog: OutboxBacklog) -> HeldKeys {
         let began = Instant::now();
-        if backlog.dead == 0 || backlog.pending == 0 {
+        let may_hold = backlog.dead > 0 && self.relay.holds_keys();
+        if backlog.pending == 0 || !(may_hold || self.has_failing_endpoints().await) {
             self.last = HeldKeys::default();
         } else if let Some(fence) = fence.filter(|_| began >= self.next)
             && let Ok(held) = self.scan(&fence).await
@@ -86,6 +93,22 @@ impl HeldCounter {
         HeldKeys { messages: self.last.messages.min(backlog.pending), ..self.last.clone() }
     }
 
+    async fn has_failing_endpoints(&self) -> bool {
+        let Some(tables) = self.store.endpoints().ok().filter(|_| self.relay.has_endpoints()) else { return false };
+        !tables.failing_after("", 1).await.is_ok_and(|records| records.is_empty())
+    }
+
+    /// The destinations among these rows that are failing endpoints.
+    async fn failing_endpoints(&self, rows: &[FoundRow]) -> Result<HashSet<String>, Fault> {
+        let columns = rows.iter().filter_map(|row| row.destination.as_deref());
+        let names: HashSet<&str> = columns.filter(|name| endpoint_of(Some(name)).is_some()).collect();
+        if names.is_empty() {
+            return Ok(HashSet::new());
+        }
+        let records = self.store.endpoints()?.failing_among(&Vec::from_iter(names)).await?;
+        Ok(records.into_iter().map(|record| record.destination).collect())
+    }
+
     async fn scan(&mut self, fence: &Fence) -> Result<HeldKeys, Fault> {
         let lanes = LaneSet::first(self.store.lane_count());
         let mut after = Position { sequence: i64::MIN, id: Uuid::nil() };
@@ -93,8 +116,14 @@ impl HeldCounter {
         for _ in 0..COUNT_BOUND / u64::from(PAGE) {
             let read = Read { lanes, scan: Some(Scan { lanes, after, limit: PAGE }), ..Read::default() };
             let page = self.store.poll(fence, &[], Some(&read)).await?;
-            let holds = Holds::of(&*self.store, &mut self.routes, page.scanned.iter().collect()).await?;
+            let keyed = page.scanned.iter().filter(|_| self.relay.holds_keys()).collect();
+            let holds = Holds::of(&*self.store, &mut self.routes, keyed).await?;
+            let failing = self.failing_endpoints(&page.scanned).await?;
             for row in &page.scanned {
+                if row.destination.as_ref().is_some_and(|name| failing.contains(name)) {
+                    held.for_failing_endpoints += 1;
+                    continue;
+                }
                 let Some((dead, key)) = holds.holder_of(row).zip(row.key.as_ref()) else {
                     held.others_due_age_us = held.others_due_age_us.max(row.due_in_us.saturating_neg());
                     continue;

@@ -168,10 +168,11 @@ impl Maintenance {
                 let fence = self.lease.borrow().fence.clone();
                 held = self.stop.run_until_cancelled(counter.count(fence, outbox)).await.unwrap_or_default();
             }
-            if held.messages > 0 {
+            if held.messages + held.for_failing_endpoints > 0 {
                 outbox.oldest_due_age_us = outbox.oldest_due_age_us.min(held.others_due_age_us);
             }
             self.metrics.outbox_held.set(i64::try_from(held.messages).unwrap_or(i64::MAX));
+            self.metrics.for_failing_endpoints.set(held.for_failing_endpoints.cast_signed());
             self.show_outbox(outbox);
             counted.0 = true;
             self.backlog.send_modify(|backlog| (backlog.outbox, backlog.held) = (outbox, held));

@@ -50,7 +50,10 @@ use crate::{
     inbox_observer::{InboxEvent, InboxObserver},
     intake::{AdmissionLimits, Admissions, IntakeParts, SourceConfig, SourceIntake, StoreProblem, Storing},
     metrics::Metrics,
-    outbox::dispatcher::{self, Dispatcher, DispatcherState},
+    outbox::{
+        dispatcher::{self, Dispatcher, DispatcherState},
+        endpoints::Directories,
+    },
     rejected_webhooks::{RejectedWebhooks, Rejections},
     retention::{CleanupProblem, Retention, TableRetention},
     spans::Tracer,
@@ -267,7 +270,9 @@ impl Worker {
         let forward = relay.as_ref().map(forward::Relay::health);
 
         let tail = Tail::default();
+        let directories = Arc::new(Directories::new(&config.relay, &store, &metrics));
         let wiring = Wiring {
+            directories: directories.clone(),
             relay: config.relay.clone(),
             store: store.clone(),
             metrics: metrics.clone(),
@@ -302,6 +307,7 @@ impl Worker {
             stalled_since: findings.forward_stall.clone(),
         });
         let sweeper = crate::outbox::expiry::Sweeper {
+            directories: directories.clone(),
             relay: config.relay.clone(),
             store: store.clone(),
             lease: spine.lease.clone(),
@@ -329,6 +335,10 @@ impl Worker {
         side_tasks
             .extend(forward_watchdog.map(|watchdog| spawn_watcher("forward watchdog", &stop_tasks, watchdog.run())));
         side_tasks.extend(relay.map(|relay| spawn_until("forward", &stop_tasks, relay.run())));
+        for directory in directories.all() {
+            let task = once_admitted(spine.lease.clone(), directory.clone().track_failures(ids.clone()));
+            side_tasks.push(spawn_watcher("failing endpoints", &stop_tasks, task));
+        }
         let mut retention = Vec::new();
         for (table, keep) in config.retention {
             let (failure, seen) = watch::channel(None);
@@ -476,6 +486,7 @@ struct Spine {
 }
 
 struct Wiring {
+    directories: Arc<Directories>,
     relay: Arc<RelayConfig>,
     store: Arc<dyn Store>,
     metrics: Arc<Metrics>,
@@ -506,6 +517,7 @@ impl Wiring {
             config: self.relay.clone(),
             store: self.store.clone(),
             metrics: self.metrics.clone(),
+            directories: self.directories,
             tail: self.tail,
             tracer: self.tracer,
             commands,

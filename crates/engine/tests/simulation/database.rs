@@ -62,6 +62,7 @@ type Lanes = BTreeMap<u8, (Option<String>, i64)>;
 #[derive(Default)]
 pub struct Tables {
     pub rows: BTreeMap<Position, Row>,
+    pub endpoints: crate::endpoints::Tables,
     /// In the order in which they were received.
     pub inbox: Vec<inbox::InboxRow>,
     places: BTreeMap<Uuid, Position>,

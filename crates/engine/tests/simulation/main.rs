@@ -8,6 +8,7 @@
 mod bad_days;
 mod batches;
 mod database;
+mod endpoints;
 mod faults;
 mod flow;
 mod freshness;

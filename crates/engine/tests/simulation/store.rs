@@ -159,7 +159,7 @@ impl Line {
         }
     }
 
-    async fn call<T>(&self, work: impl Fn(&Database) -> Result<T, Fault>) -> Result<T, Fault> {
+    pub async fn call<T>(&self, work: impl Fn(&Database) -> Result<T, Fault>) -> Result<T, Fault> {
         *self.calls.lock().unwrap() += 1;
         self.pause().await;
         if self.database.is_away.load(Ordering::SeqCst) || self.strikes(self.weather.lost_request) {
@@ -455,6 +455,10 @@ impl Inbox for Line {
 
 #[async_trait]
 impl MessageHistory for Line {
+    fn endpoints(&self) -> Result<Box<dyn queuebox_core::ports::endpoints::Endpoints + '_>, Fault> {
+        Ok(Box::new(crate::endpoints::Connection(self)))
+    }
+
     async fn page(
         &self,
         _: Scope,

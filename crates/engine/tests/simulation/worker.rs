@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    hash::BuildHasher,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -10,6 +11,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use foldhash::fast::FixedState;
 use queuebox_core::{
     Fault, LaneSet, Uuid,
     message::State,
@@ -82,6 +84,7 @@ pub fn start_with_health(
             max_age: None,
             protected_headers: Vec::new(),
             header_templates: Vec::new(),
+            endpoints: None,
             batch: None,
             breaker: None,
             cloud_events: None,
@@ -113,6 +116,8 @@ pub fn start_with_health(
         drain_timeout: Duration::from_secs(60),
     };
     change(&mut relay);
+    // Workers that make copies must not draw the same ids.
+    let seed = if relay.has_endpoints() { FixedState::default().hash_one(&relay.worker_name) } else { 1 };
     let config = WorkerConfig {
         relay: Arc::new(relay),
         forward: None,
@@ -122,7 +127,7 @@ pub fn start_with_health(
         sources: Vec::new(),
         tracer: None,
     };
-    Worker::start_with(config, health, Arc::new(store), Arc::new(Metrics::new("sim").unwrap()), 1)
+    Worker::start_with(config, health, Arc::new(store), Arc::new(Metrics::new("sim").unwrap()), seed)
 }
 
 /// The paused clock moves only while every task waits: a loop that spins would keep this world from ending.

@@ -169,6 +169,7 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
             max_age: (world.plan.weather.expiry && name == "south").then_some(MAX_AGE),
             protected_headers: Vec::new(),
             header_templates: Vec::new(),
+            endpoints: None,
             batch: crate::batches::of_world(world.plan.seed),
             transform: None,
         };

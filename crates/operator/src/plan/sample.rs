@@ -61,7 +61,9 @@ pub fn work(samples: &[Sample], now: Timestamp) -> Option<Work> {
         more |= startable.more && startable.rows > 0;
     }
     if more {
-        work.rows = work.rows.max(counted.pending - counted.held.unwrap_or_default());
+        work.rows = work.rows.max(
+            counted.pending - counted.held.unwrap_or_default() - counted.for_failing_endpoints.unwrap_or_default(),
+        );
         work.oldest_age_seconds = work.oldest_age_seconds.max(counted.oldest_due_age_seconds);
     }
     Some(work)

@@ -15,3 +15,16 @@ ALTER TABLE {outbox} --if mariadb
   DROP INDEX idx_outbox_dead_created, ADD INDEX idx_outbox_dead_created (dead_created_at, id) --if mariadb
 ---
 ALTER TABLE {worker} ADD COLUMN health MEDIUMTEXT
+---
+-- Customers' endpoints whose attempts fail. `scope` is the name of the outbox.
+CREATE TABLE IF NOT EXISTS {endpoint} (
+    scope          VARCHAR(255) NOT NULL,
+    destination    VARCHAR(255) NOT NULL,
+    url_digest     VARCHAR(64) NOT NULL,
+    first_error    VARCHAR(255) NOT NULL,
+    failing_since  DATETIME(6) NOT NULL,
+    notice_id      VARCHAR(36) NOT NULL,
+    disable_reason VARCHAR(255),
+    announced      INTEGER NOT NULL,
+    PRIMARY KEY (scope, destination)
+) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin

@@ -285,6 +285,10 @@ impl MessageHistory for MysqlStore {
         queuebox_sql::cancel::cancel(self, table, ids, caller).await
     }
 
+    fn endpoints(&self) -> Result<Box<dyn queuebox_core::ports::endpoints::Endpoints + '_>, Fault> {
+        Ok(Box::new(queuebox_sql::endpoints::EndpointTables(self, queuebox_sql::endpoints::Dialect::Mysql)))
+    }
+
     async fn count_failed(&self, table: Scope, bound: u64) -> Result<Vec<(String, u64)>, Fault> {
         queuebox_sql::finished::count_failed(self, table, bound).await
     }

@@ -18,3 +18,16 @@ END
 $$;
 ---
 ALTER TABLE {worker} ADD COLUMN IF NOT EXISTS health TEXT;
+---
+-- Customers' endpoints whose attempts fail. `scope` is the name of the outbox.
+CREATE TABLE IF NOT EXISTS {endpoint} (
+    scope          VARCHAR(255) NOT NULL,
+    destination    VARCHAR(255) NOT NULL,
+    url_digest     VARCHAR(64) NOT NULL,
+    first_error    VARCHAR(255) NOT NULL,
+    failing_since  TIMESTAMPTZ NOT NULL,
+    notice_id      VARCHAR(36) NOT NULL,
+    disable_reason VARCHAR(255),
+    announced      INTEGER NOT NULL,
+    PRIMARY KEY (scope, destination)
+);

@@ -26,7 +26,7 @@ WITH anonymous AS MATERIALIZED (
 SELECT a.name, string_agg(c.oid::regclass::text, ', ' ORDER BY c.relname)
   FROM anonymous a, pg_class c
  WHERE c.oid = ANY (ARRAY[to_regclass('{outbox}'), to_regclass('{inbox}'), to_regclass('{worker}'), to_regclass('{lane}'),
-                          to_regclass('{pause}'), to_regclass('{history}')]::oid[])
+                          to_regclass('{pause}'), to_regclass('{endpoint}'), to_regclass('{history}')]::oid[])
    AND has_schema_privilege(a.name::name, c.relnamespace, 'USAGE')
    AND (has_any_column_privilege(a.name::name, c.oid, 'INSERT, UPDATE') OR has_table_privilege(a.name::name, c.oid, 'DELETE'))
    AND (NOT c.relrowsecurity OR EXISTS (

@@ -17,9 +17,14 @@ const FAILED: &str = "
 SELECT d.source, COUNT(*) FROM (
     SELECT {source} AS source FROM {table} {unlocked}
      WHERE {{t}.state} = {word dead}
-       AND COALESCE({{t}.last_error}, '') NOT LIKE 'cancelled:%' AND COALESCE({{t}.last_error}, '') NOT LIKE 'expired:%'
+       AND COALESCE({{t}.last_error}, '') NOT LIKE 'cancelled:%' AND COALESCE({{t}.last_error}, '') NOT LIKE 'expired:%'{is_ours}
      ORDER BY {indexed_time} DESC {limit {bound}}) d
  GROUP BY d.source";
+
+/// Leaves out the dead letters that a customer's endpoint has caused.
+const NOT_OF_ENDPOINT: &str = "
+       AND CASE WHEN {o.destination} LIKE '%/%' AND ({o.last_error} LIKE 'endpoint_disabled:%' OR {o.last_error} LIKE 'refused: HTTP%'
+                     OR {o.last_error} LIKE 'attempts:%' AND {o.last_error} NOT LIKE 'attempts: transform%') THEN 1 ELSE 0 END = 0";
 
 const DATE: &str = "
 UPDATE {inbox} SET {i.processed_at} = {now}
@@ -51,7 +56,8 @@ pub(crate) fn for_table(template: &str, table: Scope) -> String {
 /// The database failed.
 pub async fn count_failed<P: Portable>(store: &P, table: Scope, bound: u64) -> Result<Vec<(String, u64)>, Fault> {
     let mut statement = Statement::default();
-    statement.push::<P>(&fill(&for_table(FAILED, table), &[("bound", &bound.to_string())]), []);
+    let is_ours = if table == Scope::Outbox { NOT_OF_ENDPOINT } else { "" };
+    statement.push::<P>(&fill(&for_table(FAILED, table), &[("is_ours", is_ours), ("bound", &bound.to_string())]), []);
     store.rows(Counts, statement).await
 }
 

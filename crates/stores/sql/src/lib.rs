@@ -30,6 +30,7 @@ pub mod dead_keys;
 pub mod definitions;
 pub mod distributed;
 pub mod edit;
+pub mod endpoints;
 pub mod erasure;
 pub mod errors;
 pub mod expiry;

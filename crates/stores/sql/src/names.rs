@@ -1,6 +1,6 @@
 //! Table and column names: checked, always quoted, and rendered into the stores' statements (contract 2.6).
 //!
-//! A statement is a template. `{outbox}`, `{inbox}`, `{worker}`, `{lane}`, `{pause}`, `{history}`, `{sequence}` are tables and the counter, with
+//! A statement is a template. `{outbox}`, `{inbox}`, `{worker}`, `{lane}`, `{pause}`, `{endpoint}`, `{history}`, `{sequence}` are tables and the counter, with
 //! the schema in front when there is one; `{schema}` is just that prefix. `{o.scheduled_at}` is a column of the outbox,
 //! `{i.scheduled_at}` one of the inbox, by the names of contract 2.1 and 2.2. Other braces stay as they are. A line that ends in
 //! `--if NAME` stays only when the feature `NAME` is on, one that ends in `--unless NAME` only when it is off; of
@@ -354,6 +354,8 @@ impl Names {
             "worker" => "queuebox_worker",
             "lane" => "queuebox_lane",
             "pause" => "queuebox_pause",
+            "endpoint" => "queuebox_endpoint",
+            "outbox_name" => return Some(self.outbox.clone()),
             "history" => "queuebox_schema_history",
             "sequence" => "outbox_sequence_seq",
             "schema" => "",

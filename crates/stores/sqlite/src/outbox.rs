@@ -36,6 +36,11 @@ pub(crate) const UNCLAIMED: &str =
 
 pub(crate) const SENT: &str = "UPDATE {outbox} SET {o.state} = 'sent', {o.crashes} = 0, {unclaimed} WHERE rowid IN (SELECT r.rowid FROM {as_read}) RETURNING {o.id}";
 
+/// The fifth element of the array is the line of the attempt.
+pub(crate) const SENT_AND_RECORDED: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS line FROM {as_read}) UPDATE {outbox} AS o SET {o.state} = 'sent', {o.crashes} = 0,
+       {o.failed_attempts} = {with_attempt w.line | char(10)}, --if o.failed_attempts
+       {unclaimed} FROM w WHERE o.rowid = w.row RETURNING {o.id}";
+
 pub(crate) const SENT_AND_DELETED: &str =
     "DELETE FROM {outbox} WHERE rowid IN (SELECT r.rowid FROM {as_read}) RETURNING {o.id}, {o.parent_id}";
 
@@ -142,7 +147,7 @@ impl Batches {
             let row = |more: Vec<Value>| row_as_read(settle.position, settle.version, more);
             let line = || json!(settle.failed_attempt.as_deref().unwrap_or_default());
             match &settle.outcome {
-                Outcome::Sent => batches.sent.push(row(vec![])),
+                Outcome::Sent => batches.sent.push(row(vec![line()])),
                 Outcome::Release if !writes(settle) => {}
                 Outcome::Release => batches.release.push(row(vec![])),
                 Outcome::Retry { delay_us, error } | Outcome::Postpone { delay_us, error } => {
@@ -177,7 +182,9 @@ impl SqliteStore {
         if delete {
             done.extend(self.delete_sent(session, fence, batches.sent).await?);
         } else {
-            done.extend(self.change(session, fence, SENT, batches.sent, None).await?);
+            let has_lines = settles.iter().any(|settle| settle.is_sent() && !settle.is_only_sent());
+            let statement = if has_lines { SENT_AND_RECORDED } else { SENT };
+            done.extend(self.change(session, fence, statement, batches.sent, None).await?);
         }
         done.extend(self.change(session, fence, RETRY, batches.retry, None).await?);
         let dead = self.change(session, fence, DEAD, batches.dead, None).await?;

@@ -20,6 +20,7 @@ async fn every_hot_statement_uses_its_index() {
         (read::DUE, "INDEX idx_outbox_later (scheduled_at>?"),
         (read::NEXT_DUE, "INDEX idx_outbox_later (scheduled_at>?)"),
         (outbox::SENT, by_id),
+        (outbox::SENT_AND_RECORDED, by_id),
         (outbox::SENT_AND_DELETED, by_id),
         (outbox::RETRY, by_id),
         (outbox::DEAD, by_id),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use queuebox_core::{
-    settings::{HttpMethod, StatusRule},
+    settings::{EndpointsFrom, HttpMethod, StatusRule},
     template::UrlTemplate,
 };
 use schemars::JsonSchema;
@@ -14,7 +14,7 @@ use serde_with::skip_serializing_none;
 use url::Url;
 
 use crate::{
-    check::{Case, http, variables},
+    check::{Case, endpoints, http, variables},
     checked::{OutboundAuth, Signing, Tls},
     connectors::definition::{DestinationDefinition, PUBLISH_TIMEOUT},
     crd::{exactly_one, together},
@@ -30,7 +30,7 @@ use crate::{
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = exactly_one(&["url", "urlFrom"])))]
+#[schemars(extend("x-kubernetes-validations" = exactly_one(&["url", "urlFrom", "endpointsFrom"])))]
 pub struct HttpDestinationSpec {
     /// URL that begins with http:// or https://, without credentials. Path and query may contain placeholders, such as
     /// {{ key }}.
@@ -38,6 +38,8 @@ pub struct HttpDestinationSpec {
     pub url: Option<String>,
     /// A URL that is a secret, instead of url. It has no placeholders.
     pub url_from: Option<SecretRef>,
+    /// Sends each message to the endpoints of its tenant, which a table of the application lists, instead of url.
+    pub endpoints_from: Option<EndpointsFromSpec>,
     /// Method of the requests. GET sends no body. Default POST.
     pub method: Option<HttpMethod>,
     /// Longest time of one attempt. Default 30s.
@@ -61,6 +63,33 @@ pub struct HttpDestinationSpec {
     /// $headers, and the body as text in $body.
     #[schemars(length(min = 1))]
     pub success_when: Option<String>,
+}
+
+/// Customers' endpoints in a table or view.
+#[skip_serializing_none]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EndpointsFromSpec {
+    /// NAME in the schema of the outbox, or SCHEMA.NAME. "queuebox generate endpoints" prints the table.
+    #[schemars(length(min = 1))]
+    pub table: String,
+    /// Template that gives the tenant of a message, such as {{ headers.tenant }}.
+    #[schemars(length(min = 1))]
+    pub tenant: String,
+    /// Allows addresses that are not on the internet. Default false.
+    pub allow_private_addresses: Option<bool>,
+    /// Allows URLs that begin with http://. Default false.
+    pub allow_http: Option<bool>,
+    /// Disables an endpoint whose attempts have all failed for this long. Default 5d.
+    #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
+    pub disable_after: Option<DurationText>,
+    /// Topic of a message that is published when an endpoint is disabled. By default there is none.
+    #[schemars(length(min = 1, max = 255))]
+    pub disabled_topic: Option<String>,
+    /// Failed attempts after which a copy becomes a dead letter. Default: outbox.maxAttempts if the Relay sets it, else 24,
+    /// which take about three days.
+    #[schemars(range(min = 1, max = 1_000_000))]
+    pub max_attempts: Option<i32>,
 }
 
 /// A forward proxy.
@@ -104,7 +133,7 @@ pub struct HttpDestination {
     pub success_when: Option<String>,
 }
 
-/// `url` or `urlFrom`.
+/// `url`, `urlFrom` or `endpointsFrom`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HttpUrl {
     /// The same for every message.
@@ -123,6 +152,8 @@ pub enum HttpUrl {
         /// `tls` is set, and only this URL can use it.
         requires_https: bool,
     },
+    /// `endpointsFrom`.
+    Endpoints(Box<EndpointsFrom>),
 }
 
 /// `proxy`.
@@ -141,7 +172,15 @@ impl DestinationDefinition for HttpDestination {
 
     fn check(case: &Case<'_>, spec: &Self::Spec) -> Option<Self> {
         let at = "spec.http";
-        case.exactly_one(at, &[("url", spec.url.is_some()), ("urlFrom", spec.url_from.is_some())]);
+        case.exactly_one(
+            at,
+            &[
+                ("url", spec.url.is_some()),
+                ("urlFrom", spec.url_from.is_some()),
+                ("endpointsFrom", spec.endpoints_from.is_some()),
+            ],
+        );
+        let endpoints = endpoints::check(case, spec).map(Box::new).map(HttpUrl::Endpoints);
         let url = spec.url.as_ref().and_then(|text| url(case, text));
         let reference = case.optional_reference(&format!("{at}.urlFrom"), spec.url_from.as_ref());
         let auth = http::outbound_auth(case, &format!("{at}.auth"), spec.auth.as_ref());
@@ -165,7 +204,7 @@ impl DestinationDefinition for HttpDestination {
             case.expression("spec.http.successWhen", when, variables::OF_RESPONSE);
         }
         Some(Self {
-            url: url.or(secret)?,
+            url: url.or(secret).or(endpoints)?,
             method: spec.method.unwrap_or_default(),
             timeout: spec.timeout.map_or(PUBLISH_TIMEOUT, |timeout| timeout.0),
             auth,
@@ -183,12 +222,13 @@ impl DestinationDefinition for HttpDestination {
             HttpUrl::Fixed(url) => url.as_str(),
             HttpUrl::Template { template, .. } => template.as_str(),
             HttpUrl::Secret { reference, .. } => return reference.to_string(),
+            HttpUrl::Endpoints(from) => &from.table,
         };
         url.split(['?', '#']).next().unwrap_or_default().to_owned()
     }
 
     fn endpoint_in(spec: &Value) -> Option<&str> {
-        spec["url"].as_str()?.split(['?', '#']).next()
+        spec["url"].as_str().or(spec["endpointsFrom"]["table"].as_str())?.split(['?', '#']).next()
     }
 }
 

@@ -40,12 +40,12 @@ pub(crate) struct ClientConfig {
     pub(crate) proxy: Option<Proxy>,
     /// Longest time for the TCP connection.
     pub(crate) connect_timeout: Duration,
-    /// Kept connections without a request.
-    pub(crate) idle_max: usize,
+    /// Has a permit for each connection that may be kept without a request. Several clients may share it.
+    pub(crate) idle: Arc<tokio::sync::Semaphore>,
     pub(crate) block_private_addresses: bool,
     pub(crate) resolver: Arc<dyn Resolve>,
     /// Used for `https` only.
-    pub(crate) tls: Tls,
+    pub(crate) tls: Arc<Tls>,
 }
 
 /// The receiver, or its proxy.
@@ -81,7 +81,7 @@ pub(super) struct Opener {
     connect_timeout: Duration,
     block_private_addresses: bool,
     resolver: Arc<dyn Resolve>,
-    tls: Tls,
+    tls: Arc<Tls>,
 }
 
 impl Opener {
@@ -261,10 +261,10 @@ mod tests {
             is_secret: false,
             proxy: None,
             connect_timeout: Duration::from_secs(1),
-            idle_max: 1,
+            idle: tokio::sync::Semaphore::new(1).into(),
             block_private_addresses: true,
             resolver: Arc::new(Fixed(addresses.iter().map(|address| address.parse().unwrap()).collect())),
-            tls: Tls::new(TlsFiles::default(), queuebox_tls::SystemRoots::Default),
+            tls: Tls::new(TlsFiles::default(), queuebox_tls::SystemRoots::Default).into(),
         })
         .unwrap();
         opener.allowed_addresses(&opener.server).await

@@ -16,16 +16,14 @@ pub(crate) mod address;
 mod connect;
 mod error;
 mod expiry;
+pub(crate) mod lookups;
 mod pool;
 pub(crate) mod progress;
 pub(crate) mod proxy;
 pub(crate) mod tls;
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -34,6 +32,7 @@ use http::{HeaderValue, Request, Uri, header, response};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use queuebox_connect::Caller;
+use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
 pub use self::error::UrlError;
@@ -51,6 +50,7 @@ use self::{
 const SWEEP_INTERVAL: Duration = Duration::from_secs(15);
 
 /// A client of one URL.
+#[derive(Clone)]
 pub(crate) struct Client {
     shared: Arc<Shared>,
     host: HeaderValue,
@@ -62,7 +62,7 @@ pub(crate) struct Client {
 struct Shared {
     opener: Opener,
     pool: Pool,
-    sweeping: AtomicBool,
+    sweeper: OnceLock<AbortOnDropHandle<()>>,
 }
 
 /// Status and headers of a response, and the connection on which its body arrives.
@@ -76,10 +76,20 @@ impl Client {
     pub(crate) fn new(config: ClientConfig) -> Result<Self, UrlError> {
         let host = host_header(&config.url)?;
         let target = request_target(&config.url)?;
-        let pool = Pool::new(config.idle_max);
+        let pool = Pool::new(config.idle.clone());
         let forwarder = config.proxy.clone().filter(|_| config.url.scheme() == "http");
-        let shared = Shared { opener: Opener::new(config)?, pool, sweeping: AtomicBool::new(false) };
+        let shared = Shared { opener: Opener::new(config)?, pool, sweeper: OnceLock::new() };
         Ok(Self { shared: Arc::new(shared), host, target, forwarder })
+    }
+
+    /// A client of another URL of the same origin, which shares the connections of this one.
+    pub(crate) fn for_url(&self, url: &Url) -> Result<Self, UrlError> {
+        Ok(Self { target: request_target(url)?, ..self.clone() })
+    }
+
+    /// Whether it has no kept connection, and shares nothing with another client.
+    pub(crate) fn is_unused(&self) -> bool {
+        Arc::strong_count(&self.shared) == 1 && self.shared.pool.is_empty()
     }
 
     /// Value of the `Host` header.
@@ -203,11 +213,8 @@ impl Shared {
     }
 
     fn sweep_from_now_on(self: &Arc<Self>) {
-        if self.sweeping.swap(true, Relaxed) {
-            return;
-        }
         let shared = Arc::downgrade(self);
-        tokio::spawn(async move {
+        let sweep = async move {
             loop {
                 tokio::time::sleep(SWEEP_INTERVAL).await;
                 match shared.upgrade() {
@@ -218,7 +225,8 @@ impl Shared {
                     _ => return,
                 }
             }
-        });
+        };
+        self.sweeper.get_or_init(|| AbortOnDropHandle::new(tokio::spawn(sweep)));
     }
 }
 

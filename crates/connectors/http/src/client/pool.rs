@@ -13,7 +13,10 @@ use http::HeaderMap;
 use http_body_util::Full;
 use hyper::client::conn::http1::SendRequest;
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::Instant,
+};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::progress::Traffic;
@@ -51,21 +54,21 @@ impl Connection {
 }
 
 pub(super) struct Pool {
-    idle: Mutex<Vec<Connection>>,
-    idle_max: usize,
+    idle: Mutex<Vec<(Connection, OwnedSemaphorePermit)>>,
+    places: Arc<Semaphore>,
     closed: AtomicBool,
 }
 
 impl Pool {
-    pub(super) fn new(idle_max: usize) -> Self {
-        Self { idle: Mutex::new(Vec::new()), idle_max, closed: AtomicBool::new(false) }
+    pub(super) fn new(places: Arc<Semaphore>) -> Self {
+        Self { idle: Mutex::new(Vec::new()), places, closed: AtomicBool::new(false) }
     }
 
     /// The connection that was used last, if one is still good.
     pub(super) fn take(&self, generation: u64) -> Option<Connection> {
         let now = Instant::now();
         let mut idle = self.idle.lock();
-        while let Some(connection) = idle.pop() {
+        while let Some((connection, _)) = idle.pop() {
             if connection.is_usable(generation, now) {
                 return Some(connection);
             }
@@ -96,8 +99,10 @@ impl Pool {
 
     fn push(&self, connection: Connection) {
         let mut idle = self.idle.lock();
-        if idle.len() < self.idle_max && !self.closed.load(Relaxed) {
-            idle.push(connection);
+        if !self.closed.load(Relaxed)
+            && let Ok(place) = self.places.clone().try_acquire_owned()
+        {
+            idle.push((connection, place));
         }
     }
 
@@ -105,7 +110,11 @@ impl Pool {
     pub(super) fn prune(&self, generation: u64) {
         let now = Instant::now();
         let mut idle = self.idle.lock();
-        idle.retain(|connection| connection.is_usable(generation, now));
+        idle.retain(|(connection, _)| connection.is_usable(generation, now));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.idle.lock().is_empty()
     }
 
     pub(super) fn is_closed(&self) -> bool {

@@ -27,7 +27,7 @@ pub struct Proxy {
 
 impl Proxy {
     /// The value of `Proxy-Authorization`.
-    pub(super) fn authorization(&self) -> Result<Option<HeaderValue>, SecretError> {
+    pub(crate) fn authorization(&self) -> Result<Option<HeaderValue>, SecretError> {
         let Some((username, password)) = &self.login else { return Ok(None) };
         let text = format!("Basic {}", STANDARD.encode(format!("{username}:{}", password.current()?)));
         // Base64 is always a valid value.

@@ -1,4 +1,4 @@
-//! Where a destination sends: to one URL, to a URL for each message, or to a URL that is a secret.
+//! Where a destination sends: to one URL, to a URL for each message, to a URL that is a secret, or to customers.
 //!
 //! Invariant: the host never depends on a message. A template gives only the path and the query.
 
@@ -11,10 +11,10 @@ use queuebox_core::{Fault, ports::Delivery, redact::redact_with, template::UrlTe
 use queuebox_tls::SystemRoots;
 use url::{Position, Url};
 
-use super::{ConfigError, HttpDestinationConfig, headers, secret_fault};
+use super::{ConfigError, HttpDestinationConfig, Signing, customers::Customers, headers, secret_fault};
 use crate::{Secret, client::Client};
 
-/// `http.url` or `http.urlFrom`.
+/// `http.url`, `http.urlFrom` or `http.endpointsFrom`.
 #[derive(Debug, Clone)]
 pub enum Target {
     /// The same URL for every message.
@@ -33,23 +33,30 @@ pub enum Target {
         /// The manifest has TLS settings that only this URL can use.
         requires_https: bool,
     },
+    /// Each message comes with its endpoint.
+    Customers {
+        /// Whether its URL may begin with `http://`.
+        allows_http: bool,
+    },
 }
 
 /// The connections to one origin, and what all requests to it share.
 pub(super) struct Endpoint {
     pub(super) client: Client,
     pub(super) headers: headers::Base,
-    /// `None` for a secret.
-    pub(super) url: Option<Url>,
-    /// The parts of a secret URL.
-    pub(super) secrets: Vec<Arc<str>>,
-    template: Option<UrlTemplate>,
+    pub(super) url: Url,
+    /// No part of the URL may be shown, except for the host if it `shows_host`.
+    pub(super) is_secret: bool,
+    pub(super) shows_host: bool,
+    pub(super) signing: Option<Signing>,
+    pub(super) template: Option<UrlTemplate>,
 }
 
 /// The endpoint of a destination. That of a secret is replaced when the secret changes.
 pub(super) enum Endpoints {
     Fixed(Arc<Endpoint>),
     Secret(Box<SecretUrl>),
+    Customers(Box<Customers>),
 }
 
 pub(super) struct SecretUrl {
@@ -67,6 +74,9 @@ impl Endpoints {
             Target::Template { origin, template } => {
                 Endpoint { template: Some(template.clone()), ..Endpoint::new(config, origin, false)? }
             }
+            Target::Customers { allows_http } => {
+                return Ok(Self::Customers(Box::new(Customers::new(config, *allows_http))));
+            }
             Target::Secret { url, requires_https } => {
                 let (url, requires_https) = (url.clone(), *requires_https);
                 let secret = SecretUrl { url, requires_https, config: config.clone(), last: Mutex::new(None) };
@@ -80,12 +90,14 @@ impl Endpoints {
         match self {
             Self::Fixed(endpoint) => Ok(Cow::Borrowed(endpoint)),
             Self::Secret(secret) => secret.current().map(Cow::Owned),
+            Self::Customers(_) => Err(Fault::refused("endpoint", "the message has no endpoint")),
         }
     }
 
     pub(super) fn close(&self) {
         match self {
             Self::Fixed(endpoint) => endpoint.client.close(),
+            Self::Customers(customers) => customers.close(),
             Self::Secret(secret) => secret.last.lock().iter().for_each(|(_, endpoint)| endpoint.client.close()),
         }
     }
@@ -96,6 +108,7 @@ impl std::fmt::Debug for Endpoints {
         match self {
             Self::Fixed(endpoint) => endpoint.client.fmt(f),
             Self::Secret(secret) => secret.url.fmt(f),
+            Self::Customers(_) => f.write_str("Customers"),
         }
     }
 }
@@ -133,9 +146,25 @@ impl SecretUrl {
 impl Endpoint {
     fn new(config: &HttpDestinationConfig, url: &Url, is_secret: bool) -> Result<Self, ConfigError> {
         let client = config.client(url.clone(), SystemRoots::Default, is_secret).map_err(ConfigError::Url)?;
+        Self::with_client(config, client, url.clone(), is_secret)
+    }
+
+    pub(super) fn with_client(
+        config: &HttpDestinationConfig,
+        client: Client,
+        url: Url,
+        is_secret: bool,
+    ) -> Result<Self, ConfigError> {
         let headers = headers::Base::new(client.host(), &config.headers).map_err(ConfigError::Header)?;
-        let secrets = if is_secret { parts(url) } else { Vec::new() };
-        Ok(Self { client, headers, url: (!is_secret).then(|| url.clone()), secrets, template: None })
+        Ok(Self { client, headers, url, is_secret, shows_host: false, signing: config.signing.clone(), template: None })
+    }
+
+    /// The keys of its signatures, and the parts of a secret URL.
+    pub(super) fn secrets(&self) -> Vec<Arc<str>> {
+        let mut secrets = if self.is_secret { parts(&self.url) } else { Vec::new() };
+        secrets.retain(|part| !self.shows_host || Some(&**part) != self.url.host_str());
+        secrets.extend(self.signing.iter().flat_map(Signing::secrets));
+        secrets
     }
 
     /// Path and query for all messages of a request. Transforms can give them different ones.
@@ -163,8 +192,9 @@ impl Endpoint {
 
     /// `fault` without the parts of a secret URL. The error of a TLS handshake names the host, for example.
     pub(super) fn redact(&self, mut fault: Fault) -> Fault {
-        if !self.secrets.is_empty() {
-            let secrets: Vec<&str> = self.secrets.iter().map(AsRef::as_ref).collect();
+        if self.is_secret && !self.shows_host {
+            let secrets = self.secrets();
+            let secrets: Vec<&str> = secrets.iter().map(AsRef::as_ref).collect();
             fault.detail = redact_with(&fault.detail, &secrets);
         }
         fault

@@ -10,6 +10,7 @@ mod access_tokens;
 mod answer;
 pub mod auth;
 mod batch;
+mod customers;
 mod endpoint;
 mod headers;
 pub mod signing;
@@ -25,7 +26,7 @@ use hyper::body::Body as _;
 pub use queuebox_core::settings::StatusRule;
 use queuebox_core::{
     Class, Fault, Signal,
-    ports::{Delivery, Destination},
+    ports::{Delivery, Destination, endpoints},
     settings::{BatchSettings, HttpMethod},
 };
 use tokio::time::{Instant, timeout_at};
@@ -116,16 +117,20 @@ impl HttpDestinationConfig {
     }
 
     fn client(&self, url: Url, system_roots: SystemRoots, is_secret: bool) -> Result<Client, UrlError> {
-        Client::new(ClientConfig {
+        Client::new(self.client_config(url, system_roots, is_secret))
+    }
+
+    fn client_config(&self, url: Url, system_roots: SystemRoots, is_secret: bool) -> ClientConfig {
+        ClientConfig {
             url,
             is_secret,
             proxy: self.proxy.clone(),
             connect_timeout: self.timeout / 2,
-            idle_max: self.idle_connections_max,
+            idle: Arc::new(tokio::sync::Semaphore::new(self.idle_connections_max)),
             block_private_addresses: self.block_private_addresses,
             resolver: self.resolver.clone(),
-            tls: Tls::new(self.tls.clone(), system_roots),
-        })
+            tls: Arc::new(Tls::new(self.tls.clone(), system_roots)),
+        }
     }
 }
 
@@ -150,7 +155,6 @@ pub struct HttpDestination {
     method: Method,
     timeout: Duration,
     auth: auth::Credential,
-    signing: Option<Signing>,
     proxy: Option<Proxy>,
     permanent: Vec<StatusRule>,
     success_statuses: Vec<u16>,
@@ -176,7 +180,6 @@ impl HttpDestination {
             },
             timeout: config.timeout,
             auth,
-            signing: config.signing,
             proxy: config.proxy,
             permanent: config.permanent_statuses,
             success_statuses: config.success_statuses,
@@ -186,7 +189,7 @@ impl HttpDestination {
         })
     }
 
-    async fn attempt(&self, endpoint: &Endpoint, deliveries: &[Delivery]) -> Result<(), Fault> {
+    async fn attempt(&self, endpoint: &Endpoint, deliveries: &[Delivery]) -> Result<StatusCode, Fault> {
         let budget = deliveries.iter().map(|delivery| delivery.time_left).fold(self.timeout, Duration::min);
         let deadline = Instant::now() + budget;
         let mut may_repeat = true;
@@ -203,12 +206,12 @@ impl HttpDestination {
         if !self.is_success(answer.head.status) {
             return Err(Box::pin(self.fault(endpoint, answer, &credential, deadline, budget)).await);
         }
-        let Some(condition) = &self.success_when else {
-            return finish(&endpoint.client, answer, deadline, budget).await;
-        };
         let status = answer.head.status;
+        let Some(condition) = &self.success_when else {
+            return finish(&endpoint.client, answer, deadline, budget).await.map(|()| status);
+        };
         let judged = Box::pin(timeout_at(deadline, self.judge(&**condition, endpoint, answer, &credential))).await;
-        judged.unwrap_or_else(|_| Err(did_not_end(status, budget)))
+        judged.unwrap_or_else(|_| Err(did_not_end(status, budget))).map(|()| status)
     }
 
     fn is_success(&self, status: StatusCode) -> bool {
@@ -225,7 +228,7 @@ impl HttpDestination {
         let body = answer::read(&mut answer.body, success::BODY_BYTES_MAX).await;
         let is_whole = body.is_whole;
         let result = success::judge(condition, &answer.head, &body).await.map_err(|reason| {
-            let secrets = [self.secrets(), used.secrets()].concat();
+            let secrets = [self.secrets(endpoint), used.secrets()].concat();
             success::fault(&reason, &answer.head, body, &self.rule(endpoint, &secrets))
         });
         if is_whole {
@@ -237,8 +240,8 @@ impl HttpDestination {
     fn rule<'a>(&'a self, endpoint: &'a Endpoint, secrets: &'a [Arc<str>]) -> answer::Rule<'a> {
         answer::Rule {
             permanent: &self.permanent,
-            url: endpoint.url.as_ref(),
-            secrets: secrets.iter().chain(&endpoint.secrets).map(AsRef::as_ref).collect(),
+            url: (!endpoint.is_secret).then_some(&endpoint.url),
+            secrets: secrets.iter().map(AsRef::as_ref).collect(),
             body_bytes_max: self.error_body_bytes_max,
         }
     }
@@ -277,7 +280,7 @@ impl HttpDestination {
             // hyper would leave it out, and some servers then respond with 411.
             headers.insert(http::header::CONTENT_LENGTH, 0.into());
         }
-        if let Some(signing) = &self.signing {
+        if let Some(signing) = &endpoint.signing {
             signing.sign(&mut headers, &id, &body)?;
         }
         let mut request = Request::new(Full::new(body));
@@ -297,7 +300,7 @@ impl HttpDestination {
         deadline: Instant,
         budget: Duration,
     ) -> Fault {
-        let secrets = [self.secrets(), used.secrets()].concat();
+        let secrets = [self.secrets(endpoint), used.secrets()].concat();
         let rule = self.rule(endpoint, &secrets);
         let body = timeout_at(deadline, answer::read(&mut answer.body, rule.keep())).await.map_err(|_| {
             format!("its body did not end within {} ms; timed out while {}", budget.as_millis(), Phase::Reading)
@@ -310,18 +313,21 @@ impl HttpDestination {
     }
 
     /// Values that we sent to the receiver or its proxy, and that they may echo.
-    fn secrets(&self) -> Vec<Arc<str>> {
+    fn secrets(&self, endpoint: &Endpoint) -> Vec<Arc<str>> {
         let mut known = self.auth.secrets();
-        known.extend(self.signing.iter().flat_map(Signing::secrets));
+        known.extend(endpoint.secrets());
         known.extend(self.proxy.iter().flat_map(Proxy::secrets));
         known
     }
 
     async fn connect(&self, is_kept: bool) -> Result<(), Fault> {
+        if let Endpoints::Customers(customers) = &self.endpoints {
+            return customers.check_secrets();
+        }
         let (endpoint, progress) = (self.endpoints.current()?, Progress::new());
         let probing = async {
             self.auth.current(&progress).await?;
-            if let Some(signing) = &self.signing {
+            if let Some(signing) = &endpoint.signing {
                 signing.sign(&mut http::HeaderMap::new(), &queuebox_core::Uuid::nil(), &[])?;
             }
             endpoint.client.connect(&progress, is_kept).await.map_err(|error| endpoint.redact(classify(&error)))
@@ -339,12 +345,20 @@ impl Destination for HttpDestination {
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         let endpoint = self.endpoints.current()?;
-        self.attempt(&endpoint, std::slice::from_ref(&delivery)).await
+        self.attempt(&endpoint, std::slice::from_ref(&delivery)).await.map(drop)
     }
 
     async fn publish_batch(&self, deliveries: Vec<Delivery>) -> Result<(), Fault> {
         let endpoint = self.endpoints.current()?;
-        self.attempt(&endpoint, &deliveries).await
+        self.attempt(&endpoint, &deliveries).await.map(drop)
+    }
+
+    async fn publish_to(&self, row: &endpoints::Endpoint, delivery: Delivery) -> Result<u16, Fault> {
+        let Endpoints::Customers(customers) = &self.endpoints else {
+            return Err(Fault::refused("endpoint", "this destination has no endpoints"));
+        };
+        let status = self.attempt(&customers.open(row)?, std::slice::from_ref(&delivery)).await;
+        status.map(|status| status.as_u16()).map_err(|fault| customers.blame(fault))
     }
 
     fn drop_idle_connections(&self) {

@@ -5,6 +5,7 @@
 
 mod contract;
 mod credentials;
+mod customers;
 mod delivery;
 mod inbound_auth;
 mod outcomes;

@@ -35,7 +35,7 @@ use self::{
     pace::Pace,
 };
 use super::{
-    condition,
+    endpoints::Directories,
     publish::Publisher,
     scheduler::{Action, Decision, DueRow, Evaluation, Failure, Published, Scheduler},
     trail::Trail,
@@ -70,8 +70,9 @@ pub(crate) enum Command {
     Alone(bool),
     /// What users paused. Comes before the first lanes, so that nothing of it is sent after a restart.
     Pauses(Vec<Pause>),
-    /// These rows have expired. Answered with those for which there is no room yet.
-    Expire { rows: Vec<FoundRow>, answer: oneshot::Sender<Vec<FoundRow>> },
+    /// These rows have expired or lost their endpoint, as their errors say.
+    /// Answered with those for which there is no room yet.
+    Expire { rows: Vec<(FoundRow, String)>, answer: oneshot::Sender<Vec<(FoundRow, String)>> },
     /// Which of these pending rows could start. For the watchdog.
     Inspect { rows: Vec<FoundRow>, answer: oneshot::Sender<Vec<DueRow>> },
 }
@@ -89,6 +90,7 @@ pub(crate) enum Report {
 pub(crate) struct Parts {
     pub config: Arc<RelayConfig>,
     pub store: Arc<dyn Store>,
+    pub directories: Arc<Directories>,
     pub metrics: Arc<Metrics>,
     pub tail: Tail,
     pub tracer: Tracer,
@@ -139,6 +141,7 @@ impl Dispatcher {
             name: name.clone(),
             destination: destination.clone(),
             relay: parts.config.clone(),
+            directory: parts.directories.get(name).cloned(),
             has_conditions: parts.config.routes.iter().any(|it| it.when.is_some() && it.destinations.contains(name)),
             started_at_us: jiff::Timestamp::now().as_microsecond(),
             metrics: parts.metrics.clone(),
@@ -240,7 +243,9 @@ impl Dispatcher {
         match action {
             Action::Publish { messages, is_probe } => {
                 let Some(first) = messages.first() else { return };
-                let (publisher, max_attempts) = (self.publishers[first.destination].clone(), first.row.max_attempts);
+                let publisher = self.publishers[first.destination].clone();
+                let max_attempts =
+                    first.row.max_attempts.or(publisher.destination.endpoints.as_ref().map(|it| it.max_attempts));
                 let ids: Vec<Uuid> = messages.iter().map(|message| message.row.id).collect();
                 for id in &ids {
                     if !self.changed.is_empty() && self.changed.remove(id) {
@@ -253,8 +258,9 @@ impl Dispatcher {
                 self.publishes
                     .spawn(async move { Published { result: publisher.publish(messages).await, ids, max_attempts } });
             }
-            Action::Evaluate(evaluation, routes, subject) => {
-                self.evaluations.spawn(async move { (evaluation, condition::first_match(&routes, &subject).await) });
+            Action::Evaluate(evaluation, routes, row) => {
+                let directories = self.parts.directories.clone();
+                self.evaluations.spawn(async move { (evaluation, directories.decide(&routes, &row).await) });
             }
             Action::Connect(destination) => {
                 let publisher = self.publishers[destination].clone();
@@ -323,7 +329,7 @@ impl Dispatcher {
 
     fn on_published(&mut self, published: Published, now: Instant) {
         for message in published.attempted().iter().filter_map(|id| self.scheduler.message(*id)) {
-            if !matches!(published.result, Err(Failure::Dead(DeadCode::Cancelled, _))) {
+            if !matches!(published.result, Err(Failure::Dead(DeadCode::Cancelled | DeadCode::EndpointDisabled, _))) {
                 self.report_publish(message, published.result.is_ok(), now);
             }
             self.record_attempt(message, &published.result, now);

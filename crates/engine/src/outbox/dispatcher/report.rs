@@ -5,7 +5,10 @@ use std::time::Duration;
 use queuebox_core::{
     Fault, Uuid,
     message::DeadCode,
-    ports::outbox::{DeadLetter, Destinations, Outcome},
+    ports::{
+        endpoints::endpoint_of,
+        outbox::{DeadLetter, Destinations, Outcome},
+    },
 };
 use tokio::time::Instant;
 
@@ -106,10 +109,12 @@ impl Dispatcher {
     }
 
     /// Records a result for the comparison with other workers.
-    pub(super) fn record_attempt(&self, message: &Message, result: &Result<(), Failure>, now: Instant) {
+    pub(super) fn record_attempt(&self, message: &Message, result: &Result<Option<u16>, Failure>, now: Instant) {
         let (mut attempts, to, row) = (self.parts.attempts.lock(), message.destination, &message.row);
         match result {
-            Ok(()) => attempts.delivered(to, row, now),
+            Ok(_) => attempts.delivered(to, row, now),
+            // A customer's failure says nothing about this worker.
+            Err(Failure::Attempt(fault)) if self.publishers[to].directory.is_some() && fault.code != "transform" => {}
             Err(Failure::Attempt(fault)) => attempts.failed(to, row, fault, now),
             Err(Failure::Dead(code @ (DeadCode::Transform | DeadCode::Condition), _)) => {
                 attempts.failed(to, row, &Fault::refused(code.as_str(), ""), now);
@@ -120,10 +125,11 @@ impl Dispatcher {
 
     pub(super) fn report_written(&mut self, message: &Message) {
         let (id, destination) = (message.row.position.id, self.name(message.destination));
+        let endpoint = endpoint_of(message.row.destination.as_deref());
         match &message.stage {
             Stage::Settle(Outcome::Retry { error, .. }) => {
                 let failed_attempts = message.row.version.attempt.saturating_add(1);
-                tracing::info!(message_id = %id, destination, failed_attempts, "delivery failed, retrying: {error}");
+                tracing::info!(message_id = %id, destination, endpoint, failed_attempts, "delivery failed, retrying: {error}");
                 self.count(message, Status::Failed, Some(error));
             }
             Stage::Settle(Outcome::Postpone { error, .. }) => {
@@ -139,7 +145,7 @@ impl Dispatcher {
                 self.tell_tail(message, Status::Dead, Some(error));
             }
             Stage::Settle(Outcome::Dead { error, .. }) => {
-                tracing::warn!(message_id = %id, destination, "message is a dead letter: {error}");
+                tracing::warn!(message_id = %id, destination, endpoint, "message is a dead letter: {error}");
                 self.count(message, Status::Dead, Some(error));
                 let has_no_route = error.starts_with(DeadCode::NoRoute.as_str());
                 self.no_route.0 += u64::from(has_no_route);
@@ -233,7 +239,9 @@ impl Dispatcher {
             lanes: scheduler.lanes().active().len(),
             startable,
             no_route_per_minute: *no_route - trail.earlier(),
-            failing: failing.or_else(|| refused.clone().filter(|_| scheduler.refuses_many())),
+            failing: failing
+                .or_else(|| self.parts.directories.problem())
+                .or_else(|| refused.clone().filter(|_| scheduler.refuses_many())),
             refused,
             unanswered: self.unanswered(now),
             front: scheduler.cursor(),

@@ -11,7 +11,7 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 use super::{Evaluation, Map, flow::Ticket};
-use crate::outbox::{condition::Subject, routing::Candidates};
+use crate::outbox::routing::Candidates;
 
 /// Added to the size of each message, so that many small ones are bounded as well.
 const MESSAGE_OVERHEAD: u64 = 256;
@@ -20,8 +20,8 @@ const MESSAGE_OVERHEAD: u64 = 256;
 pub enum Action {
     /// Send these in one request. [`published`](super::Scheduler::published) takes the result.
     Publish { messages: Vec<Loaded>, is_probe: bool },
-    /// Test these routes. [`evaluated`](super::Scheduler::evaluated) takes the result.
-    Evaluate(Evaluation, Candidates, Subject),
+    /// Test these routes, and look up endpoints. [`evaluated`](super::Scheduler::evaluated) takes the result.
+    Evaluate(Evaluation, Candidates, Box<OutboxRow>),
     /// Probe the connection. [`connected`](super::Scheduler::connected) takes the result.
     Connect(usize),
     /// Nothing of these lanes is in memory any more, so they can be given away.
@@ -105,7 +105,7 @@ pub struct Message {
     pub created_at_us: Option<i64>,
     pub read_at: Instant,
     pub published_at: Option<Instant>,
-    /// The line for `failed_attempts`, once its attempt has failed.
+    /// The line for `failed_attempts`, once its attempt has failed or an endpoint has accepted it.
     pub failed_attempt: Option<String>,
     /// The code or HTTP status of that attempt.
     pub failure_summary: Option<String>,

@@ -49,6 +49,7 @@ use queuebox_core::{
     Fault, Lane, LaneSet, Uuid,
     message::{DeadCode, OutboxRow, Position},
     ports::{
+        endpoints::endpoint_of,
         outbox::{Destinations, FoundRow, Outcome, Polled, Read, Scan, Settle},
         pauses::Pause,
     },
@@ -222,9 +223,9 @@ impl Scheduler {
         self.router.evaluated(evaluation, decision, is_last, now);
     }
 
-    /// Makes dead letters of rows that have expired. Returns those for which there is no room yet.
-    pub fn expire(&mut self, mut rows: Vec<FoundRow>, now: Instant) -> Vec<FoundRow> {
-        rows.retain(|row| !self.queues.expire(&mut self.flows, row, now));
+    /// Makes dead letters of rows that have expired or lost their endpoint. Returns those for which there is no room yet.
+    pub fn expire(&mut self, mut rows: Vec<(FoundRow, String)>, now: Instant) -> Vec<(FoundRow, String)> {
+        rows.retain(|(row, error)| !self.queues.expire(&mut self.flows, row, error, now));
         self.apply_effects(now);
         rows
     }
@@ -290,32 +291,40 @@ impl Scheduler {
                 self.queues.read_for_router(&mut self.flows, &row, now);
                 self.router.add_undecided(row);
             }
-            way => self.write_way(row, Ok(way), now),
+            way => {
+                let stage = self.router.stage_for(&row, Ok(way), self.lanes.after_crash());
+                self.write_stage(row, stage, now);
+            }
         }
     }
 
-    fn write_way(&mut self, row: FoundRow, way: Result<Way, String>, now: Instant) {
-        let Some(stage) = self.router.stage_for(&row, way, self.lanes.after_crash()) else { return };
-        match stage {
-            Stage::Route(_) => self.writes.add_routing(row.position.id),
+    fn write_stage(&mut self, row: FoundRow, stage: Option<Stage>, now: Instant) {
+        let Some(stage) = stage else { return };
+        match &stage {
+            Stage::Route(to) => self.writes.add_routing(row.position.id, to),
             _ => self.writes.add_outcome(row.position.id),
         }
         self.queues.start_in_router(row, stage, now);
     }
 
     fn evaluate(&mut self, position: Position, row: Option<Box<OutboxRow>>, now: Instant) {
-        let Some((action, row)) = row.and_then(|row| Some((self.router.begin_evaluation(position, &row)?, row))) else {
+        let Some((bytes, action)) =
+            row.and_then(|row| Some((size(&row), self.router.begin_evaluation(position, row)?)))
+        else {
             return self.abandon_undecided(vec![position], now);
         };
-        self.queues.begin_evaluation(position.id, size(&row));
+        self.queues.begin_evaluation(position.id, bytes);
         self.actions.push_back(action);
     }
 
     fn write_decisions(&mut self, now: Instant) {
-        while let Some((row, way)) = self.router.next_decision() {
+        while self.writes.has_room_for_copies() {
+            let Some((row, decision)) = self.router.next_decision() else { return };
             self.queues.remove_batch(&mut self.flows, &QueueId::Single(row.position.id));
-            self.write_way(row, way, now);
+            let stage = self.router.stage_after(&row, decision, self.lanes.after_crash());
+            self.write_stage(row, stage, now);
         }
+        self.router.postpone_decisions(now);
     }
 
     fn abandon_undecided(&mut self, rows: Vec<Position>, now: Instant) {
@@ -410,6 +419,7 @@ impl Scheduler {
                 let refusal = self.writes.postpone(&ids, action, fault, self.queues.refusal_of(ids[0]), now);
                 self.queues.refused(&mut self.flows, &ids, refusal.clone());
                 self.actions.push_back(Action::Refused(refusal));
+                self.apply_effects(now);
             }
         }
         false
@@ -421,9 +431,12 @@ impl Scheduler {
         if let Stage::Settle(Outcome::Retry { delay_us, .. } | Outcome::Postpone { delay_us, .. }) = message.stage {
             self.search.expect_due(delay_us, now);
         }
+        let is_for_endpoint = endpoint_of(message.row.destination.as_deref()).is_some();
         match &message.stage {
             _ if message.destination != self.queues.router() => {}
-            Stage::Settle(Outcome::Dead { error, .. }) if DeadCode::Expired.begins(error) && !is_lost => {
+            Stage::Settle(Outcome::Dead { error, .. })
+                if (DeadCode::Expired.begins(error) || is_for_endpoint) && !is_lost =>
+            {
                 self.queues.recheck_after_expiry(&mut self.flows, &message.row, now);
             }
             _ => self.left_router(&message, is_lost),

@@ -25,6 +25,9 @@ pub(super) fn version(config: &RelayConfig) -> String {
             hash.update(serde_json::json!(route.former_names).to_string());
         }
     }
+    for (name, _) in config.destinations.iter().filter(|(_, destination)| destination.endpoints.is_some()) {
+        hash.update(format!("{name}/"));
+    }
     let hash: String = hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
     format!("{}/{hash}", config.config_version)
 }

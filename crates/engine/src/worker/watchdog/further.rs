@@ -9,6 +9,7 @@ use std::collections::HashMap;
 
 use queuebox_core::{
     message::Position,
+    ports::endpoints::{endpoint_of, join_destination},
     ports::outbox::{KeyQueue, Read},
 };
 use tokio::time::Instant;
@@ -99,7 +100,9 @@ impl OutboxWatchdog {
         let fans_out = self.relay.routes_in_database();
         let queue_of = |due: &DueRow| {
             let key = due.row.key.as_deref().filter(|_| due.could_start)?.into();
-            let destination = self.destination_of(due).filter(|_| fans_out).map(|name| name.as_str().into());
+            let endpoint = endpoint_of(due.row.destination.as_deref());
+            let destination =
+                self.destination_of(due).filter(|_| fans_out).map(|name| join_destination(name, endpoint).into());
             Some(KeyQueue { key, destination })
         };
         let keyed = due.iter().enumerate().filter_map(|(place, due)| Some((place, queue_of(due)?)));

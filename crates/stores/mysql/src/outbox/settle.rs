@@ -96,7 +96,7 @@ impl MysqlStore {
         settles.sort_by_key(|settle| settle.position);
         let rows: Vec<Value> = settles.iter().map(|settle| row_as_read(settle.position, settle.version)).collect();
         let rows = json(&rows)?;
-        let done = if !self.config.on_sent_delete && settles.iter().all(|settle| settle.is_sent()) {
+        let done = if !self.config.on_sent_delete && settles.iter().all(|settle| settle.is_only_sent()) {
             match self.settle_sent(fence, &rows, settles.len()).await? {
                 None => return Ok(Vec::new()),
                 Some(done) => done,

@@ -142,7 +142,7 @@ impl PostgresStore {
 
     /// The statement of a poll with its parameters.
     pub(crate) fn poll_call(&self, fence: &Fence, settles: &[Settle], read: &Read) -> (Arc<str>, Args) {
-        let split = Settles::split(settles);
+        let split = Settles::split(settles, self.config.on_sent_delete);
         let args = Args::new().bind(fence.worker.as_str()).bind(fence.token).bind(read.lanes.as_i64());
         (self.poll_sql(Shape::of(&split, read)), read::bind(split.bind(args), read))
     }
@@ -150,7 +150,7 @@ impl PostgresStore {
     /// The statement that [`queuebox_core::ports::Outbox::poll`] would run, for tests of its plan.
     #[doc(hidden)]
     pub fn poll_statement(&self, settles: &[Settle], read: &Read) -> Arc<str> {
-        self.poll_sql(Shape::of(&Settles::split(settles), read))
+        self.poll_sql(Shape::of(&Settles::split(settles, self.config.on_sent_delete), read))
     }
 
     fn poll_sql(&self, shape: Shape) -> Arc<str> {

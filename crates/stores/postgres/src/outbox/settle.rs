@@ -27,11 +27,11 @@ sent AS (
 pub(super) const FAILED: &str = ",
 failed AS (
     UPDATE {outbox} o
-       SET {o.state} = CASE s.kind WHEN 'dead' THEN 'dead' ELSE 'pending' END,
+       SET {o.state} = CASE s.kind WHEN 'sent' THEN 'sent' WHEN 'dead' THEN 'dead' ELSE 'pending' END,
            {o.attempt} = o.{o.attempt} + s.counted,
            {o.scheduled_at} = CASE s.kind WHEN 'retry' THEN clock_timestamp() + s.delay_us * interval '1 microsecond'
                                           ELSE o.{o.scheduled_at} END,
-           {o.last_error} = CASE s.kind WHEN 'release' THEN o.{o.last_error} ELSE s.error END,
+           {o.last_error} = CASE WHEN s.kind IN ('release', 'sent') THEN o.{o.last_error} ELSE s.error END,
            {o.first_due_at} = {first_due}, --if o.first_due_at
            {o.failed_attempts} = {with_attempt s.line | chr(10)}, --if o.failed_attempts
            {o.crashes} = CASE s.kind WHEN 'release' THEN o.{o.crashes} ELSE 0 END,
@@ -66,11 +66,12 @@ pub(super) struct Settles<'a> {
 
 impl<'a> Settles<'a> {
     /// In the order of `sequence`: locks are always taken in that order. Releasing a row that was never claimed writes nothing.
-    pub fn split(settles: &'a [Settle]) -> Self {
+    /// Only the part for failures records attempts, so it also takes the deliveries that have a line and stay in the table.
+    pub fn split(settles: &'a [Settle], deletes: bool) -> Self {
         let mut split = Self::default();
         for settle in settles {
             match settle.outcome {
-                Outcome::Sent => split.sent.push(settle),
+                Outcome::Sent if deletes || settle.is_only_sent() => split.sent.push(settle),
                 Outcome::Release if !settle.version.claimed => {}
                 _ => split.failed.push(settle),
             }
@@ -94,7 +95,8 @@ impl<'a> Settles<'a> {
                 Outcome::Retry { delay_us, error } => ("retry", 1, *delay_us, Some(error.as_str())),
                 Outcome::Postpone { delay_us, error } => ("retry", 0, *delay_us, Some(error.as_str())),
                 Outcome::Dead { error, counted } => ("dead", i32::from(*counted), 0, Some(error.as_str())),
-                Outcome::Release | Outcome::Sent => ("release", 0, 0, None),
+                Outcome::Sent => ("sent", 0, 0, None),
+                Outcome::Release => ("release", 0, 0, None),
             };
             kinds.push(kind);
             counted.push(count);

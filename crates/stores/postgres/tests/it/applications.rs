@@ -59,7 +59,15 @@ async fn an_application_commits_in_two_phases_while_workers_poll() {
 async fn tables_move_to_a_schema_of_their_own() {
     let h = PostgresHarness::start(Setup::default()).await;
     h.execute("CREATE SCHEMA queuebox; INSERT INTO outbox (topic, payload) VALUES ('t', '1')").await;
-    for table in ["outbox", "inbox", "queuebox_worker", "queuebox_lane", "queuebox_pause", "queuebox_schema_history"] {
+    for table in [
+        "outbox",
+        "inbox",
+        "queuebox_worker",
+        "queuebox_lane",
+        "queuebox_pause",
+        "queuebox_endpoint",
+        "queuebox_schema_history",
+    ] {
         h.execute(&format!("ALTER TABLE {table} SET SCHEMA queuebox")).await;
     }
     h.execute("DROP FUNCTION queuebox_wake CASCADE").await;

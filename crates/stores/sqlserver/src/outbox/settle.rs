@@ -135,7 +135,7 @@ impl SqlServerStore {
         settles.sort_by_key(|settle| settle.position);
         let mut lost = Vec::new();
         for part in settles.chunks(ROWS_MAX) {
-            let is_sent = !self.config.on_sent_delete && part.iter().all(|settle| settle.is_sent());
+            let is_sent = !self.config.on_sent_delete && part.iter().all(|settle| settle.is_only_sent());
             let written = if is_sent && !self.templates.features().is_babelfish {
                 match self.settle_sent(fence, part).await? {
                     None => continue,

@@ -110,6 +110,8 @@ pub struct Group {
     /// Attempts that failed since the last success, and the number of the first of these requests.
     pub failures: u32,
     pub first_failure: u64,
+    /// Its last request succeeded, or failed quickly.
+    pub does_not_hang: bool,
     /// The last run of failures in which the breaker of the destination has counted this group.
     pub counted_in_run: Option<u64>,
     pub last_failure: Option<(String, Instant)>,

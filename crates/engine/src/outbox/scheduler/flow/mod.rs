@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!  destination     pause, connection, the limits of its manifest, a scope for all groups together
-//!   └─ group       a scope: one for each value of `groupBy`, and for each part of a broker that is down
+//!   └─ group       a scope: one for each value of `groupBy`, each endpoint, and each part of a broker that is down
 //!       └─ line    new messages, the backlog of an outage from either end, retries
 //! ```
 //!
@@ -15,6 +15,7 @@
 //! receivers in `tests/simulation/flow/generated` judge its rules. Run them before you add one.
 
 mod breaker;
+mod endpoints;
 mod group;
 mod limiter;
 mod report;
@@ -35,7 +36,7 @@ use self::{
     scope::Scope,
 };
 pub use self::{
-    group::{GroupName, Kind},
+    group::{GroupName, Kind, Ready},
     report::{DestinationState, FlowState, GroupState, SharedLimit, Slowdown},
     room::Room,
     turns::Ticket,
@@ -149,7 +150,7 @@ impl Flow {
     }
 
     fn has_group_by(&self) -> bool {
-        self.config.group_by.is_some()
+        self.config.group_by.is_some() || self.has_endpoints()
     }
 
     /// Whether a message must be read to learn its group.

@@ -250,7 +250,7 @@ impl Flow {
             SharedLimit::Rate
         } else if self.in_flight() >= self.common_places() {
             SharedLimit::MaxInFlight
-        } else if self.holds_ready_messages(now) {
+        } else if !self.has_endpoints() && self.holds_ready_messages(now) {
             SharedLimit::Receiver
         } else {
             return;
@@ -293,8 +293,8 @@ impl Flow {
             throttled_until: self.throttled_until(now).filter(|_| self.is_up()),
             is_paused: self.is_paused(),
             pause: self.pause.clone(),
-            failing: history.failing,
-            last_failure: history.last_failure.clone(),
+            failing: history.failing.filter(|_| !self.has_endpoints()),
+            last_failure: history.last_failure.clone().filter(|_| !self.has_endpoints()),
             retries_until: history.retries_until,
             silent_since: None,
             limited_by: recent_limit.map(|(limit, _)| limit).filter(|it| *it != SharedLimit::MaxInFlight || !is_busy),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use queuebox_core::{Class, Fault, Signal, Uuid, settings::RetryAfterScope};
 use tokio::time::Instant;
 
-use super::{Flow, GroupName, Kind, Ticket, group::Group, limiter::FailedRequest};
+use super::{Flow, GroupName, Kind, Ticket, endpoints::QUICK_FAILURE, group::Group, limiter::FailedRequest};
 use crate::config::BreakerConfig;
 
 /// A template can name any number of parts of a broker, and each would get probes. Outages of further parts count as
@@ -32,7 +32,7 @@ impl Flow {
         self.connection.close(None);
         self.close_breakers(ticket, true);
         let group = &mut self.groups[ticket.line.group];
-        group.failures = 0;
+        (group.failures, group.does_not_hang) = (0, true);
         for (scope, entry) in [(&mut self.scope, ticket.in_destination), (&mut group.scope, ticket.in_group)] {
             scope.forget_rejections();
             scope.limiter.succeeded(entry, took, self.ceiling, now);
@@ -53,10 +53,12 @@ impl Flow {
             return self.groups[part].scope.breaker.open(BreakerConfig::default(), now);
         }
         self.note_failure(ticket.line.group, ticket);
+        self.groups[ticket.line.group].does_not_hang = took < QUICK_FAILURE && fault.signal != Signal::TimedOut;
         let is_expected = self.slow_down(ticket, fault, took, now);
         let (group, is_first_attempt) = (&mut self.groups[ticket.line.group], ticket.line.kind != Kind::Retry);
-        let blame = [&mut self.scope, &mut group.scope].map(|it| it.blames_receiver(fault.signal, is_first_attempt));
-        if !blame.contains(&true) {
+        let [of_all, of_group] =
+            [&mut self.scope, &mut group.scope].map(|it| it.blames_receiver(fault.signal, is_first_attempt));
+        if !of_group && (!of_all || self.config.endpoints.is_some()) {
             // The receiver works. But a request from before a breaker opened says nothing about the present.
             if is_probe || !(self.scope.breaker.is_open() || group.scope.breaker.is_open()) {
                 self.close_breakers(ticket, false);
@@ -108,7 +110,7 @@ impl Flow {
     fn slow_down(&mut self, ticket: &Ticket, fault: &Fault, took: Duration, now: Instant) -> bool {
         let pause = fault.retry_after.filter(|_| self.config.retry_after_scope != RetryAfterScope::Message);
         let pause = pause.unwrap_or_default().min(self.config.schedule.retry_after_max);
-        let (has_group_by, group) = (self.has_group_by(), &mut self.groups[ticket.line.group]);
+        let (shares_receiver, group) = (self.config.group_by.is_some(), &mut self.groups[ticket.line.group]);
         // The first pause counts as one failure, or the breaker would open at once and could outlast it.
         let is_first_pause = group.scope.breaker.failures() + group.backlog_breaker.failures() <= 1;
         let extends_pause = is_first_pause && !pause.is_zero() && group.is_throttled(now);
@@ -124,7 +126,7 @@ impl Flow {
         let is_paced_in_group = is_refusal && group.scope.limiter.rate().is_some();
         group.scope.limiter.failed(ticket.in_group, request);
         // The rate limit of a few tenants must not slow down the others, so only many groups start a pace for all.
-        if has_group_by && !is_paced_in_group {
+        if shares_receiver && !is_paced_in_group {
             let is_surprise = is_surprise && self.failing_groups >= BreakerConfig::default().failures;
             self.scope.limiter.failed(ticket.in_destination, FailedRequest { is_surprise, ..request });
         }
@@ -132,7 +134,7 @@ impl Flow {
     }
 
     fn was_counted_with_another(&mut self, signal: Signal, began: Instant, now: Instant) -> bool {
-        if signal != Signal::FailedTogether {
+        if signal != Signal::FailedTogether || self.has_endpoints() {
             return false;
         }
         let earlier = self.run.failed_together_at;
@@ -151,7 +153,7 @@ impl Flow {
     /// A failure counts for a scope only if the message was expected to succeed, or was a probe.
     fn count_for_breakers(&mut self, ticket: &Ticket, signal: Signal, is_probe: bool, now: Instant) {
         let Some(config) = self.config.breaker else { return };
-        let (request, has_group_by) = (ticket.in_destination.number, self.has_group_by());
+        let (request, shares_receiver) = (ticket.in_destination.number, self.config.group_by.is_some());
         let group = &mut self.groups[ticket.line.group];
         let has_succeeded = group.line(ticket.line.kind).has_succeeded;
         let speaks_for_group = match ticket.line.kind {
@@ -175,7 +177,7 @@ impl Flow {
         // The destination counts groups instead of messages. A group that already failed before the last success of
         // another one has trouble of its own, and its `first_failure` is too old to count.
         let run = self.run.after_request;
-        if has_group_by && group.counted_in_run.replace(run) != Some(run) {
+        if shares_receiver && group.counted_in_run.replace(run) != Some(run) {
             let config = BreakerConfig { failures: config.failures.max(2), ..config };
             if self.scope.breaker.count_failure(group.first_failure, config, now) {
                 self.groups.iter_mut().for_each(Group::begin_backlog);

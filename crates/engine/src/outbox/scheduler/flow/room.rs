@@ -31,6 +31,8 @@ pub struct Usage {
     bytes: u64,
     /// Lines that have batches.
     lines: usize,
+    /// The batches of endpoints that hang. Lines change their state, so they are counted again before each scan.
+    hanging: usize,
     has_skipped_rows: bool,
     /// Rows were skipped of a line that is not held.
     is_behind: bool,
@@ -65,6 +67,7 @@ impl Flow {
     }
 
     pub fn add_batch(&mut self, id: LineId, bytes: u64) {
+        self.usage.hanging += usize::from(self.is_hanging_endpoint(id));
         let (line, usage) = (&mut self.groups[id.group].lines[id.kind as usize], &mut self.usage);
         usage.lines += usize::from(line.batches == 0);
         (line.batches, line.bytes) = (line.batches + 1, line.bytes + bytes);
@@ -72,6 +75,7 @@ impl Flow {
     }
 
     pub fn remove_batch(&mut self, id: LineId, bytes: u64) {
+        self.usage.hanging = self.usage.hanging.saturating_sub(self.is_hanging_endpoint(id).into());
         let (line, usage) = (&mut self.groups[id.group].lines[id.kind as usize], &mut self.usage);
         (line.batches, line.bytes) = (line.batches - 1, line.bytes - bytes);
         (usage.batches, usage.bytes) = (usage.batches - 1, usage.bytes - bytes);
@@ -116,9 +120,15 @@ impl Flow {
         }
     }
 
+    /// Thousands of endpoints may hang, and one batch of each would fill the destination. So they share a room, which is
+    /// twice their places. Returns whether this line is one of them, and that room is filled to this many quarters.
+    fn is_crowded(&self, id: LineId, quarters: usize) -> bool {
+        self.usage.hanging * 4 >= self.ceiling.max(SAMPLE) * quarters && self.is_hanging_endpoint(id)
+    }
+
     pub fn has_room(&self, id: LineId, room: Room, now: Instant) -> bool {
         let (line, room) = (self.line(id), self.room_of(id, room, now));
-        line.batches < room.batches && line.bytes < room.bytes
+        line.batches < room.batches && line.bytes < room.bytes && !self.is_crowded(id, 4)
     }
 
     pub fn free_bytes(&self, id: LineId, room: Room, now: Instant) -> u64 {
@@ -137,7 +147,7 @@ impl Flow {
         let (line, own) = (self.line(id), self.room_of(id, room, now));
         let has_too_much = (self.usage.batches * 2 > room.batches * 3 && line.batches > own.batches)
             || (self.usage.bytes > room.bytes / 4 * 3 && line.bytes > own.bytes);
-        own.batches == 0 || (self.has_groups() && has_too_much && line.ready_batches() > 1)
+        own.batches == 0 || self.is_crowded(id, 5) || (self.has_groups() && has_too_much && line.ready_batches() > 1)
     }
 
     /// Notes that a row stays in the table for now. Returns false for the main line, whose destination must do that.
@@ -201,7 +211,7 @@ impl Flow {
     /// The next line that has skipped rows and half of its room free, and where to scan for it.
     pub fn next_scan(&self, room: Room, now: Instant) -> Option<(LineId, Position)> {
         let skipped = self.lines().filter_map(|id| Some((id, self.line(id).skipped?)));
-        let wanting = skipped.filter(|(id, _)| {
+        let wanting = skipped.filter(|(id, _)| !self.is_crowded(*id, 3)).filter(|(id, _)| {
             let (line, room) = (self.line(*id), self.room_of(*id, room, now));
             let waiting = line.batches.saturating_sub(line.in_flight);
             line.batches < room.batches && waiting * 2 <= room.batches && line.bytes < room.bytes
@@ -261,6 +271,9 @@ impl Flow {
         });
         // Further rows would only be read, skipped and forgotten. Without skipped rows, a probe needs them.
         usage.has_too_many_groups = holds_all && remembered >= most && usage.has_skipped_rows;
+        if self.has_endpoints() {
+            self.usage.hanging = self.lines().filter(|id| self.may_hang(*id)).map(|id| self.line(id).batches).sum();
+        }
         forgotten
     }
 }

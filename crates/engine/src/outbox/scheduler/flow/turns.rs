@@ -30,6 +30,7 @@ pub struct Ticket {
     pub(super) in_destination: Entry,
     pub(super) in_group: Entry,
     is_suspect: bool,
+    may_hang: bool,
     /// When it began, if it is a probe whose result is still unknown.
     pub(super) probe_began: Option<Instant>,
 }
@@ -106,7 +107,9 @@ impl Flow {
         // Suspects may hang until they time out, so all of them together get half of the places.
         // The newest of a backlog get an eighth more, because they may well be healthy.
         let extra = if id.kind == Kind::Newest { self.ceiling.div_ceil(8) } else { 0 };
-        let has_place = if is_suspect {
+        let has_place = if self.endpoint_has_its_share(id) {
+            false
+        } else if self.may_hang(id) {
             has_common_place && of_all.suspects() < self.ceiling.div_ceil(2) + extra
         } else {
             has_common_place || of_group.in_flight() == 0
@@ -201,7 +204,7 @@ impl Flow {
         if let Some(rate) = &mut self.rate {
             rate.take(now.into());
         }
-        let (is_suspect, is_probe) = (self.is_suspect(line), self.probes(line, now));
+        let (is_suspect, may_hang, is_probe) = (self.is_suspect(line), self.may_hang(line), self.probes(line, now));
         if is_probe {
             self.scope.breaker.schedule_next_probe(now);
             self.groups[line.group].probe_started(line.kind, now);
@@ -209,9 +212,10 @@ impl Flow {
         self.line_mut(line).in_flight += 1;
         Ticket {
             line,
-            in_destination: self.scope.limiter.enter(is_suspect, now),
+            in_destination: self.scope.limiter.enter(may_hang, now),
             in_group: self.groups[line.group].scope.limiter.enter(is_suspect, now),
             is_suspect,
+            may_hang,
             probe_began: is_probe.then_some(now),
         }
     }
@@ -220,7 +224,7 @@ impl Flow {
         self.line_mut(ticket.line).in_flight -= 1;
         let group = &mut self.groups[ticket.line.group];
         group.scope.limiter.leave(ticket.is_suspect);
-        self.scope.limiter.leave(ticket.is_suspect);
+        self.scope.limiter.leave(ticket.may_hang);
         if let Some(began) = ticket.probe_began {
             for breaker in [&mut self.scope.breaker, &mut group.scope.breaker, &mut group.backlog_breaker] {
                 breaker.repeat_probe(began);

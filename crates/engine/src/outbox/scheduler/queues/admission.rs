@@ -6,10 +6,10 @@
 //! counts as found. The next step of a rescan waits for these reads, which bounds their number.
 
 use queuebox_core::{
-    Lane, headers,
-    message::{OutboxRow, Payload, Position},
-    ports::outbox::FoundRow,
-    template::{Template, TemplateContext},
+    Lane,
+    message::{OutboxRow, Position},
+    ports::{endpoints::endpoint_of, outbox::FoundRow},
+    template::Template,
 };
 use tokio::time::Instant;
 
@@ -20,7 +20,6 @@ use super::{
 use crate::{
     config::Route,
     outbox::{
-        copies,
         holds::Holds,
         publish,
         scheduler::{
@@ -34,24 +33,14 @@ use crate::{
 /// Longer names of groups are cut, so that their state is bounded.
 const NAME_BYTES_MAX: usize = 255;
 
-/// The text of a template before any transform, unless a value is missing.
-pub fn render(template: &Template, row: &OutboxRow) -> Option<String> {
-    let headers = if template.needs_headers() { headers::parse(&row.headers).ok()? } else { Vec::new() };
-    template.render_complete(&TemplateContext {
-        id: copies::message_id(row.id, row.parent_id),
-        created_at_us: row.created_at_us,
-        topic: &row.topic,
-        key: row.key.as_deref(),
-        aggregate_type: row.aggregate_type.as_deref(),
-        payload: if let Payload::Loaded(bytes) = &row.payload { bytes } else { &[] },
-        headers: &headers,
-        ..TemplateContext::default()
-    })
+fn group_name(template: &Template, row: &OutboxRow) -> Option<GroupName> {
+    let name = publish::render(template, row)?;
+    Some(GroupName::Value(name[..name.floor_char_boundary(NAME_BYTES_MAX)].into()))
 }
 
-fn group_name(template: &Template, row: &OutboxRow) -> Option<GroupName> {
-    let name = render(template, row)?;
-    Some(GroupName::Value(name[..name.floor_char_boundary(NAME_BYTES_MAX)].into()))
+/// Each endpoint is a group.
+fn endpoint_group(destination: Option<&str>) -> Option<GroupName> {
+    endpoint_of(destination).map(|id| GroupName::Value(id.into()))
 }
 
 /// The group of a row whose queue, stream or partition is down.
@@ -61,7 +50,9 @@ pub fn part_that_is_down(flow: &Flow, row: &OutboxRow, route: &Route) -> Option<
 
 /// The line of a row that was read. `before` is the line that its batch is in.
 pub fn line_of(flow: &mut Flow, row: &OutboxRow, route: &Route, before: Option<LineId>) -> LineId {
-    let group = part_that_is_down(flow, row, route).or_else(|| group_name(flow.config().group_by.as_ref()?, row));
+    let group = endpoint_group(row.destination.as_deref())
+        .or_else(|| part_that_is_down(flow, row, route))
+        .or_else(|| group_name(flow.config().group_by.as_ref()?, row));
     flow.line_of(group.as_ref(), row.attempt > 0, row.position(), before)
 }
 
@@ -112,7 +103,7 @@ impl Queues {
                 if !self.has_room(flows, to, line, now) {
                     self.effects.push_back(Effect::Filled { room: self.loads[to].batches / 2 });
                 }
-            } else if line.is_some() {
+            } else if line.is_some() && (!flows[to].has_endpoints() || self.has_room(flows, to, None, now)) {
                 self.skip(flows, queue, to, line, (row.position, row.lane), now);
             } else {
                 return Some(to);
@@ -124,7 +115,8 @@ impl Queues {
     /// The line that the queue of a row is probably in, or `None` if its group is not known before it is read.
     pub(super) fn expected_line(&self, flow: &mut Flow, queue: &QueueId, row: &FoundRow) -> Option<LineId> {
         let known = self.blocked.line_of(queue);
-        let group = if flow.has_groups() { Some(&known?.0) } else { None };
+        let endpoint = endpoint_group(row.destination.as_deref());
+        let group = if flow.has_groups() { Some(endpoint.as_ref().or(known.map(|(group, _)| group))?) } else { None };
         let is_retry = known.is_some_and(|(_, is_retry)| *is_retry) || row.version.attempt > 0;
         Some(flow.line_of(group, is_retry, row.position, None))
     }

@@ -1,7 +1,6 @@
 //! Makes dead letters of [expired](crate::outbox::expiry) messages, but never of one that is being sent.
 
 use queuebox_core::{
-    message::DeadCode,
     ports::outbox::{FoundRow, Outcome},
     settings::OnDeadLetter,
 };
@@ -13,8 +12,7 @@ use crate::outbox::scheduler::{
     message::{QueueId, Stage},
 };
 
-fn expired() -> Stage {
-    let error = DeadCode::Expired.because("not delivered within maxAge of its Destination");
+fn ended(error: String) -> Stage {
     Stage::Settle(Outcome::Dead { error, counted: false })
 }
 
@@ -25,7 +23,7 @@ impl Queues {
         let id = next.row.id;
         self.loads[next.destination].bytes -= next.bytes;
         self.claims.stop_waiting(id);
-        self.add_message(queue.clone(), next.row.as_ref().into(), expired(), None);
+        self.add_message(queue.clone(), next.row.as_ref().into(), ended(crate::outbox::expiry::error()), None);
         self.started.entry(id).and_modify(|message| message.created_at_us = Some(next.row.created_at_us));
         self.effects.push_back(Effect::Settle(id));
         match flows[next.destination].config().on_dead_letter {
@@ -35,7 +33,7 @@ impl Queues {
     }
 
     /// Ends a row that was found in the table. Returns false if too many writes wait already.
-    pub fn expire(&mut self, flows: &mut [Flow], row: &FoundRow, now: Instant) -> bool {
+    pub fn expire(&mut self, flows: &mut [Flow], row: &FoundRow, error: &str, now: Instant) -> bool {
         let id = row.position.id;
         // The other half of the router's room stays free for new messages.
         if !self.router_wants_scan(false) {
@@ -54,7 +52,7 @@ impl Queues {
             }
         }
         if self.router_may_take(row) {
-            self.start_in_router(row.clone(), expired(), now);
+            self.start_in_router(row.clone(), ended(error.to_owned()), now);
             self.effects.push_back(Effect::Settle(id));
         }
         true

@@ -11,7 +11,10 @@
 
 use queuebox_core::{
     message::OutboxRow,
-    ports::outbox::{FoundRow, KeyQueue, Polled, Read},
+    ports::{
+        endpoints::endpoint_of,
+        outbox::{FoundRow, KeyQueue, Polled, Read},
+    },
 };
 
 use super::Queues;
@@ -62,10 +65,11 @@ impl Floors {
         is_front
     }
 
+    /// The queues of endpoints get no floor, because a row that is not copied yet does not tell which of them it is in.
     pub fn raise(&mut self, queue: &KeyQueue, sequence: i64) {
         if let Some(floor) = self.of_queues.get_mut(queue) {
             floor.sequence = sequence;
-        } else if self.of_queues.len() < FLOORS_MAX {
+        } else if self.of_queues.len() < FLOORS_MAX && endpoint_of(queue.destination.as_deref()).is_none() {
             self.of_queues.insert(queue.clone(), Floor { sequence, written: i64::MIN });
         }
     }

@@ -174,11 +174,14 @@ impl Queues {
             let in_flight = current.filter(|message| matches!(message.stage, Stage::Publish { .. }));
             if let Some(message) = in_flight {
                 let since = message.published_at.max(flows[batch.destination].responded_at());
+                let since = since.filter(|_| !flows[batch.destination].has_endpoints());
                 state.silent_since = state.silent_since.into_iter().chain(since).min();
                 state.in_flight += 1;
             }
             // A batch counts once: its messages go one after the other, however many workers there are.
-            let is_free = state.held_because.is_none() && state.limited_by.is_none();
+            let is_free = state.held_because.is_none()
+                && state.limited_by.is_none()
+                && !batch.line.is_some_and(|line| flows[batch.destination].waits_for_endpoint(line));
             if is_free && (in_flight.is_some() || !batch.waiting.is_empty()) {
                 startable.rows += 1;
                 startable.oldest_read = Some(startable.oldest_read.unwrap_or(now).min(batch.read_at));

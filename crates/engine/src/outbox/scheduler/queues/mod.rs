@@ -32,7 +32,10 @@ use foldhash::HashSet;
 use queuebox_core::{
     LaneSet, Uuid,
     message::{DROPPED, OutboxRow, Position},
-    ports::outbox::{FoundRow, KeyQueue},
+    ports::{
+        endpoints::{endpoint_of, split_destination},
+        outbox::{FoundRow, KeyQueue},
+    },
 };
 
 use self::batch::Batch;
@@ -176,7 +179,12 @@ impl Queues {
     fn queue_of(&mut self, row: &FoundRow) -> Option<(usize, QueueId)> {
         let (destination, _) = self.target(&row.topic, row.key.is_some(), row.destination.as_deref(), row.parent_id)?;
         let queue = row.key.as_deref().map_or(QueueId::Single(row.position.id), |key| {
-            let destination = self.routes.fans_out.then(|| self.destination_names[destination].clone());
+            let of_endpoint =
+                row.destination.as_deref().filter(|to| row.parent_id.and(endpoint_of(Some(to))).is_some());
+            let destination = self
+                .routes
+                .fans_out
+                .then(|| of_endpoint.map_or_else(|| self.destination_names[destination].clone(), Arc::from));
             QueueId::Key(KeyQueue { key: key.into(), destination })
         });
         Some((destination, queue))
@@ -186,7 +194,8 @@ impl Queues {
     fn target(&mut self, topic: &str, has_key: bool, to: Option<&str>, parent: Option<Uuid>) -> Option<(usize, usize)> {
         let Way::One { destination, route } = self.routes.way(topic, to, parent.is_some()) else { return None };
         let needs_column = (self.routes.fans_out && has_key) || to == Some(DROPPED);
-        let is_routed = !needs_column || to == Some(&self.destination_names[destination]);
+        let name = to.map(|to| if parent.is_some() { split_destination(to).0 } else { to });
+        let is_routed = !needs_column || name == Some(&self.destination_names[destination]);
         is_routed.then_some((destination, route))
     }
 }

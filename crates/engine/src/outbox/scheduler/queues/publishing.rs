@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuebox_core::{
     Class, Fault, LaneSet, Uuid,
-    attempts::FailedAttempt,
+    attempts::{FailedAttempt, success_line},
     message::{DROPPED, DeadCode},
     ports::outbox::{Destinations, FoundRow, Outcome},
     redact::redact,
@@ -17,6 +17,9 @@ use crate::outbox::scheduler::{
     flow::{Flow, LineId, Ticket},
     message::{Failure, Loaded, Message, QueueId, Refusal, Stage},
 };
+
+/// With errors of this length, `failed_attempts` has room for all attempts of three days.
+const ENDPOINT_ERROR_BYTES: usize = 200;
 
 impl Queues {
     /// Starts as many messages as the destinations take.
@@ -152,7 +155,7 @@ impl Queues {
         flows: &mut [Flow],
         id: Uuid,
         max_attempts: Option<i32>,
-        result: Result<(), Failure>,
+        result: Result<Option<u16>, Failure>,
         rng: &mut impl Rng,
         now: Instant,
     ) {
@@ -160,7 +163,8 @@ impl Queues {
         let (Some(ticket), took) = (&mut message.ticket, now - message.published_at.unwrap_or(now)) else { return };
         let (flow, attempt) = (&mut flows[message.destination], message.row.version.attempt);
         let outcome = match result {
-            Ok(()) => {
+            Ok(status) => {
+                message.failed_attempt = status.map(|status| success_line(began_us(took), milliseconds(took), status));
                 message.may_have_arrived = true;
                 flow.succeeded(id, ticket, took, now);
                 Outcome::Sent
@@ -170,7 +174,7 @@ impl Queues {
                 message.may_have_arrived = fault.class == Class::Ambiguous;
                 flow.failed(id, ticket, &fault, took, now);
                 if fault.class != Class::NotConnected && (!fault.is_outage || attempt == 0) {
-                    message.failed_attempt = Some(failed_attempt(&fault, took));
+                    message.failed_attempt = Some(failed_attempt(&fault, took, flow.has_endpoints()));
                     message.failure_summary = Some(fault.summary());
                 }
                 let max_attempts = max_attempts.unwrap_or(self.config.outbox.max_attempts);
@@ -182,7 +186,7 @@ impl Queues {
 
     /// The next message follows a delivery at once: after a crash both are sent again, in order. Any other
     /// outcome is written first, and then the queue is read again.
-    fn finish(&mut self, flows: &mut [Flow], id: Uuid, outcome: Outcome) {
+    pub(super) fn finish(&mut self, flows: &mut [Flow], id: Uuid, outcome: Outcome) {
         self.end_flight(flows, id);
         let Some(message) = self.started.get_mut(&id) else { return };
         let (queue, is_sent) = (message.queue.clone(), outcome == Outcome::Sent);
@@ -288,8 +292,20 @@ fn outcome_of(fault: &Fault, attempt: i32, max_attempts: i32, delay: impl FnOnce
     }
 }
 
-/// The line of an attempt that has just ended. Its time is only shown to users, so the worker's clock is good enough.
-fn failed_attempt(fault: &Fault, took: Duration) -> String {
-    let began_us = jiff::Timestamp::now().as_microsecond() - i64::try_from(took.as_micros()).unwrap_or_default();
-    FailedAttempt::new(began_us, u64::try_from(took.as_millis()).unwrap_or(u64::MAX), fault).line()
+/// The line of an attempt that has just failed.
+fn failed_attempt(fault: &Fault, took: Duration, is_of_endpoint: bool) -> String {
+    let mut attempt = FailedAttempt::new(began_us(took), milliseconds(took), fault);
+    if is_of_endpoint {
+        attempt.error.truncate(attempt.error.floor_char_boundary(ENDPOINT_ERROR_BYTES));
+    }
+    attempt.line()
+}
+
+/// When an attempt began that has just ended. That is only shown to users, so the worker's clock is good enough.
+fn began_us(took: Duration) -> i64 {
+    jiff::Timestamp::now().as_microsecond() - i64::try_from(took.as_micros()).unwrap_or_default()
+}
+
+fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

@@ -3,9 +3,10 @@
 //! - A request begins with the message whose turn it is, and takes what is ready in the same line.
 //! - If one message may have caused a failure, all are sent again in two halves, and none counts an attempt.
 //! - Any other failure counts for the first message only, as if that had been sent alone.
-//! - Retries, probes and claimed messages are sent alone. So a message fails at most once because of another.
+//! - Retries, probes and possible poison messages are sent alone.
+//!   So a message fails at most once because of another.
 
-use std::{hash::BuildHasher, time::Duration};
+use std::{collections::VecDeque, hash::BuildHasher, time::Duration};
 
 use foldhash::fast::FixedState;
 use queuebox_core::{
@@ -15,16 +16,13 @@ use queuebox_core::{
 };
 use tokio::time::Instant;
 
-use super::{
-    Queues,
-    admission::{line_of, render},
-    claims::needs_claim,
-};
+use super::{Queues, admission::line_of, claims::needs_claim};
 use crate::outbox::{
     expiry::time_left,
+    publish::render,
     scheduler::{
         Map,
-        flow::{Flow, LineId},
+        flow::{Flow, LineId, Ready},
         message::{Failure, Loaded, QueueId, Stage},
     },
 };
@@ -42,14 +40,15 @@ pub struct Published {
     pub ids: Vec<Uuid>,
     /// That of the first row.
     pub max_attempts: Option<i32>,
-    pub result: Result<(), Failure>,
+    /// A success has the status of its response, if an endpoint's delivery log is to get that.
+    pub result: Result<Option<u16>, Failure>,
 }
 
 impl Published {
     /// The messages for which the result counts. There are none if the request is to be divided.
     pub fn attempted(&self) -> &[Uuid] {
         match &self.result {
-            Ok(()) => &self.ids,
+            Ok(_) => &self.ids,
             Err(failure) if self.ids.len() > 1 && may_be_of_one_message(failure) => &[],
             Err(_) => &self.ids[..1],
         }
@@ -76,6 +75,19 @@ pub struct Requests {
     sizes: Map<usize, (u64, Instant)>,
     /// When the first `maxWait` ends.
     pub next_at: Option<Instant>,
+}
+
+impl Requests {
+    /// Keeps the halves of a request apart when their rows are read again.
+    pub fn halve(&mut self, ids: &[Uuid]) {
+        if self.halves.len() > HALVES_MAX {
+            self.halves.clear();
+        }
+        for half in ids.chunks(ids.len().div_ceil(2)) {
+            self.last_half += 1;
+            self.halves.extend(half.iter().map(|id| (*id, self.last_half)));
+        }
+    }
 }
 
 /// A request that is being filled.
@@ -140,17 +152,20 @@ impl Queues {
         let mut draft =
             Draft { messages: vec![first], max_messages: limits.max_messages, free_bytes, line, half, in_recovery };
         self.add_from_queue(flow, &mut draft, &own_queue, now);
-        let mut missed = Vec::new();
-        while draft.messages.len() < draft.max_messages
-            && missed.len() < MISSES_MAX
-            && let Some(queue) = flow.ready(line).to_publish.pop_front()
-        {
-            let is_ready = self.batches.get(&queue).is_some_and(|it| it.is_ready_in(to, line) && it.is_fresh(now));
-            if !(is_ready && self.add_from_queue(flow, &mut draft, &queue, now)) {
-                missed.push(queue);
+        let lists: [fn(&mut Ready) -> &mut VecDeque<QueueId>; 2] = [|it| &mut it.to_claim, |it| &mut it.to_publish];
+        for list in lists {
+            let mut missed = Vec::new();
+            while draft.messages.len() < draft.max_messages
+                && missed.len() < MISSES_MAX
+                && let Some(queue) = list(flow.ready(line)).pop_front()
+            {
+                let is_ready = self.batches.get(&queue).is_some_and(|it| it.is_ready_in(to, line) && it.is_fresh(now));
+                if !(is_ready && self.add_from_queue(flow, &mut draft, &queue, now)) {
+                    missed.push(queue);
+                }
             }
+            missed.into_iter().rev().for_each(|queue| list(flow.ready(line)).push_front(queue));
         }
-        missed.into_iter().rev().for_each(|queue| flow.ready(line).to_publish.push_front(queue));
         self.loads[to].starts += draft.messages.len() - 1;
         draft.messages
     }
@@ -181,16 +196,10 @@ impl Queues {
         fits.then(|| FoundRow::from(&*next.row)).filter(|row| !needs_claim(row, draft.in_recovery))
     }
 
-    /// Keeps the halves of a failed request apart when their rows are read again.
+    /// Divides a request that has failed.
     pub(super) fn divide(&mut self, flows: &mut [Flow], Published { ids, result, .. }: &Published, now: Instant) {
         let requests = &mut self.requests;
-        if requests.halves.len() > HALVES_MAX {
-            requests.halves.clear();
-        }
-        for half in ids.chunks(ids.len().div_ceil(2)) {
-            requests.last_half += 1;
-            requests.halves.extend(half.iter().map(|id| (*id, requests.last_half)));
-        }
+        requests.halve(ids);
         let stages = ids.iter().filter_map(|id| self.started.get(id)).map(|message| &message.stage);
         let bytes: u64 = stages.map(|stage| if let Stage::Publish { bytes } = stage { *bytes } else { 0 }).sum();
         let (Err(Failure::Attempt(fault)), Some(first)) = (result, self.started.get_mut(&ids[0])) else { return };

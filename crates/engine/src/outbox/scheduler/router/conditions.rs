@@ -1,4 +1,5 @@
-//! Rows whose route depends on a condition. The router loads each with its payload, and the dispatcher evaluates it.
+//! Rows whose route depends on a condition or has endpoints. The router loads each with its payload,
+//! and the dispatcher evaluates it.
 //!
 //! A row that is not routed holds its key at every destination, so evaluations may end in any order. A replayed row
 //! holds it only at its earlier destination. Decisions are therefore written in the order of their rows.
@@ -7,13 +8,14 @@ use std::{collections::BTreeMap, time::Duration};
 
 use queuebox_core::{
     LaneSet,
-    message::{DeadCode, OutboxRow, Position},
+    message::{OutboxRow, Position},
     ports::outbox::FoundRow,
 };
 use tokio::time::Instant;
 
 use super::Router;
 use crate::outbox::{
+    endpoints::Recipients,
     routing::Way,
     scheduler::message::{Action, size},
 };
@@ -21,8 +23,15 @@ use crate::outbox::{
 /// While other evaluations run, decisions wait this long to share a statement and the scan that follows it.
 const GATHER: Duration = Duration::from_millis(40);
 
-/// The index of the route that takes a row, or why a condition failed.
-pub type Decision = Result<Option<usize>, String>;
+/// The result of an evaluation.
+pub enum Decision {
+    /// The index of the route that takes the row.
+    Route(Option<usize>),
+    /// Its route has endpoints.
+    Copies(Recipients),
+    /// It is a dead letter with this error.
+    Dead(String),
+}
 
 /// A row from when it is found until its decision is to be written. It has a batch in the router meanwhile.
 struct Undecided {
@@ -77,18 +86,18 @@ impl Router {
     }
 
     /// Takes the row that was found at `position`, with its payload. Returns `None` if it needs no decision any more.
-    pub fn begin_evaluation(&mut self, position: Position, row: &OutboxRow) -> Option<Action> {
-        let found = FoundRow::from(row);
+    pub fn begin_evaluation(&mut self, position: Position, row: Box<OutboxRow>) -> Option<Action> {
+        let found = FoundRow::from(&*row);
         if found.position != position || self.way_of(&found) != Way::Undecided {
             return None;
         }
         let undecided = self.conditions.rows.get_mut(&position)?;
         self.conditions.evaluations += 1;
-        let evaluation = Evaluation { position, number: self.conditions.evaluations, bytes: size(row) };
+        let evaluation = Evaluation { position, number: self.conditions.evaluations, bytes: size(&row) };
         // Only a scan tells whether it was replayed.
         undecided.row = FoundRow { is_scheduled: undecided.row.is_scheduled, ..found };
         undecided.evaluation = Some(evaluation.number);
-        Some(Action::Evaluate(evaluation, self.routes.candidates(&row.topic), row.into()))
+        Some(Action::Evaluate(evaluation, self.routes.candidates(&row.topic), row))
     }
 
     /// Takes the result of an evaluation. `is_last` says that no other one is running.
@@ -115,11 +124,15 @@ impl Router {
         self.conditions.gathered_at.take_if(|at| *at <= now).is_some()
     }
 
-    /// Takes the first row with its way, if that row is decided.
-    pub fn next_decision(&mut self) -> Option<(FoundRow, Result<Way, String>)> {
+    /// Keeps the remaining decisions due, for when more can be written.
+    pub fn postpone_decisions(&mut self, now: Instant) {
+        self.conditions.gathered_at = Some(now);
+    }
+
+    /// Takes the first row with its decision, if that row is decided.
+    pub fn next_decision(&mut self) -> Option<(FoundRow, Decision)> {
         let first = self.conditions.rows.first_entry().filter(|first| first.get().decision.is_some())?;
         let Undecided { row, decision, .. } = first.remove();
-        let way = decision?.map(|route| route.map_or(Way::Undecided, |route| self.routes.of_route(route)));
-        Some((row, way.map_err(|why| DeadCode::Condition.because(&why))))
+        Some((row, decision?))
     }
 }

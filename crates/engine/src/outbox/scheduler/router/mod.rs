@@ -14,7 +14,10 @@ use std::sync::Arc;
 use queuebox_core::{
     LaneSet,
     message::{DROPPED, DeadCode, Position},
-    ports::outbox::{Destinations, FoundRow, Outcome},
+    ports::{
+        endpoints::{endpoint_of, join_destination, split_destination},
+        outbox::{Destinations, FoundRow, Outcome},
+    },
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
@@ -93,12 +96,29 @@ impl Router {
             return false;
         };
         match self.way_of(row) {
-            Way::One { destination, .. } => self.destination_names[destination] != to,
+            Way::One { destination, .. } => self.destination_names[destination] != split_destination(to).0,
             Way::Several { .. } | Way::Undecided => true,
             // A worker with newer routes may have given this copy the new name of one of our destinations.
             Way::Nowhere => row.parent_id.is_some() && self.has_outdated_routes,
             Way::Dropped => false,
         }
+    }
+
+    /// [`stage_for`](Self::stage_for) a row that was evaluated. A message without any subscriber ends like a dropped one.
+    pub fn stage_after(&mut self, row: &FoundRow, decision: Decision, after_crash: LaneSet) -> Option<Stage> {
+        let way = match decision {
+            Decision::Route(route) => Ok(route.map_or(Way::Undecided, |route| self.routes.of_route(route))),
+            Decision::Dead(error) => Err(error),
+            Decision::Copies(recipients) => match recipients.columns(&row.topic).as_slice() {
+                [] if row.parent_id.is_some() => return Some(Stage::Settle(Outcome::Sent)),
+                [] => Ok(Way::Dropped),
+                columns => {
+                    let children = copies::children(columns, sent_before(row, after_crash), || self.rng.random());
+                    return Some(Stage::Route(Destinations::Each(children)));
+                }
+            },
+        };
+        self.stage_for(row, way, after_crash)
     }
 
     /// What is to be written into a row, or `None` if the row waits for newer routes. `way` is [`Way::Undecided`] if no
@@ -107,7 +127,8 @@ impl Router {
         let dead = |error| Stage::Settle(Outcome::Dead { error, counted: false });
         let stage = match way {
             Ok(Way::One { destination, .. }) => {
-                Stage::Route(Destinations::One(self.destination_names[destination].clone()))
+                let endpoint = endpoint_of(row.parent_id.and(row.destination.as_deref()));
+                Stage::Route(Destinations::One(join_destination(&self.destination_names[destination], endpoint)))
             }
             Ok(Way::Several { route }) => {
                 let (destinations, sent) = (&self.config.routes[route].destinations, sent_before(row, after_crash));

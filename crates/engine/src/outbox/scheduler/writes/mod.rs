@@ -9,12 +9,15 @@ mod repeats;
 use queuebox_core::{
     Lane, Uuid,
     message::{Position, RowVersion},
-    ports::outbox::{Outcome, Read, Routing, Settle},
+    ports::outbox::{Destinations, Outcome, Read, Routing, Settle},
 };
 
 pub use self::repeats::{Repeat, WriteFailure};
 use super::message::{Message, Messages, QueueId, Stage};
 use crate::{config::OutboxConfig, outbox::survey::Survey};
+
+/// A tenant may have any number of endpoints. With this many copies waiting for a statement, further decisions wait.
+const COPIES_MAX: usize = 4_000;
 
 /// A call of the store.
 #[expect(clippy::large_enum_variant, reason = "only two exist at a time, and most are polls")]
@@ -73,6 +76,8 @@ pub struct Writes {
     /// The messages whose stage waits for its first statement.
     claims: Vec<Uuid>,
     routings: Vec<Uuid>,
+    /// The rows that these routings will insert.
+    copies: usize,
     outcomes: outcomes::Outcomes,
     failed: Vec<repeats::FailedWrite>,
 }
@@ -84,6 +89,7 @@ impl Writes {
             refusals_max: config.bounds.refusals,
             claims: Vec::new(),
             routings: Vec::new(),
+            copies: 0,
             outcomes: Default::default(),
             failed: Vec::new(),
         }
@@ -93,8 +99,13 @@ impl Writes {
         self.claims.push(id);
     }
 
-    pub fn add_routing(&mut self, id: Uuid) {
+    pub fn add_routing(&mut self, id: Uuid, to: &Destinations) {
+        self.copies += if let Destinations::Each(children) = to { children.len() } else { 0 };
         self.routings.push(id);
+    }
+
+    pub fn has_room_for_copies(&self) -> bool {
+        self.copies < COPIES_MAX
     }
 
     pub fn add_outcome(&mut self, id: Uuid) {
@@ -115,6 +126,9 @@ impl Writes {
             return Statement::without_read(started, std::mem::take(&mut self.claims));
         }
         let count = if may_route { self.routings.len().min(self.batch_size) } else { 0 };
+        if count > 0 {
+            self.copies = 0;
+        }
         Statement::without_read(started, self.routings.drain(..count).collect())
     }
 
@@ -137,10 +151,15 @@ impl Writes {
 pub fn unwritten_deliveries(started: &Messages) -> Vec<(Lane, Settle)> {
     let sent = || started.values().filter(|at| matches!(at.stage, Stage::Settle(Outcome::Sent)));
     let claimed: foldhash::HashSet<_> = sent().filter(|at| at.row.version.claimed).map(|at| &at.queue).collect();
-    let settle = |Message { row, .. }: &Message| {
+    let settle = |Message { row, failed_attempt, .. }: &Message| {
         (
             row.lane,
-            Settle { position: row.position, version: row.version, outcome: Outcome::Sent, failed_attempt: None },
+            Settle {
+                position: row.position,
+                version: row.version,
+                outcome: Outcome::Sent,
+                failed_attempt: failed_attempt.clone(),
+            },
         )
     };
     sent().filter(|at| !claimed.contains(&at.queue)).map(settle).collect()

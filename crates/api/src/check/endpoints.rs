@@ -1,0 +1,125 @@
+//! Rules and defaults of `Destination.spec.http.endpointsFrom`.
+
+use std::time::Duration;
+
+use queuebox_core::{
+    retry::RetrySchedule,
+    settings::EndpointsFrom,
+    template::{Placeholder, Vocabulary},
+};
+
+use super::Case;
+use crate::{
+    checked::{Destination, Route},
+    connectors::http::HttpDestinationSpec,
+    spec::{DestinationSpec, RelaySpec},
+};
+
+const AT: &str = "spec.http.endpointsFrom";
+/// These three let retries last about three days.
+const MAX_ATTEMPTS: i32 = 24;
+const FIRST_DELAY: Duration = Duration::from_secs(5);
+const LONGEST_DELAY: Duration = Duration::from_secs(6 * 3_600);
+const DISABLE_AFTER: Duration = Duration::from_secs(5 * 86_400);
+/// Many receivers share these places, and some of them hang.
+pub(super) const MAX_IN_FLIGHT: u32 = 256;
+
+pub(crate) fn check(case: &Case<'_>, http: &HttpDestinationSpec) -> Option<EndpointsFrom> {
+    let spec = http.endpoints_from.as_ref()?;
+    let allow_private_addresses = spec.allow_private_addresses.unwrap_or(false);
+    refuse(case, http.auth.is_some(), "spec.http.auth", "every customer would get these credentials");
+    refuse(case, http.signing.is_some(), "spec.http.signing", "each request is signed with the secret of its endpoint");
+    if http.proxy.is_some() && !allow_private_addresses {
+        let hint = "let the proxy refuse private addresses, and set endpointsFrom.allowPrivateAddresses";
+        case.error_with_hint("spec.http.proxy", "workers cannot check the address that a proxy connects to", hint);
+    }
+    let is_name =
+        |name: &str| (1..=63).contains(&name.len()) && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_');
+    if !spec.table.splitn(2, '.').all(is_name) {
+        case.error(
+            &format!("{AT}.table"),
+            "must be NAME or SCHEMA.NAME, each with up to 63 letters, digits and underscores",
+        );
+    }
+    if spec.disabled_topic.as_ref().is_some_and(|topic| topic.contains("{{") || topic.contains(char::is_control)) {
+        case.error(&format!("{AT}.disabledTopic"), "must not contain placeholders or control characters");
+    }
+    let at = format!("{AT}.tenant");
+    let tenant = case.template(&at, &spec.tenant, Vocabulary::Address)?;
+    if tenant.placeholders().any(|it| *it == Placeholder::MessageId) {
+        case.error(&at, "must not contain the id of the message, because each copy has another one");
+    } else if tenant.placeholders().next().is_none() {
+        case.warning(&at, "has no placeholder such as {{ headers.tenant }}, so all messages go to this one tenant");
+    }
+    Some(EndpointsFrom {
+        table: spec.table.clone(),
+        tenant,
+        allow_private_addresses,
+        allow_http: spec.allow_http.unwrap_or(false),
+        disable_after: spec.disable_after.map_or(DISABLE_AFTER, |it| it.0),
+        disabled_topic: spec.disabled_topic.clone(),
+        max_attempts: MAX_ATTEMPTS,
+    })
+}
+
+fn refuse(case: &Case<'_>, is_set: bool, at: &str, reason: &str) {
+    if is_set {
+        case.error(at, format!("unsupported with endpointsFrom: {reason}"));
+    }
+}
+
+pub(super) fn is_set(spec: &DestinationSpec) -> bool {
+    spec.connector.http.as_ref().is_some_and(|http| http.endpoints_from.is_some())
+}
+
+/// Refuses the settings outside of `http` that do not combine with endpoints.
+pub(super) fn check_destination(case: &Case<'_>, spec: &DestinationSpec) {
+    if !is_set(spec) {
+        return;
+    }
+    refuse(case, spec.batch.is_some(), "spec.batch", "each request has one message");
+    refuse(case, spec.fairness.is_some(), "spec.fairness", "each endpoint is a group already");
+    for name in [&spec.headers, &spec.header_templates].into_iter().flatten().flat_map(|headers| headers.keys()) {
+        let is_taken = ["host", "webhook-id", "webhook-timestamp", "webhook-signature"]
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(name));
+        refuse(case, is_taken, "spec", &format!("the header {name} depends on the endpoint"));
+    }
+}
+
+/// The back-off where the Destination sets none. What the Relay sets explicitly wins over the defaults of endpoints.
+pub(super) fn schedule(spec: &DestinationSpec, relay: &RelaySpec, of_relay: RetrySchedule) -> RetrySchedule {
+    let (own, shared) =
+        (spec.backoff.unwrap_or_default(), relay.outbox.as_ref().and_then(|it| it.backoff).unwrap_or_default());
+    let max = own.max.or(shared.max).map_or(LONGEST_DELAY, |it| it.0);
+    RetrySchedule { initial: shared.initial.map_or(FIRST_DELAY.min(max), |it| it.0), max, ..of_relay }
+}
+
+/// Applies the settings of the Relay.
+pub(super) fn finish(case: &Case<'_>, from: &mut EndpointsFrom, spec: &DestinationSpec, relay: &RelaySpec) {
+    let own = spec.connector.http.as_ref().and_then(|http| http.endpoints_from.as_ref()?.max_attempts);
+    from.max_attempts = own.or_else(|| relay.outbox.as_ref()?.max_attempts).unwrap_or(MAX_ATTEMPTS);
+    if from.allow_private_addresses
+        && relay.http.as_ref().is_some_and(|http| http.block_private_addresses == Some(true))
+    {
+        case.error(
+            &format!("{AT}.allowPrivateAddresses"),
+            "must not be set while the Relay sets http.blockPrivateAddresses",
+        );
+    }
+}
+
+/// Warns if the message about a disabled endpoint would not reach the application.
+pub(super) fn check_routes(case: &Case<'_>, routes: &[Route], destinations: &[Destination]) {
+    for destination in destinations {
+        let Some(topic) = destination.endpoints().and_then(|from| from.disabled_topic.as_deref()) else { continue };
+        let route = routes.iter().find(|route| route.topics.iter().any(|pattern| pattern.matches(topic)));
+        if route.is_none_or(|route| route.when.is_none() && route.destinations == [destination.name.as_str()]) {
+            let name = &destination.name;
+            case.warning(
+                "spec.routes",
+                format!("no route sends {topic:?}, the disabledTopic of Destination {name}, to your application"),
+            );
+        }
+    }
+}

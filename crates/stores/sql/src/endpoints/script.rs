@@ -1,0 +1,77 @@
+//! The script of `queuebox generate endpoints`.
+
+use super::Dialect;
+use crate::{Catalog, Migration, Names, template::fill};
+
+const TABLE: &str = "-- The endpoints. This table belongs to your application, which may add columns.
+CREATE TABLE {table} (
+    id              {varchar}(128){exact} NOT NULL PRIMARY KEY,
+    tenant          {varchar}(255){exact} NOT NULL,
+    url             {varchar}(2048) NOT NULL,
+    secret          {varchar}(255) NOT NULL,
+    previous_secret {varchar}(255),
+    topics          {varchar}(4000),
+    disabled_at     {time} NULL
+);
+CREATE INDEX {index} ON {table} (tenant);
+";
+
+const LOG_INDEX: &str = "-- For the delivery log. Workers do not need this index.
+CREATE INDEX {concurrently}{index} ON {outbox} ({o.destination}, {o.sequence}){partial};
+";
+
+/// Creates `tables` and what goes with them. Without the `role` of the workers, the grants are comments.
+pub fn script(dialect: Dialect, catalog: &Catalog, names: &Names, tables: &[&str], role: Option<&str>) -> String {
+    let (varchar, exact, time) = match dialect {
+        Dialect::Postgres => ("VARCHAR", "", "TIMESTAMPTZ"),
+        Dialect::Mysql => ("VARCHAR", " CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", "DATETIME(6)"),
+        Dialect::SqlServer => ("NVARCHAR", " COLLATE Latin1_General_100_BIN2", "DATETIME2"),
+        Dialect::Sqlite => ("VARCHAR", "", "TEXT"),
+    };
+    let index =
+        |table: &str, column: &str| dialect.quote().apply(&format!("idx_{:.45}_{column}", table.replace('.', "_")));
+    let (mut parts, mut grants) = (Vec::new(), vec!["SELECT, INSERT, UPDATE, DELETE ON {endpoint}".to_owned()]);
+    for name in tables {
+        let (table, index) = (dialect.table(name), index(name, "tenant"));
+        parts.push(fill(
+            TABLE,
+            &[("table", &table), ("index", &index), ("varchar", varchar), ("exact", exact), ("time", time)],
+        ));
+        grants.push(format!("SELECT, UPDATE (disabled_at) ON {table}"));
+    }
+    // No migration reaches a Relay whose tables have names of their own.
+    let migrations = catalog.steps.iter().flat_map(|file| Migration::statements(file.sql)).map(|(_, sql)| sql);
+    parts.extend(
+        migrations
+            .filter(|sql| sql.contains("{endpoint}"))
+            .map(|sql| format!("{};\n", sql.trim().trim_end_matches(';'))),
+    );
+    let concurrently = if dialect == Dialect::Postgres { "CONCURRENTLY " } else { "" };
+    let partial =
+        if matches!(dialect, Dialect::Postgres | Dialect::Sqlite) { " WHERE {o.parent_id} IS NOT NULL" } else { "" };
+    parts.push(fill(
+        LOG_INDEX,
+        &[("index", &index(names.outbox(), "delivery_log")), ("concurrently", concurrently), ("partial", partial)],
+    ));
+
+    let mut script = names.render(&parts.join("\n"), &[]);
+    if dialect != Dialect::Sqlite {
+        let (comment, role) = role.map_or(("-- ", "ROLE".to_owned()), |role| ("", quoted_role(dialect, role)));
+        script += "\n-- For workers that do not own these tables.\n";
+        script.extend(
+            grants.iter().map(|grant| format!("{comment}GRANT {} TO {role};\n", names.render(grant, &[]).trim())),
+        );
+    }
+    script
+}
+
+/// An account of MySQL may be written as `USER@HOST`.
+fn quoted_role(dialect: Dialect, role: &str) -> String {
+    match dialect {
+        Dialect::Mysql => {
+            role.splitn(2, '@').map(|part| format!("`{}`", part.replace('`', "``"))).collect::<Vec<_>>().join("@")
+        }
+        Dialect::SqlServer => format!("[{}]", role.replace(']', "]]")),
+        Dialect::Postgres | Dialect::Sqlite => format!("\"{}\"", role.replace('"', "\"\"")),
+    }
+}
