@@ -174,3 +174,20 @@ async fn messages_wait_for_others_only_with_max_wait() {
         assert_eq!(sizes(&requests), expected, "{keys} keys, {seconds} s");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn after_a_crash_messages_share_requests_once_all_are_claimed() {
+    for keys in [0, 1, 500] {
+        let database = database();
+        let crashing = start_with(line(&database, Weather::CALM), None, |relay| relay.worker_name = "first".to_owned());
+        sleep(2 * SECOND).await;
+        crashing.abort();
+        insert(&database, 1_000, keys);
+        let seen = database.clone();
+        let is_claimed = move |it: &Delivery| seen.lock().find(it.id).unwrap().state == State::Processing;
+        let requests = start(&database, |_| {}, move |all| if all.iter().all(&is_claimed) { 200 } else { 503 });
+        sleep(20 * SECOND).await;
+        assert_eq!(count(&database, State::Sent), 1_000);
+        assert!(sizes(&requests).len() <= 20, "{keys} keys: {:?}", sizes(&requests));
+    }
+}

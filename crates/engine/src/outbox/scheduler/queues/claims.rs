@@ -8,10 +8,15 @@ use queuebox_core::{LaneSet, Uuid, ports::outbox::FoundRow};
 
 use crate::config::OutboxConfig;
 
+/// After another crash, claimed messages are sent alone. So no further request starts once this many share theirs.
+const JOINED_MAX: usize = 256;
+
 struct Claim {
     id: Uuid,
     destination: usize,
     has_crashed: bool,
+    /// It shares the request of another message.
+    has_joined: bool,
 }
 
 #[derive(Default)]
@@ -32,12 +37,24 @@ impl Claims {
         }
         let group = self.claimed.iter().filter(|claim| claim.destination == destination);
         let crashed = group.clone().filter(|claim| claim.has_crashed);
+        let joined = group.clone().filter(|claim| claim.has_joined).count();
+        let has_room = group.count() - joined < bounds.claims && joined < JOINED_MAX;
         let is_admitted = match self.alone {
             Some(alone) => alone == id && self.claimed.is_empty(),
-            None => group.count() < bounds.claims && (!has_crashed || crashed.count() < bounds.crashed_claims),
+            None => has_room && (!has_crashed || crashed.count() < bounds.crashed_claims),
         };
-        self.claimed.extend(is_admitted.then_some(Claim { id, destination, has_crashed }));
+        self.claimed.extend(is_admitted.then_some(Claim { id, destination, has_crashed, has_joined: false }));
         is_admitted
+    }
+
+    /// Counts a row as claimed that shares the request of an admitted one.
+    pub fn join(&mut self, id: Uuid, destination: usize) {
+        self.claimed.push(Claim { id, destination, has_crashed: false, has_joined: true });
+    }
+
+    /// Whether a message is claimed alone, or waits for that.
+    pub fn isolates_one(&self) -> bool {
+        self.alone.is_some()
     }
 
     /// The message left memory, so others need not wait for its turn.

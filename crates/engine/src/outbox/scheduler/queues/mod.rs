@@ -16,6 +16,7 @@ mod admission;
 mod batch;
 mod blocked;
 mod capacity;
+mod claimed_requests;
 mod claims;
 mod expiry;
 mod floors;
@@ -102,6 +103,7 @@ pub struct Queues {
     checked: rerouting::Checked,
     claims: claims::Claims,
     requests: requests::Requests,
+    claimed_requests: Vec<claimed_requests::ClaimedRequest>,
     effects: VecDeque<Effect>,
 }
 
@@ -116,6 +118,7 @@ impl Queues {
             wanted: VecDeque::new(),
             wanted_later: Vec::new(),
             requests: Default::default(),
+            claimed_requests: Vec::new(),
             last_read: Default::default(),
             started: Map::default(),
             just_ended: HashSet::default(),

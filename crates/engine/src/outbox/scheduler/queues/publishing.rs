@@ -43,7 +43,7 @@ impl Queues {
                 self.loads[to].starts += 1;
                 self.add_message(queue, row, Stage::Claim, Some(ticket));
                 if needs_claim {
-                    self.effects.push_back(Effect::Claim(id));
+                    self.claim_request(flows, id, line, now);
                 } else {
                     self.publish(flows, id, Some((line, in_recovery)), now);
                 }
@@ -224,6 +224,9 @@ impl Queues {
             // What changed this row may have changed the later ones, as an erasure of their key does.
             self.read_again(flows, &message.queue.clone());
         }
+        if self.claim_of_request_ended(flows, id, !is_lost, now) {
+            return None;
+        }
         let message = self.started.get_mut(&id)?;
         match message.stage {
             Stage::Claim if is_lost => self.finish(flows, id, Outcome::Release),
@@ -253,6 +256,7 @@ impl Queues {
     /// Notes that the database refuses to write these messages. Those that were to be claimed give up their turn.
     pub fn refused(&mut self, flows: &mut [Flow], ids: &[Uuid], refusal: Refusal) {
         for id in ids {
+            self.abandon_request(flows, *id);
             if self.started.get(id).is_some_and(|message| matches!(message.stage, Stage::Claim)) {
                 self.end_flight(flows, *id);
                 self.claims.release(*id);
