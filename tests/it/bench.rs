@@ -95,3 +95,14 @@ async fn bench_measures_bad_days() {
     assert_eq!(names.join(","), "report-off,report,paused,late-commit,discard,conditions-off,conditions,bare-updates");
     assert!(suites[3]["p50_ms"].is_number() && suites[4]["p50_ms"].is_number(), "{report}");
 }
+
+#[tokio::test]
+async fn bench_measures_endpoints() {
+    let (url, wanted) = (testkit::postgres().await.url(), "endpoints,endpoints-table,endpoints-failing");
+    let sizes = ["--messages", "90", "--keys", "20", "--receiver-seconds", "1"];
+    let words = ["bench", "--suite", wanted, "--output", "json", "--database-url", &url].into_iter().chain(sizes);
+    let (status, stdout, stderr) = Process::queuebox(words).run(PATIENCE * 3).await;
+    assert!(status.success(), "{stderr}");
+    let suites = serde_json::from_str::<Value>(&stdout).unwrap()["suites"].take();
+    assert!(suites[0]["peak_sockets"].as_u64() > Some(3) && suites[3]["p99_ms"].is_number(), "{suites}");
+}

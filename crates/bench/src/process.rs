@@ -71,7 +71,9 @@ impl<'a> Program<'a> {
         ];
         for (index, (address, settings)) in destinations.iter().enumerate() {
             let mut spec = settings.clone();
-            spec["http"]["url"] = json!(format!("http://{address}/"));
+            if spec["http"].get("endpointsFrom").is_none() {
+                spec["http"]["url"] = json!(format!("http://{address}/"));
+            }
             objects.push(object("Destination", &format!("sink-{index}"), spec));
         }
         let manifests = objects.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n");
@@ -116,6 +118,25 @@ impl Process {
         tokio::select! {
             done = work => done,
             status = self.child.wait() => bail!("the worker exited with {}", status?),
+        }
+    }
+
+    /// The same, and also returns the most sockets that the worker had open meanwhile.
+    pub async fn counting_sockets<T>(
+        &mut self,
+        work: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<(T, Option<usize>)> {
+        let (directory, mut most) = (format!("/proc/{}/fd", self.id), None);
+        let is_socket = |file: &std::fs::DirEntry| {
+            file.path().read_link().is_ok_and(|it| it.to_string_lossy().starts_with("socket:"))
+        };
+        let mut work = std::pin::pin!(self.during(work));
+        loop {
+            let done = tokio::time::timeout(Duration::from_millis(500), &mut work).await;
+            most = most.max(std::fs::read_dir(&directory).ok().map(|files| files.flatten().filter(is_socket).count()));
+            if let Ok(done) = done {
+                return Ok((done?, most));
+            }
         }
     }
 

@@ -64,6 +64,9 @@ pub struct Measured {
     /// Of the worker at the end of `conditions`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub threads: Option<u64>,
+    /// The most sockets that the worker of the suites with endpoints has had open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peak_sockets: Option<usize>,
     /// Messages that were counted.
     #[serde(skip)]
     pub messages: u64,
@@ -183,6 +186,7 @@ impl Report {
                     .database_cpu_percent
                     .map(|cpu| format!("\n{}: the database uses {cpu:.1} % of a core", suite.suite)),
             );
+            text.extend(suite.peak_sockets.map(|count| format!("\n{}: at most {count} sockets", suite.suite)));
             text.extend(suite.threads.map(|threads| format!("\n{}: {threads} threads", suite.suite)));
             let (Some(rate), Some(connections)) = (suite.transactions_per_second, suite.connections) else { continue };
             text += &format!("\n{}: {rate:.1} transactions/s, {connections} connections", suite.suite);

@@ -11,7 +11,8 @@ pub struct Options {
     /// Benchmarks to run: naive, claim-batch, null, delete, one-key, workers-2, workers-4, http, nats, kafka, rabbitmq,
     /// inbox-http, inbox-nats, inbox-kafka, inbox-rabbitmq, latency, depth, held, snapshot, backlog, forward, fan-out,
     /// unique-keys, no-key, steady, idle, pull, pull-hot, sqs, failing-tenant, rate-limited, two-threads, import, outage,
-    /// groups, report, paused, discard, conditions, bare-updates. Default: those up to latency.
+    /// groups, report, paused, discard, conditions, bare-updates, batch, batch-far, batch-far-one-key, endpoints,
+    /// endpoints-failing, endpoints-table. Default: those up to latency.
     #[arg(long, alias = "rungs", value_delimiter = ',', value_name = "NAME,…")]
     suite: Vec<Suite>,
 
@@ -99,7 +100,7 @@ enum Output {
     /// {"suites": [{"suite", "messages_per_second", "p50_ms", "p99_ms", "cpu_us_per_message",
     /// "log_bytes_per_message", "database_cpu_us_per_message"}]}. `idle` also has "transactions_per_second",
     /// "connections" and "memory_bytes". The suites from `failing-tenant` on have some of "requests", "delivered",
-    /// "dead_letters", "first_ms", "peak_memory_bytes", "database_cpu_percent" and "threads".
+    /// "dead_letters", "first_ms", "peak_memory_bytes", "database_cpu_percent", "peak_sockets" and "threads".
     Json,
 }
 

@@ -3,6 +3,7 @@
 mod bad_days;
 mod baseline;
 mod batches;
+mod endpoints;
 mod inbox;
 mod outbox;
 mod pull;
@@ -114,11 +115,17 @@ pub enum Suite {
     BatchFar,
     /// The same with one key.
     BatchFarOneKey,
+    /// `fan-out` to customers' endpoints, three for each tenant.
+    Endpoints,
+    /// A steady stream to endpoints, of which a tenth is down or hangs.
+    EndpointsFailing,
+    /// The same backlog with a small and a very large table of endpoints.
+    EndpointsTable,
 }
 
 impl Suite {
     /// All of them, in the order of the list.
-    pub const ALL: [Self; 43] = [
+    pub const ALL: [Self; 46] = [
         Self::Naive,
         Self::ClaimBatch,
         Self::Null,
@@ -162,6 +169,9 @@ impl Suite {
         Self::Batch,
         Self::BatchFar,
         Self::BatchFarOneKey,
+        Self::Endpoints,
+        Self::EndpointsFailing,
+        Self::EndpointsTable,
     ];
 
     /// What runs when nothing else is asked for: those up to `latency`.
@@ -215,6 +225,9 @@ impl Suite {
             Self::Batch => "batch",
             Self::BatchFar => "batch-far",
             Self::BatchFarOneKey => "batch-far-one-key",
+            Self::Endpoints => "endpoints",
+            Self::EndpointsFailing => "endpoints-failing",
+            Self::EndpointsTable => "endpoints-table",
         }
     }
 }
@@ -281,6 +294,9 @@ impl<'a> Stage<'a> {
             Suite::Batch | Suite::BatchFar | Suite::BatchFarOneKey => {
                 Box::pin(batches::run(self, suite, &database)).await.map(one)
             }
+            Suite::Endpoints => Box::pin(endpoints::fan_out(self, &database)).await.map(one),
+            Suite::EndpointsFailing => Box::pin(endpoints::failing(self, &database)).await.map(one),
+            Suite::EndpointsTable => Box::pin(endpoints::table_sizes(self, &database)).await,
             Suite::Groups => Box::pin(workloads::groups(self, &database)).await,
             Suite::Report => Box::pin(bad_days::report(self, &database)).await,
             Suite::Paused => Box::pin(bad_days::paused(self, &database)).await,
