@@ -14,7 +14,7 @@ use queuebox_api::checked;
 use queuebox_catalog::open_store;
 use queuebox_core::{
     Uuid,
-    ports::{Scope, Store},
+    ports::{Scope, Store, endpoints::endpoint_of},
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -322,17 +322,22 @@ async fn print_list(find: &Find) -> anyhow::Result<()> {
         return Ok(());
     }
     let mut table = Table::new();
-    table.load_style(ASCII_MARKDOWN).set_header(["id", "state", "topic", "key", "attempt", "why"]);
+    let has_endpoints = page.items.iter().any(|item| endpoint_of(item.0.destination.as_deref()).is_some());
+    let header = ["id", "state", "topic", "key", "attempt", "why"].into_iter();
+    table.load_style(ASCII_MARKDOWN).set_header(header.chain(has_endpoints.then_some("endpoint")));
     for item in &page.items {
         let row = &item.0;
-        table.add_row([
+        let endpoint =
+            has_endpoints.then(|| short(endpoint_of(row.destination.as_deref()).unwrap_or_default(), REASON_MAX));
+        let cells = [
             row.id.to_string(),
             row.state.as_str().to_owned(),
             short(row.topic.as_deref().or(row.source.as_deref()).unwrap_or_default(), NAME_MAX),
             short(row.key.as_deref().unwrap_or_default(), NAME_MAX),
             row.attempt.to_string(),
             short(row.last_error.as_deref().unwrap_or_default(), REASON_MAX),
-        ]);
+        ];
+        table.add_row(cells.into_iter().chain(endpoint));
     }
     outln!("{table}");
     if let Some(next) = serde_json::to_value(&page)?.get("next").and_then(Value::as_str) {

@@ -279,6 +279,24 @@ async fn copies_follow_a_renamed_destination_and_hold_only_their_endpoint_on_sql
 }
 
 #[tokio::test]
+async fn filters_reach_the_copies_of_a_corrected_message_and_no_others_on_sqlite() {
+    let world = with_printed_table(World::on(Kind::Sqlite).await).await.routes(&[("**", &["customers", "receiver"])]);
+    let world = world.destination("customers", json!({ "paused": true }));
+    add(&world, "first", "a").await;
+    add(&world, "second", "a").await;
+    world.start().await;
+    let id = world.db.insert(OutboxRow::new("order.paid", 1)).await;
+    world.db.wait_states("outbox", &[("sent", 2), ("dead", 1)]).await;
+    world.printed(&["dead-letters", "correct", &id, "--headers", r#"{"tenant":"a"}"#]).await;
+    world.db.wait_states("outbox", &[("sent", 3), ("pending", 2)]).await;
+    let (is_ok, _, log) = world.command(&["cancel", "--destination", "customers/first"]).await;
+    assert!(!is_ok && log.contains("set endpoint"), "{log}");
+    assert!(world.printed(&["cancel", "--id", &id]).await.contains("2 messages"));
+    assert!(world.printed(&["dead-letters", "list"]).await.contains("second"));
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn the_printed_grants_are_enough_on_postgres() {
     let world = with_endpoints(World::on(Kind::Postgres).await).await;
     let (role, mut url) = (testkit::unique("relay_"), reqwest::Url::parse(&world.db.address).unwrap());

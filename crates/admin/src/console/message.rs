@@ -14,6 +14,7 @@ use queuebox_core::{
     message::{Format, State as MessageState},
     ports::{
         Scope,
+        endpoints::endpoint_of,
         history::{HistoryRow, Search},
     },
 };
@@ -132,6 +133,7 @@ fn facts(table: Scope, row: &HistoryRow, trace_parent: Option<&str>) -> Markup {
         dl.facts {
             div { dt { "Id" } dd { code data-copy { (row.id) } } }
             @if let Some(value) = &row.key { div { dt { (key) } dd { code data-copy { (value) } } } }
+            @if let Some(value) = endpoint_of(row.destination.as_deref()) { div { dt { "Endpoint" } dd { code data-copy { (value) } } } }
             @if let Some(value) = &row.idempotency_key { div { dt { "Idempotency key" } dd { code data-copy { (value) } } } }
             @if let Some(value) = &row.event_type { div { dt { "Event type" } dd { (value) } } }
             @if let Some(value) = trace_parent.and_then(|parent| parent.split('-').nth(1)) { div { dt { "Trace id" } dd { code data-copy { (value) } } } }

@@ -37,13 +37,18 @@ pub(super) async fn show(
 ) -> Html<String> {
     let (state, causes) = causes::now(&console.parts, &console.database).await;
     let waiting = waiting(&console, &state).await;
+    let mut groups = crate::flow::groups(&state);
+    // Endpoints have a section of their own.
+    groups.retain(|group| {
+        console.parts.relay.destinations.iter().all(|it| it.name != group.destination || it.endpoints().is_none())
+    });
     let failing_endpoints = super::endpoints::section(&console).await;
     let content = html! {
         (verdict(&console, &state, &causes))
         (figures(&console, &state))
         (destinations(&console, &visitor, &state, &causes, &waiting))
         (failing_endpoints)
-        (super::groups::section(&crate::flow::groups(&state)))
+        (super::groups::section(&groups))
         (sources(&console, &state, &causes))
         (super::handlers::section(&state.backlog.pull))
         @if state.lease.workers > 1 {

@@ -23,6 +23,7 @@ use serde_json::{Value, value::RawValue};
 use super::{
     BATCH, Cursor, Request, RequestError,
     matching::{Matcher, code_of},
+    walk::is_expanded,
 };
 
 /// Default number of rows of a page.
@@ -142,13 +143,23 @@ pub async fn list(
 /// The database failed.
 pub async fn show(history: &dyn MessageHistory, table: Scope, id: Uuid) -> Result<Option<Entry>, RequestError> {
     let Some(entry) = history.entry(table, id).await? else { return Ok(None) };
-    let may_have_children = table == Scope::Outbox && entry.row.parent_id.is_none();
+    let may_have_children = table == Scope::Outbox && (entry.row.parent_id.is_none() || is_expanded(&entry.row));
     let children = if may_have_children { children(history, id).await? } else { Vec::new() };
     Ok(Some(Entry::of(entry, children.into_iter().map(Item).collect())))
 }
 
 /// Every child of a parent, oldest first. There is one for each destination of a route, so they fit in memory.
+/// A copy whose endpoints were looked up later, as after a correction of its tenant, is replaced by its own copies.
 pub(super) async fn children(history: &dyn MessageHistory, parent: Uuid) -> Result<Vec<HistoryRow>, Fault> {
+    let mut all = Vec::new();
+    for child in direct_children(history, parent).await? {
+        let copies = if is_expanded(&child) { direct_children(history, child.id).await? } else { Vec::new() };
+        all.extend(if copies.is_empty() { vec![child] } else { copies });
+    }
+    Ok(all)
+}
+
+async fn direct_children(history: &dyn MessageHistory, parent: Uuid) -> Result<Vec<HistoryRow>, Fault> {
     let filter = HistoryFilter { parent_id: Some(parent), ..HistoryFilter::default() };
     let mut all: Vec<HistoryRow> = Vec::new();
     loop {

@@ -190,6 +190,11 @@ impl Request {
             "ids" => filter.ids = list(value, id)?,
             "topic" => filter.topic = Some(pattern(text(value)?)?),
             "topics" => filter.topics = list(value, pattern)?,
+            "destination" if text(value)?.contains('/') => {
+                return Err(
+                    "must be only the name of a Destination; set endpoint to select one of its endpoints".to_owned()
+                );
+            }
             "destination" => filter.destination = Some(text(value)?.to_owned()),
             "endpoint" => filter.endpoint = Some(text(value)?.to_owned()),
             "key" | "aggregateId" => filter.key = Some(text(value)?.to_owned()),

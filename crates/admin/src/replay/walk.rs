@@ -363,13 +363,13 @@ impl<'a> Walk<'a> {
 }
 
 /// A parent keeps its mark when its children are deleted.
-fn is_expanded(row: &HistoryRow) -> bool {
+pub(super) fn is_expanded(row: &HistoryRow) -> bool {
     row.state == State::Sent && row.last_error.as_deref().is_some_and(|error| error.starts_with(EXPANDED_PREFIX))
 }
 
-/// Expansion makes a parent `sent`. A child has no children.
+/// Expansion makes a parent `sent`. Only a child for a destination with endpoints can have children.
 fn may_be_parent(row: &HistoryRow) -> bool {
-    row.state == State::Sent && row.destination.is_none() && row.parent_id.is_none()
+    is_expanded(row) || (row.state == State::Sent && row.destination.is_none() && row.parent_id.is_none())
 }
 
 /// Logs at the end what was done and for whom, also if the request failed or was cancelled (rule 5).

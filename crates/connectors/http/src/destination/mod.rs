@@ -375,7 +375,8 @@ impl Destination for HttpDestination {
 
     /// No request follows, and an open connection would occupy a receiver that serves one at a time.
     async fn examine(&self) -> Result<Option<String>, Fault> {
-        self.connect(false).await.map(|()| None)
+        let has_customers = matches!(self.endpoints, Endpoints::Customers(_));
+        self.connect(false).await.map(|()| has_customers.then(|| "no customer's endpoint was contacted".to_owned()))
     }
 
     async fn close(&self) {
