@@ -112,7 +112,7 @@ impl Error {
     pub fn fault(&self, target: &Target) -> Fault {
         let (class, code, what) = match self.kind {
             Kind::Unreachable => (Class::NotConnected, "unreachable", "cannot be reached"),
-            Kind::Credentials => (Class::NotConnected, "login_refused", "needs valid credentials"),
+            Kind::Credentials => (Class::NotConnected, "login_refused", "needs a valid login"),
             Kind::Denied => (Class::NotConnected, "forbidden", "denies access; check the IAM policy"),
             Kind::Throttled => (Class::NotConnected, "throttled", "throttles requests"),
             Kind::Missing => (Class::NotConnected, "not_found", "does not exist"),
