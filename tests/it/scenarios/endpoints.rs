@@ -1,6 +1,6 @@
 //! Webhooks to customers' endpoints, which a table of the application lists.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use queuebox_testkit::{self as testkit, Answer, Authority, Recorder};
 use serde_json::{Value, json};
@@ -71,8 +71,12 @@ async fn through_kills(world: World) {
     wait_count(&world, "hooks WHERE disabled_at IS NOT NULL", 1).await;
     world.db.wait_row(OPEN, |row| row["n"] == 0).await;
     for (id, first) in [("a1", 0), ("a2", 0), ("b1", 1)] {
-        let (mut numbers, mut last) = (numbers_at(&world, id), BTreeMap::new());
-        assert!(numbers.iter().all(|n| *n <= last.insert(n % 7, *n).unwrap_or(-1) + 14), "{id}: {numbers:?}");
+        let (mut numbers, mut seen) = (numbers_at(&world, id), BTreeSet::new());
+        for &n in &numbers {
+            // Two tenants and seven keys take turns, so `n - 14` is the message before it of the same key.
+            assert!(n < 14 || seen.contains(&(n - 14)), "{id}: {numbers:?}");
+            seen.insert(n);
+        }
         numbers.sort_unstable();
         numbers.dedup();
         assert_eq!(numbers, (first..300).step_by(2).collect::<Vec<_>>(), "{id}");
@@ -122,6 +126,7 @@ async fn tenants_are_compared_by_their_bytes(kind: Kind) {
         assert_eq!(["x-account", "tenant", "x-internal"].map(|name| request.header(name)), [own, "", ""]);
         assert!(text(&world.db.outbox(&without).await, "last_error").starts_with("no_tenant:"));
         worker.wait_metric("queuebox_endpoint_events_total", &[("event", "no_subscriber")], |count| count >= 2.0).await;
+        assert!(worker.get("/metrics").await.body.contains(r#"{destination="customers",event="disabled"} 0"#));
         world.finish().await;
     }
 }
@@ -143,7 +148,8 @@ async fn an_endpoint_fails_alone_is_disabled_and_comes_back(kind: Kind) {
     worker.wait_metric("queuebox_outbox_messages_for_failing_endpoints", &[], |count| count >= 8.0).await;
     let status = worker.get("/status").await.json();
     assert!(status["destinations"].as_array().unwrap().iter().all(|it| it["state"] == "Up"), "{status:#}");
-    assert!(worker.get("/console").await.body.contains("Failing endpoints"));
+    let listed = async || worker.get("/console").await.body.contains("Failing endpoints").then_some(());
+    testkit::eventually("the console lists the failing endpoints", PATIENCE, listed).await;
 
     world.db.execute("UPDATE hooks SET tenant = 'b' WHERE id = 'moved'; DELETE FROM hooks WHERE id = 'deleted'").await;
     assert!(world.printed(&["cancel", "--endpoint", "cancelled"]).await.contains("2 messages"));

@@ -162,7 +162,9 @@ async fn metrics_of_the_whole_flow(kind: Kind) {
     worker.post("work", r#"{"id":1}"#).await.accepted();
     world.db.wait_states("outbox", &[("sent", 3)]).await;
 
-    let documented = documented_metrics();
+    let mut documented = documented_metrics();
+    // Only a Destination with `endpointsFrom` has this one, and the tests of endpoints read it.
+    assert!(documented.remove("queuebox_endpoint_events_total"));
     assert!(documented.len() > 30, "{documented:?}");
     let missing = std::sync::Mutex::new(BTreeSet::new());
     let look = testkit::eventually("every documented name is exposed", PATIENCE, || async {

@@ -104,6 +104,10 @@ impl Directories {
                 problem: Mutex::default(),
                 results: Mutex::default(),
             };
+            // A counter that begins at zero lets `increase()` see its first event.
+            for event in ["no_subscriber", "disabled"] {
+                metrics.endpoint_events.with_label_values(&[name.as_str(), event]);
+            }
             Some((name.clone(), Arc::new(directory)))
         });
         Self { relay: relay.clone(), by_name: directories.collect() }
@@ -159,9 +163,7 @@ impl Directory {
             |tenant: &String| (1..=CHARACTERS_MAX).contains(&tenant.chars().count()) && !tenant.contains('\0');
         render_with(&self.settings.tenant, row, Template::render_exact).filter(is_valid).ok_or_else(|| {
             let template = self.settings.tenant.as_str();
-            format!(
-                "{template} gives no tenant of 1 to {CHARACTERS_MAX} characters; correct the message, then replay it"
-            )
+            format!("{template} gives no tenant of 1 to {CHARACTERS_MAX} characters; correct the message")
         })
     }
 
