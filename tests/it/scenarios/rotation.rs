@@ -230,8 +230,12 @@ async fn login_of_the_database_changes_under_way() {
 
     // Now they are gone, and the file still has the old password.
     let cut = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE usename = 'relay'";
-    world.db.execute(cut).await;
-    worker.process.wait_output("password authentication failed", PATIENCE).await;
+    testkit::eventually("the old password is refused", PATIENCE, async || {
+        // A session that is just logging in is not listed yet, so one round may leave it open.
+        world.db.execute(cut).await;
+        worker.process.output().contains("password authentication failed").then_some(())
+    })
+    .await;
     world.db.insert(OutboxRow::new("order", 10)).await;
     std::fs::write(&password, &second).unwrap();
     world.db.wait_states("outbox", &[("sent", 11)]).await;

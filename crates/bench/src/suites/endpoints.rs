@@ -1,13 +1,14 @@
 //! Webhooks to customers' endpoints. `--keys` is their number, and the key of a message is its tenant.
 
 use std::{
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, ensure};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, Executor};
+use tokio::net::TcpSocket;
 
 use super::{
     PATIENCE, Spent, Stage, Suite,
@@ -104,7 +105,10 @@ pub async fn failing(stage: &Stage<'_>, database: &Database) -> anyhow::Result<M
     let seen = Seen::new(steps * (each - 2), true);
     let mut addresses = vec![receiver(&aside, &seen, count).await?; each as usize];
     addresses[0] = Receiver::start_far_away(&aside, Duration::from_secs(11), |_| ()).await?.address;
-    addresses[1] = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    // A socket that does not listen refuses connections, and keeps other programs off its port.
+    let refusing = TcpSocket::new_v4()?;
+    refusing.bind(([127, 0, 0, 1], 0).into())?;
+    addresses[1] = refusing.local_addr()?;
     let mut worker = prepare(stage, database, (count, 1), &addresses).await?.run().await?;
     let (mut connection, began) = (database.connect().await?, Instant::now());
     let insert = |rows: String| {
