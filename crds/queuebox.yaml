@@ -4154,7 +4154,7 @@ spec:
             description: Receives messages from the outbox, at least once each.
             properties:
               backoff:
-                description: "Delays between attempts. Default: outbox.backoff of the Relay."
+                description: "Delays between attempts. Default: outbox.backoff of the Relay, or 5s to 6h with endpointsFrom if that is unset."
                 type: object
                 properties:
                   initial:
@@ -5371,8 +5371,8 @@ spec:
                     minimum: 1
                   maxInFlight:
                     description: >-
-                      Most deliveries at the same time. Default 64 for http, otherwise
-                      outbox.maxInFlight of the Relay.
+                      Most deliveries at the same time. Default 64 for http, 256 with endpointsFrom,
+                      otherwise outbox.maxInFlight of the Relay.
                     type: integer
                     maximum: 100000
                     minimum: 1

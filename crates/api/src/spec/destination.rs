@@ -73,7 +73,7 @@ pub struct DestinationSpec {
     pub limits: Option<LimitsSpec>,
     /// Lets groups of messages, such as tenants, take turns and fail on their own.
     pub fairness: Option<FairnessSpec>,
-    /// Delays between attempts. Default: outbox.backoff of the Relay.
+    /// Delays between attempts. Default: outbox.backoff of the Relay, or 5s to 6h with endpointsFrom if that is unset.
     pub backoff: Option<BackoffSpec>,
     /// Longest delay that the receiver can request with Retry-After. 0s ignores the header. Default 5m.
     pub retry_after_max: Option<DurationText>,
@@ -121,7 +121,7 @@ pub struct BatchSpec {
         "burst requires requestsPerSecond or requestsPerMinute")
     .and(at_most_one(&["requestsPerSecond", "requestsPerMinute"]))))]
 pub struct LimitsSpec {
-    /// Most deliveries at the same time. Default 64 for http, otherwise outbox.maxInFlight of the Relay.
+    /// Most deliveries at the same time. Default 64 for http, 256 with endpointsFrom, otherwise outbox.maxInFlight of the Relay.
     #[schemars(range(min = 1, max = 100_000))]
     pub max_in_flight: Option<u32>,
     /// Deliveries per second.
