@@ -79,7 +79,8 @@ pub struct Flow {
     unused: Vec<usize>,
     /// How many of the groups are parts of a broker.
     parts: usize,
-    /// How many groups had failed their last attempt before the last scan.
+    /// How many groups had failed their last attempt before the last scan. Those with an open breaker are left
+    /// out: they accept nothing, so they show no rate limit.
     failing_groups: u32,
     /// Lines with ready batches, in the order of their turns.
     turns: VecDeque<LineId>,

@@ -265,7 +265,7 @@ impl Flow {
             let is_behind = |kind: &Kind| group.line(*kind).skipped.is_some() && !group.holds(*kind, now);
             usage.is_behind |= !holds_all && Kind::ALL.iter().any(is_behind);
             usage.has_skipped_rows |= skipped.is_some();
-            self.failing_groups += u32::from(group.failures > 0);
+            self.failing_groups += u32::from(group.failures > 0 && !group.scope.breaker.is_open());
             group.review(now);
             true
         });

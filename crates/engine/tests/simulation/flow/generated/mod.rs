@@ -72,6 +72,12 @@ fn promises_hold_for_generated_receivers() {
     judge(0..FIRST_SEEDS);
 }
 
+/// In this world, 18 of 24 tenants refuse everything with 503.
+#[test]
+fn groups_that_are_down_start_no_pace_for_the_others() {
+    judge(361..362);
+}
+
 mod thorough {
     use super::{FIRST_SEEDS, judge, setting};
 

@@ -107,6 +107,8 @@ fn new_message_is_tried(world: &World, history: &History) -> Verdict {
         Part::Tenants(..=2) if world.has_groups => (0.0, 2.0),
         // Many groups that begin to fail look like an outage. It takes a while until they are known.
         Part::Tenants(_) if world.has_groups => (LENGTH / 2.0, 2.0),
+        // Many groups that fail look like an outage, and its probes go first to the groups that have not failed yet.
+        Part::Old if failure != Failure::Hang && world.has_groups && world.tenants >= 10 => (0.0, 2.0 * OPEN_FOR + 2.0),
         // Without groups of their own, messages that hang can take all places.
         Part::Old if failure != Failure::Hang => (0.0, OPEN_FOR + 2.0),
         _ => return None,
