@@ -23,6 +23,8 @@ async fn with_endpoints(world: World) -> World {
 async fn with_printed_table(world: World) -> World {
     let world = with_endpoints(world).await;
     let script = world.printed(&["generate", "endpoints"]).await;
+    // The driver of SQL Server in these tests takes an apostrophe in a comment for the start of a text.
+    let script: String = script.split_inclusive('\n').filter(|line| !line.starts_with("--")).collect();
     for statement in script.split(";\n").filter(|it| it.contains("CREATE")) {
         world.db.execute(statement).await;
     }
