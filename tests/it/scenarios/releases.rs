@@ -2,6 +2,8 @@
 
 use std::{cell::Cell, collections::BTreeSet, path::PathBuf, time::Duration};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use hmac::{Hmac, KeyInit, Mac};
 use queuebox_testkit::{self as testkit, Process};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -10,7 +12,7 @@ use super::pull::claim;
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, Worker, World, number, text};
 
 /// Every dump, with the messages of its README that it lacks.
-const DUMPS: [(&str, &[&str]); 15] = [
+const DUMPS: [(&str, &[&str]); 19] = [
     ("a2c93e5/postgres.sql", &["paused"]),
     ("a2c93e5/postgres-from-11.sql", &["paused"]),
     ("a2c93e5/sqlite.sql", &["paused"]),
@@ -29,11 +31,18 @@ const DUMPS: [(&str, &[&str]); 15] = [
     ("a3cfd9b/sqlite.sql", &[]),
     ("a3cfd9b/mariadb.sql", &[]),
     ("a3cfd9b/mysql.sql", &[]),
+    ("8974d1a/postgres.sql", &[]),
+    ("8974d1a/sqlite.sql", &[]),
+    ("8974d1a/mariadb.sql", &[]),
+    ("8974d1a/mysql.sql", &[]),
 ];
 
 /// The messages that only dumps of schema 16 and later have.
 const SINCE_16: [&str; 6] =
     ["dead-history", "dead-holding", "held", "paused-binary", "paused-tombstone", "push-binary"];
+
+/// The messages that only dumps of schema 18 and later have.
+const SINCE_18: [&str; 3] = ["dead-cancelled", "dead-expired", "endpoint-waiting"];
 
 const WAREHOUSE: [&str; 8] = [
     "behind-retrying",
@@ -86,13 +95,22 @@ impl Release {
         // A dump changes the settings of its connection.
         loader.close().await;
         let world = World::with(loader.again().await, folder).await;
-        Release { dump, address: world.db.address.clone(), world, settings: "" }
+        let release = Release { dump, address: world.db.address.clone(), world, settings: "" };
+        if !release.having(&SINCE_18).is_empty() {
+            let url = release.world.receiver.url_for("/north");
+            release.world.db.execute(&format!("UPDATE webhook_endpoints SET url = '{url}'")).await;
+        }
+        release
     }
 
     /// Those of these messages that the dump has.
     fn having<'a>(&self, names: &[&'a str]) -> Vec<&'a str> {
         let (_, lacking) = DUMPS.iter().find(|(dump, _)| *dump == self.dump).unwrap();
-        let later: &[&str] = if ["ded5448", "a3cfd9b"].contains(&&self.dump[..7]) { &[] } else { &SINCE_16 };
+        let later = match &self.dump[..7] {
+            "a2c93e5" | "f721e7e" => [&SINCE_16[..], &SINCE_18].concat(),
+            "ded5448" | "a3cfd9b" => SINCE_18.to_vec(),
+            _ => Vec::new(),
+        };
         names.iter().copied().filter(|name| !lacking.contains(name) && !later.contains(name)).collect()
     }
 
@@ -214,12 +232,38 @@ impl Release {
         assert_eq!(worker.post("refunds", erased).await.status, 200, "a duplicate");
     }
 
+    /// What the README of 8974d1a says about cancelled and expired messages, and about a customer's endpoint.
+    async fn keeps_what_schema_18_added(&self) {
+        for (command, destination, name) in [
+            (&["dead-letters", "replay", "--code", "cancelled"][..], "archive", "dead-cancelled"),
+            (&["dead-letters", "replay", "--code", "expired"], "texts", "dead-expired"),
+            (&["resume", "customers"], "north", "endpoint-waiting"),
+        ] {
+            let before = if destination == "archive" { PAUSED.len() } else { 0 };
+            assert_eq!(self.arrived(destination).len(), before);
+            self.run(command).await;
+            testkit::eventually(name, PATIENCE, async || (self.arrived(destination)[before..] == [name]).then_some(()))
+                .await;
+        }
+        let requests = self.world.receiver.requests();
+        let request = requests.iter().find(|request| request.path() == "/north").unwrap();
+        let signed = [request.header("webhook-id"), request.header("webhook-timestamp"), &request.text()].join(".");
+        let mac = Hmac::<Sha256>::new_from_slice(b"sample-for-tests-only-01").unwrap().chain_update(signed);
+        assert_eq!(
+            request.header("webhook-signature"),
+            format!("v1,{}", BASE64_STANDARD.encode(mac.finalize().into_bytes()))
+        );
+    }
+
     /// Waits until nothing is left in the table `outbox` that may be delivered, and checks what was.
     async fn is_delivered(&self, outbox: &str) {
         let db = &self.world.db;
         let unforwarded = "SELECT count(*) AS n FROM inbox WHERE consumption = 'push' AND state = 'pending'";
         db.wait_row(unforwarded, |row| number(row, "n") == 0).await;
-        let held = i64::try_from(self.having(&["scheduled-2099", "held"]).len() + self.having(&PAUSED).len()).unwrap();
+        let held = i64::try_from(
+            self.having(&["scheduled-2099", "held", "endpoint-waiting"]).len() + self.having(&PAUSED).len(),
+        )
+        .unwrap();
         let unfinished = format!("SELECT count(*) AS n FROM {outbox} WHERE state IN ('pending', 'processing')");
         db.wait_row(&unfinished, |row| number(row, "n") <= held).await;
         let warehouse = self.arrived("warehouse");
@@ -259,7 +303,18 @@ async fn is_served_again(dump: &'static str) {
     release.is_delivered("outbox").await;
 
     let dead = [
-        ("outbox", release.having(&["dead-attempts", "dead-history", "dead-holding", "dead-no-route", "dead-refused"])),
+        (
+            "outbox",
+            release.having(&[
+                "dead-attempts",
+                "dead-cancelled",
+                "dead-expired",
+                "dead-history",
+                "dead-holding",
+                "dead-no-route",
+                "dead-refused",
+            ]),
+        ),
         ("inbox", vec!["pull-dead"]),
     ];
     for (table, wanted) in dead {
@@ -280,6 +335,9 @@ async fn is_served_again(dump: &'static str) {
     }
     if !release.having(&SINCE_16).is_empty() {
         release.keeps_what_schema_16_added(&worker).await;
+    }
+    if !release.having(&SINCE_18).is_empty() {
+        release.keeps_what_schema_18_added().await;
     }
     release.pauses(&worker).await;
 
@@ -326,6 +384,10 @@ served_again! {
     a3cfd9b_on_sqlite = "a3cfd9b/sqlite.sql",
     a3cfd9b_on_mariadb = "a3cfd9b/mariadb.sql",
     a3cfd9b_on_mysql = "a3cfd9b/mysql.sql",
+    of_8974d1a_on_postgres = "8974d1a/postgres.sql",
+    of_8974d1a_on_sqlite = "8974d1a/sqlite.sql",
+    of_8974d1a_on_mariadb = "8974d1a/mariadb.sql",
+    of_8974d1a_on_mysql = "8974d1a/mysql.sql",
 }
 
 /// Each database that ran a migration has recorded its checksum, and would be refused after a change to the file.
