@@ -5,8 +5,11 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use queuebox_testkit::{self as testkit, Answer, Authority, Recorder};
 use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
 
-use super::aws::ask_for_a_token;
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, World, number, text};
 
 #[tokio::test]
@@ -55,8 +58,7 @@ async fn values_reach_url_headers_and_body_as_text_on_sqlite() {
 
 #[tokio::test]
 async fn probes_use_new_connections_on_sqlite() {
-    let settings =
-        json!({ "breaker": { "mode": "Auto", "failures": 2, "openFor": "200ms" }, "limits": { "maxInFlight": 1 } });
+    let settings = json!({ "breaker": { "failures": 2, "openFor": "200ms" }, "limits": { "maxInFlight": 1 } });
     let world = World::on(Kind::Sqlite).await.destination("receiver", settings);
     let first = std::sync::OnceLock::new();
     world.receiver.answer_with(move |it| {
@@ -132,4 +134,28 @@ async fn a_rotating_assertion_logs_in_to_postgres() {
     world.db.insert(OutboxRow::new("order", 1)).await;
     world.db.wait_states("outbox", &[("sent", 1)]).await;
     world.finish().await;
+}
+
+/// Like RDS, asks for the password as it is, over TLS. Then connects the client to a server that asks for none.
+pub async fn ask_for_a_token(
+    mut client: TcpStream,
+    tls: tokio_rustls::TlsAcceptor,
+    server: u16,
+    tokens: Arc<Mutex<Vec<String>>>,
+) -> std::io::Result<()> {
+    client.read_u64().await?;
+    client.write_all(b"S").await?;
+    let mut client = tls.accept(client).await?;
+    let length = client.read_u32().await?;
+    let mut startup = vec![0; length as usize - 4];
+    client.read_exact(&mut startup).await?;
+    client.write_all(b"R\0\0\0\x08\0\0\0\x03").await?;
+    client.flush().await?;
+    client.read_u8().await?;
+    let mut password = vec![0; client.read_u32().await? as usize - 4];
+    client.read_exact(&mut password).await?;
+    tokens.lock().push(String::from_utf8_lossy(&password).trim_end_matches('\0').to_owned());
+    let mut server = TcpStream::connect(("127.0.0.1", server)).await?;
+    server.write_all(&[&length.to_be_bytes()[..], &startup].concat()).await?;
+    tokio::io::copy_bidirectional(&mut client, &mut server).await.map(drop)
 }

@@ -5,11 +5,9 @@ use std::{collections::BTreeSet, sync::Arc};
 use parking_lot::Mutex;
 use queuebox_testkit::{self as testkit, AWS_REGION, Answer, Authority, Aws, CANARY, Proxy, ProxyMode, Recorder};
 use serde_json::{Value, json};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
-};
+use tokio::net::TcpListener;
 
+use super::apis::ask_for_a_token;
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, World, number, text};
 
 pub(super) fn with_environment(world: World, aws: &Aws) -> World {
@@ -106,30 +104,6 @@ async fn a_message_of_a_queue_is_stored_once() {
     assert_eq!(world.db.count("SELECT count(*) FROM inbox").await, 1);
     assert_eq!(world.receiver.wait_for(1, PATIENCE).await[0].json(), json!({ "n": 1 }));
     world.finish().await;
-}
-
-/// Like RDS, asks for the password as it is, over TLS. Then connects the client to a server that asks for none.
-pub async fn ask_for_a_token(
-    mut client: TcpStream,
-    tls: tokio_rustls::TlsAcceptor,
-    server: u16,
-    tokens: Arc<Mutex<Vec<String>>>,
-) -> std::io::Result<()> {
-    client.read_u64().await?;
-    client.write_all(b"S").await?;
-    let mut client = tls.accept(client).await?;
-    let length = client.read_u32().await?;
-    let mut startup = vec![0; length as usize - 4];
-    client.read_exact(&mut startup).await?;
-    client.write_all(b"R\0\0\0\x08\0\0\0\x03").await?;
-    client.flush().await?;
-    client.read_u8().await?;
-    let mut password = vec![0; client.read_u32().await? as usize - 4];
-    client.read_exact(&mut password).await?;
-    tokens.lock().push(String::from_utf8_lossy(&password).trim_end_matches('\0').to_owned());
-    let mut server = TcpStream::connect(("127.0.0.1", server)).await?;
-    server.write_all(&[&length.to_be_bytes()[..], &startup].concat()).await?;
-    tokio::io::copy_bidirectional(&mut client, &mut server).await.map(drop)
 }
 
 #[tokio::test]

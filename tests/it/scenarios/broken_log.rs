@@ -1,12 +1,15 @@
 //! A log that cannot be written stops neither deliveries nor the worker's end.
 
 use queuebox_testkit::{self as testkit, Answer, Process};
+use serde_json::json;
 
 use crate::support::{Kind, OutboxRow, PATIENCE, Worker, World};
 
 /// Starts a worker whose log goes where the shell's `redirection` says, and lets it log about 2 MB.
 async fn delivers_with_log(redirection: &str) {
-    let world = World::on(Kind::Sqlite).await;
+    // A long run of other refusals would open the breaker, and end the logging.
+    let world =
+        World::on(Kind::Sqlite).await.destination("receiver", json!({ "http": { "permanentStatuses": [400] } }));
     let refusal = || Answer::status(400).body("no ".repeat(700));
     world.receiver.answer_with(move |it| if it.header("x-topic") == "bad" { refusal() } else { Answer::ok() });
     let (http, management) = (testkit::free_port(), testkit::free_port());

@@ -59,7 +59,7 @@ async fn nothing_is_lost_dead_or_out_of_order(kind: BrokerKind, name: &str) {
         .await
         .relay(json!({ "outbox": { "maxAttempts": 6 } }))
         .destination("out", cluster.line.as_destination())
-        .destination("out", json!({ "breaker": { "mode": "Auto" }, name: { "timeout": "3s" } }))
+        .destination("out", json!({ name: { "timeout": "3s" } }))
         .source("events", cluster.line.as_source())
         .source("events", json!({ "consumption": "pull", "aggregateIdPath": "$.order" }))
         .routes(&[("**", &["out"])]);

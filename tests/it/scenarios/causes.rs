@@ -78,7 +78,7 @@ async fn lease_of_a_killed_worker_is_named(kind: Kind) {
 }
 
 async fn open_breaker_is_named_with_its_reason(kind: Kind) {
-    let breaker = json!({ "breaker": { "failures": 2, "mode": "Auto", "openFor": "1h" } });
+    let breaker = json!({ "breaker": { "failures": 2, "openFor": "1h" } });
     let world = World::on(kind).await.destination("receiver", breaker);
     world.receiver.answer_always(Answer::status(500).body("out of paper"));
     let worker = world.start().await;

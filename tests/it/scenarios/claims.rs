@@ -56,7 +56,7 @@ mod abandoned_rows {
 
     /// A row that was only read by its dead worker: no evidence against it.
     pub async fn pending(kind: Kind) {
-        let world = World::on(kind).await.short_lease();
+        let world = World::on(kind).await.short_lease().short_timeout();
         world.receiver.answer_with(|_| Answer::stall());
         let worker = world.start().await;
         let id = world.db.insert(OutboxRow::new("order", 1)).await;

@@ -128,7 +128,7 @@ async fn statements_are_never_cut() {
 
 /// Attempts that all fail, long before the breaker opens, or where it never does.
 async fn failing_attempts_are_said(kind: Kind) {
-    let world = World::on(kind).await.destination("receiver", json!({ "breaker": null }));
+    let world = World::on(kind).await;
     world.receiver.answer_always(Answer::status(404));
     let worker = world.start().await;
     let id = world.db.insert(OutboxRow::new("order", 1).max_attempts(1_000)).await;

@@ -52,10 +52,13 @@ impl History {
             _ => json!({ "topics": [topic], "destinations": to }),
         });
         let mut world = World::on(kind).await.relay(json!({ "routes": routes, "outbox": { "maxCrashes": 100 } }));
-        world = world.source("both", json!({ "aggregateIdPath": "$.key" })).lease(if has_kills { "5s" } else { "30s" });
+        world = world.source("both", json!({ "aggregateIdPath": "$.key" }));
+        if has_kills {
+            world = world.lease("5s");
+        }
         for name in ["a", "b"] {
             let url = world.receiver.url_for(&format!("/{name}"));
-            world = world.destination(name, json!({ "http": { "url": url, "timeout": "60s" } }));
+            world = world.destination(name, json!({ "http": { "url": url } }));
         }
         let events = Arc::new(Mutex::new(Vec::new()));
         let (log, rng) = (events.clone(), Mutex::new(StdRng::seed_from_u64(seed)));

@@ -121,7 +121,7 @@ async fn dead_head_releases_its_key(kind: Kind) {
 }
 
 async fn no_key_no_order(kind: Kind) {
-    let world = World::on(kind).await;
+    let world = World::on(kind).await.short_timeout();
     // Answers only while others are being answered: one after the other would never end.
     world.receiver.answer_with(|_| Answer::stall());
     world.start().await;
@@ -239,7 +239,7 @@ mod late_commit_is_never_skipped {
 }
 
 async fn aggregates_are_independent(kind: Kind) {
-    let world = World::on(kind).await;
+    let world = World::on(kind).await.short_timeout();
     // No answer: one after the other would never be two.
     world.receiver.answer_always(Answer::stall());
     world.start().await;
@@ -252,7 +252,7 @@ async fn aggregates_are_independent(kind: Kind) {
 }
 
 async fn null_aggregate_is_free(kind: Kind) {
-    let world = World::on(kind).await.source("tasks", json!({ "consumption": "pull", "topic": null }));
+    let world = World::on(kind).await.short_timeout().source("tasks", json!({ "consumption": "pull", "topic": null }));
     // Sending: a key is busy with a request that is not answered.
     world.receiver.answer_with(|request| if request.json()["n"] == 1 { Answer::stall() } else { Answer::ok() });
     world.start().await;

@@ -18,7 +18,7 @@ async fn a_full_stream_holds_only_its_own_messages(kind: Kind) {
     let nats = json!({ "servers": broker.address, "subject": "{{ topic }}.x" });
     let world = World::on(kind)
         .await
-        .destination("out", json!({ "nats": nats, "breaker": { "mode": "Auto", "openFor": "1h" } }))
+        .destination("out", json!({ "nats": nats, "breaker": { "openFor": "1h" } }))
         .routes(&[("**", &["out"])]);
     let worker = world.start().await;
     let row = |topic: &str, n: i64| OutboxRow::new(topic, n).key(&format!("k{n}")).max_attempts(1);

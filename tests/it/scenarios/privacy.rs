@@ -16,7 +16,7 @@ async fn the_text_of_a_receiver_needs_a_login_on_sqlite() {
         .env("ADMIN_TOKEN", "of-the-admin")
         .env("OTEL_EXPORTER_OTLP_ENDPOINT", &collector.url())
         .env("OTEL_BSP_SCHEDULE_DELAY", "50")
-        .destination("receiver", json!({ "http": http, "breaker": { "mode": "Auto", "failures": 1, "openFor": "1h" } }))
+        .destination("receiver", json!({ "http": http, "breaker": { "failures": 1, "openFor": "1h" } }))
         .relay(
             json!({ "admin": { "insecure": null, "auth": { "bearer": { "tokenFrom": { "env": "ADMIN_TOKEN" } } } } }),
         );

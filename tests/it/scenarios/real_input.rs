@@ -79,7 +79,7 @@ fn attempts(n: usize) -> usize {
 async fn github_samples_arrive_unchanged(kind: Kind) {
     let samples = samples();
     assert!(samples.len() > 300, "only {} samples", samples.len());
-    let world = github(World::on(kind).await).relay(json!({
+    let world = github(World::on(kind).await).short_timeout().relay(json!({
         "outbox": { "backoff": { "initial": "50ms", "max": "100ms" } },
     }));
     world.receiver.answer_with(rough);

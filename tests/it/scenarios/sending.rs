@@ -415,9 +415,7 @@ async fn header_precedence(kind: Kind) {
 }
 
 async fn breaker_opens_and_closes(kind: Kind) {
-    let world = World::on(kind)
-        .await
-        .destination("receiver", json!({ "breaker": { "mode": "Auto", "failures": 3, "openFor": "2s" } }));
+    let world = World::on(kind).await.destination("receiver", json!({ "breaker": { "failures": 3, "openFor": "2s" } }));
     world.receiver.answer_always(Answer::status(500));
     let worker = world.start().await;
     world.db.insert_all((1..=3).map(|n| OutboxRow::new("order", n).max_attempts(1))).await;

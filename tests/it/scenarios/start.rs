@@ -117,10 +117,7 @@ async fn unknown_route_target_is_refused() {
 
 async fn short_outage_makes_no_dead_letters(kind: Kind) {
     // The defaults of the manifests: back-off, attempts and breaker as shipped.
-    let world = World::on(kind)
-        .await
-        .relay(json!({ "outbox": { "backoff": null } }))
-        .destination("receiver", json!({ "breaker": null }));
+    let world = World::on(kind).await.relay(json!({ "outbox": { "backoff": null } }));
     world.start().await;
     let traffic = {
         let db = world.db.clone();

@@ -27,8 +27,7 @@ fn fail_for_one_tenant(world: &World) {
 
 /// With one probe a second from the oldest on, the healthy messages would not arrive in time.
 async fn failing_tenant_does_not_stop_the_others(kind: Kind) {
-    let world =
-        World::on(kind).await.destination("receiver", json!({ "breaker": { "mode": "Auto", "openFor": "1s" } }));
+    let world = World::on(kind).await.destination("receiver", json!({ "breaker": { "openFor": "1s" } }));
     fail_for_one_tenant(&world);
     world.start().await;
     world.start().await;
@@ -39,8 +38,7 @@ async fn failing_tenant_does_not_stop_the_others(kind: Kind) {
 }
 
 async fn failing_group_is_held_alone_and_named_only_behind_the_login(kind: Kind) {
-    let settings =
-        json!({ "fairness": { "groupBy": "{{ payload.tenant }}" }, "breaker": { "mode": "Auto", "openFor": "1h" } });
+    let settings = json!({ "fairness": { "groupBy": "{{ payload.tenant }}" }, "breaker": { "openFor": "1h" } });
     let admin = json!({ "insecure": null, "auth": { "bearer": { "tokenFrom": { "env": "ADMIN_TOKEN" } } } });
     let world = World::on(kind).await.destination("receiver", settings);
     let world = world.env("ADMIN_TOKEN", "let-me-in").relay(json!({ "admin": admin }));
@@ -72,7 +70,7 @@ async fn failing_group_is_held_alone_and_named_only_behind_the_login(kind: Kind)
 
 #[tokio::test]
 async fn rate_limit_slows_a_destination_and_leaves_its_breaker_closed() {
-    let world = World::on(Kind::Sqlite).await.destination("receiver", json!({ "breaker": null }));
+    let world = World::on(Kind::Sqlite).await;
     let accepted = parking_lot::Mutex::new(Vec::<Instant>::new());
     world.receiver.answer_with(move |_| {
         let mut accepted = accepted.lock();
@@ -103,7 +101,7 @@ async fn one_lost_connection_to_a_broker_leaves_its_breaker_closed() {
     let broker = Broker::shared(BrokerKind::Nats).await;
     let (line, (far, way)) = (broker.line().await, broker.behind_a_proxy().await);
     let world = World::on(Kind::Sqlite).await.destination("out", line.through(&far).as_destination());
-    let world = world.destination("out", json!({ "breaker": { "mode": "Auto", "openFor": "1h" } }));
+    let world = world.destination("out", json!({ "breaker": { "openFor": "1h" } }));
     let world = world.routes(&[("**", &["out"])]);
     world.start().await;
     world.db.insert_all(orders("first", 1)).await;

@@ -2,7 +2,10 @@
 //!
 //! Its manifests are JSON values, so that a scenario states only what it is about: [`World::relay`],
 //! [`World::destination`] and [`World::source`] merge their patch into the `spec` (a `null` takes a field away).
-//! Without routes everything goes to the destination `receiver`, whose breaker is off.
+//! Without routes everything goes to the destination `receiver`.
+//!
+//! Every setting has the default that users get, with two exceptions. The back-off is short, because each scenario with a
+//! failed attempt would wait for it. And the admin API is on, through which scenarios look at a worker.
 
 use std::{
     collections::BTreeMap,
@@ -47,12 +50,7 @@ impl World {
         let relay = json!({
             "database": db.manifest(),
             "routes": [{ "topics": ["**"], "destinations": ["receiver"] }],
-            "outbox": {
-                "claimTimeout": "30s",
-                "pollInterval": "50ms",
-                "backoff": { "initial": "200ms", "max": "1s" },
-            },
-            "inbox": { "forwarding": { "pollInterval": "50ms" } },
+            "outbox": { "backoff": { "initial": "200ms", "max": "1s" } },
             "admin": { "enabled": true, "insecure": true },
         });
         let environment = vec![("DATABASE_URL".to_owned(), db.address.clone())];
@@ -83,6 +81,11 @@ impl World {
         self.lease("3s")
     }
 
+    /// A short time-out of the destination `receiver`, for a scenario that waits for the end of an unanswered request.
+    pub fn short_timeout(self) -> Self {
+        self.destination("receiver", json!({ "http": { "timeout": "5s" } }))
+    }
+
     /// Sets the lease of the workers that are started from now on.
     pub fn lease(self, length: &str) -> Self {
         self.relay(json!({ "outbox": { "claimTimeout": length } }))
@@ -109,13 +112,9 @@ impl World {
         self.relay(json!({ "routes": routes }))
     }
 
-    /// Adds or changes a Destination: breaker off and time-out 5 s unless the patch says otherwise.
+    /// Adds or changes a Destination.
     pub fn destination(mut self, name: &str, patch: Value) -> Self {
-        let mut base = json!({ "breaker": { "mode": "Disabled" } });
-        if patch.get("http").is_some() {
-            merge(&mut base, json!({ "http": { "timeout": "5s" } }));
-        }
-        merge(self.others.entry(("Destination", name.to_owned())).or_insert(base), patch);
+        merge(self.others.entry(("Destination", name.to_owned())).or_insert(json!({})), patch);
         self
     }
 
