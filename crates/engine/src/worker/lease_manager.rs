@@ -202,6 +202,8 @@ impl LeaseManager {
             return self.refresh_ownership().await;
         }
         tokio::select! {
+            // A random choice would give a simulated world different results for the same seed.
+            biased;
             () = tokio::time::sleep_until(survey_at) => {}
             _ = self.parts.stop.changed() => {}
             Ok(()) = self.parts.rests_alone.changed() => {
