@@ -22,8 +22,9 @@ async fn quiet_tenant_does_not_wait_for_an_import() {
             .commit((0..20_000).map(|number| row(&relay.database, "import".to_owned(), key(number))).collect());
         relay.stream("quiet", 10).await;
         let (wait, sent) = (relay.receiver.longest_wait("quiet"), relay.count(State::Sent));
-        assert!(wait < SECOND * 5 / 2, "{workers} workers, {keys} keys: {wait:?}");
-        assert!(sent > 950, "the import uses the places that are not reserved: {sent}");
+        println!("{workers} workers, {keys} keys: {sent} sent, the quiet tenant waited {wait:?}");
+        assert!(wait < SECOND, "{workers} workers, {keys} keys: {wait:?}");
+        assert!(sent > 1_030, "the import uses the places that are not reserved: {sent}");
         assert_eq!(relay.state().flow.groups[0].name, "import");
     }
 }
@@ -39,7 +40,7 @@ async fn imports_get_equal_parts() {
     for tenant in 0..16 {
         let own = requests.iter().filter(|request| request.tenant == tenant.to_string()).count();
         // An equal part is 160. A tenant misses some turns while its stale rows are read again.
-        assert!((128..=192).contains(&own), "{own} requests of {tenant}");
+        assert!((128..=175).contains(&own), "{own} requests of {tenant}");
     }
 }
 

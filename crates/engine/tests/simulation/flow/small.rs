@@ -13,13 +13,13 @@ use crate::database::Row;
 
 #[tokio::test(start_paused = true)]
 async fn rate_limit_of_all_groups_together_slows_the_destination() {
-    for tenants in [1, 5, 100, 1_500] {
+    for (tenants, least, percent) in [(1, 1_000, 220), (5, 1_140, 320), (100, 1_160, 130), (1_500, 1_160, 130)] {
         let relay = Relay::start(1, by_tenant, rate_limited(20, OK, status(429))).await;
         relay.insert_each((0..1_500).map(|number| (number % tenants).to_string()));
         sleep(60 * SECOND).await;
         let (sent, requests) = (relay.count(State::Sent), relay.receiver.take_requests().len());
         println!("{tenants} tenants: {sent} in {requests} requests");
-        assert!(sent >= 960 && requests < sent * 4, "{tenants} tenants");
+        assert!(sent >= least && requests * 100 < sent * percent, "{tenants} tenants");
     }
 }
 
@@ -60,14 +60,14 @@ async fn receiver_that_refuses_everything_with_429_gets_few_requests() {
 
 #[tokio::test(start_paused = true)]
 async fn receiver_with_two_threads_does_little_work_twice() {
-    for (workers, messages) in [(1, 300), (3, 300), (3, 1_000)] {
+    for (workers, messages, wasted) in [(1, 300, 72), (3, 300, 84), (3, 1_000, 100)] {
         for change in [defaults, by_tenant] {
             let relay = Relay::start(workers, change, threads(2, SECOND * 3 / 2)).await;
             relay.insert_each((0..messages).map(|number| (number % 20).to_string()));
             let (took, requests) = (relay.drain().await, relay.receiver.take_requests().len());
             println!("{workers} workers, {messages} messages: {requests} requests in {took:?}");
             // The requests until the first time-out are lost, and nearly none after them.
-            assert!(requests <= messages + 120 && took < SECOND * (messages as u32 * 3 / 4 + 120));
+            assert!(requests <= messages + wasted && took < SECOND * ((messages + wasted) as u32 * 3 / 4 + 3));
         }
     }
 }
