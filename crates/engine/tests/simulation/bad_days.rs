@@ -61,90 +61,6 @@ async fn commit_after(length: u64, database: &Database) -> Uuid {
 }
 
 #[tokio::test(start_paused = true)]
-async fn message_of_a_long_transaction_leaves_at_its_commit() {
-    let database = crowded(WITH_LISTS).await;
-    for length in [3, 13, 20, 70] {
-        assert_sent_within(seconds(2), &database, commit_after(length, &database).await).await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn late_commit_does_not_wait_while_an_import_is_read_again() {
-    let mut plan = plan(WITH_LISTS, false);
-    plan.bounds.scan = 10;
-    let (world, _victims) = World::new(plan);
-    let (database, _worker) = (&world.database, start(&world, 0, 0));
-    let import = || database.commit((0..12_000).map(|_| row(database, "b.x".to_owned(), None)).collect());
-    let single = || row(database, "a.x".to_owned(), None);
-    sleep(seconds(3)).await;
-    let first = single();
-    import();
-    let middle = single();
-    import();
-    assert_sent_within(seconds(60), database, commit(database, single())).await;
-    sleep(seconds(2)).await;
-    let last = single();
-    assert_sent_within(seconds(1), database, commit(database, single())).await;
-    sleep(seconds(45)).await;
-    let (first, middle) = (commit(database, first), commit(database, middle));
-    assert_sent_within(seconds(4), database, first).await;
-    assert_sent_within(seconds(4), database, commit(database, last)).await;
-    // A round over the imports may just have passed this row.
-    assert_sent_within(seconds(40), database, middle).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn without_lists_of_writers_it_waits_at_most_four_times_its_transaction() {
-    let database = crowded(WITHOUT_LISTS).await;
-    assert_sent_within(seconds(1), &database, commit_after(8, &database).await).await;
-    for length in [12, 20] {
-        assert_sent_within(seconds(4 * length), &database, commit_after(length, &database).await).await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn key_goes_on_when_its_dead_letter_or_its_retry_is_removed() {
-    let database = crowded(Weather { dead_letters: f64::MIN_POSITIVE, ..WITH_LISTS }).await;
-    for state in [State::Dead, State::Pending, State::Dead, State::Pending] {
-        let scheduled_at = database.now() + 3_600_000_000;
-        let first = commit(&database, Row { state, attempt: 1, scheduled_at, ..message(&database) });
-        let second = commit(&database, message(&database));
-        sleep(seconds(13)).await;
-        assert_eq!(database.lock().find(second).unwrap().state, State::Pending);
-        database.lock().remove(first);
-        assert_sent_within(seconds(2), &database, second).await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn waiting_rows_are_read_slowly_but_a_manual_edit_is_found() {
-    let database = crowded(WITH_LISTS).await;
-    let [edited, _] = [(); 2].map(|()| commit(&database, message(&database)));
-    database.lock().scanned = 0;
-    sleep(seconds(60)).await;
-    let per_second = database.lock().scanned / 60;
-    assert!(per_second < 8_000, "two workers read {per_second} rows per second");
-    database.lock().find(edited).unwrap().state = State::Pending;
-    assert_sent_within(seconds(5 + WAITING / 2 / 500), &database, edited).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn numbers_that_a_promoted_replica_draws_again_are_found() {
-    let database = crowded(WITH_LISTS).await;
-    let [first, second, lost] = [(); 3].map(|()| message(&database));
-    database.roll_back(&[first.clone(), second.clone()]);
-    assert_sent_within(seconds(1), &database, commit(&database, lost)).await;
-    sleep(seconds(15)).await;
-    database.is_away.store(true, Ordering::SeqCst);
-    sleep(Duration::from_millis(300)).await;
-    database.is_away.store(false, Ordering::SeqCst);
-    for row in [first, second] {
-        assert_sent_within(seconds(2), &database, commit(&database, row)).await;
-        sleep(seconds(15)).await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn old_snapshot_makes_a_read_no_longer_and_hides_no_row() {
     let (world, _victims) = World::new(plan(Weather { old_snapshot: true, ..WITH_LISTS }, false));
     let (database, _worker) = (&world.database, start(&world, 0, 0));
@@ -222,5 +138,93 @@ async fn large_messages_with_keys_leave_a_turn_to_one_without() {
         let process = start(&world, 0, 0);
         assert_sent_within(seconds(1), database, first).await;
         process.worker.abort();
+    }
+}
+
+mod thorough {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn message_of_a_long_transaction_leaves_at_its_commit() {
+        let database = crowded(WITH_LISTS).await;
+        for length in [3, 13, 20, 70] {
+            assert_sent_within(seconds(2), &database, commit_after(length, &database).await).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_commit_does_not_wait_while_an_import_is_read_again() {
+        let mut plan = plan(WITH_LISTS, false);
+        plan.bounds.scan = 10;
+        let (world, _victims) = World::new(plan);
+        let (database, _worker) = (&world.database, start(&world, 0, 0));
+        let import = || database.commit((0..12_000).map(|_| row(database, "b.x".to_owned(), None)).collect());
+        let single = || row(database, "a.x".to_owned(), None);
+        sleep(seconds(3)).await;
+        let first = single();
+        import();
+        let middle = single();
+        import();
+        assert_sent_within(seconds(60), database, commit(database, single())).await;
+        sleep(seconds(2)).await;
+        let last = single();
+        assert_sent_within(seconds(1), database, commit(database, single())).await;
+        sleep(seconds(45)).await;
+        let (first, middle) = (commit(database, first), commit(database, middle));
+        assert_sent_within(seconds(4), database, first).await;
+        assert_sent_within(seconds(4), database, commit(database, last)).await;
+        // A round over the imports may just have passed this row.
+        assert_sent_within(seconds(40), database, middle).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn without_lists_of_writers_it_waits_at_most_four_times_its_transaction() {
+        let database = crowded(WITHOUT_LISTS).await;
+        assert_sent_within(seconds(1), &database, commit_after(8, &database).await).await;
+        for length in [12, 20] {
+            assert_sent_within(seconds(4 * length), &database, commit_after(length, &database).await).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn key_goes_on_when_its_dead_letter_or_its_retry_is_removed() {
+        let database = crowded(Weather { dead_letters: f64::MIN_POSITIVE, ..WITH_LISTS }).await;
+        for state in [State::Dead, State::Pending, State::Dead, State::Pending] {
+            let scheduled_at = database.now() + 3_600_000_000;
+            let first = commit(&database, Row { state, attempt: 1, scheduled_at, ..message(&database) });
+            let second = commit(&database, message(&database));
+            sleep(seconds(13)).await;
+            assert_eq!(database.lock().find(second).unwrap().state, State::Pending);
+            database.lock().remove(first);
+            assert_sent_within(seconds(2), &database, second).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_rows_are_read_slowly_but_a_manual_edit_is_found() {
+        let database = crowded(WITH_LISTS).await;
+        let [edited, _] = [(); 2].map(|()| commit(&database, message(&database)));
+        database.lock().scanned = 0;
+        sleep(seconds(60)).await;
+        let per_second = database.lock().scanned / 60;
+        assert!(per_second < 8_000, "two workers read {per_second} rows per second");
+        database.lock().find(edited).unwrap().state = State::Pending;
+        assert_sent_within(seconds(5 + WAITING / 2 / 500), &database, edited).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn numbers_that_a_promoted_replica_draws_again_are_found() {
+        let database = crowded(WITH_LISTS).await;
+        let [first, second, lost] = [(); 3].map(|()| message(&database));
+        database.roll_back(&[first.clone(), second.clone()]);
+        assert_sent_within(seconds(1), &database, commit(&database, lost)).await;
+        sleep(seconds(15)).await;
+        database.is_away.store(true, Ordering::SeqCst);
+        sleep(Duration::from_millis(300)).await;
+        database.is_away.store(false, Ordering::SeqCst);
+        for row in [first, second] {
+            assert_sent_within(seconds(2), &database, commit(&database, row)).await;
+            sleep(seconds(15)).await;
+        }
     }
 }

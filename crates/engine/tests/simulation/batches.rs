@@ -99,44 +99,6 @@ fn sizes(requests: &Requests) -> Vec<usize> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_fills_its_requests_and_limits_count_those() {
-    for keys in [0, 1, 10, 1_000] {
-        let database = database();
-        insert(&database, 2_000, keys);
-        let requests = start(&database, |east| east.rate = Some(Rate { per_second: 0.4, burst: 1 }), |_| 200);
-        sleep(24 * SECOND).await;
-        let sizes = sizes(&requests);
-        assert!(sizes.len() == 10 && sizes.iter().all(|size| *size <= 100), "{keys} keys: {sizes:?}");
-        assert!(sizes.iter().sum::<usize>() >= 900, "{keys} keys: {sizes:?}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn bad_messages_cost_the_others_no_attempt_and_are_not_overtaken() {
-    for seed in 0..12_usize {
-        let (database, mut rng) = (database(), StdRng::seed_from_u64(seed as u64));
-        let (keys, status) = ([0, 1, 7, 200][seed % 4], [400, 413, 500][seed % 3]);
-        let ids = insert(&database, 400, keys);
-        let bad: HashSet<Uuid> = (0..4).map(|_| ids[rng.random_range(0..400)]).collect();
-        let known = bad.clone();
-        let requests =
-            start(&database, |_| {}, move |all| if all.iter().any(|it| known.contains(&it.id)) { status } else { 200 });
-        drain(&database).await;
-        for row in database.lock().rows.values() {
-            let expected = if bad.contains(&row.id) { (State::Dead, 4) } else { (State::Sent, 0) };
-            assert_eq!((row.state, row.attempt), expected, "seed {seed}");
-        }
-        let requests = requests.lock().unwrap();
-        assert!(requests.len() < ids.len() / 2, "seed {seed}: {} requests", requests.len());
-        let counted = requests.iter().filter(|(all, status)| *status == 200 || all.len() == 1).flat_map(|(all, _)| all);
-        for key in (0..keys).map(|key| Some(key.to_string())) {
-            let places = counted.clone().filter(|it| it.key == key).map(|it| ids.iter().position(|id| *id == it.id));
-            assert!(places.is_sorted(), "seed {seed}");
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn an_outage_divides_nothing() {
     for status in [401, 429, 502, 503, 504] {
         let (database, ends) = (database(), Instant::now() + SECOND / 2);
@@ -189,5 +151,52 @@ async fn after_a_crash_messages_share_requests_once_all_are_claimed() {
         sleep(20 * SECOND).await;
         assert_eq!(count(&database, State::Sent), 1_000);
         assert!(sizes(&requests).len() <= 20, "{keys} keys: {:?}", sizes(&requests));
+    }
+}
+
+mod thorough {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_backlog_fills_its_requests_and_limits_count_those() {
+        for keys in [0, 1, 10, 1_000] {
+            let database = database();
+            insert(&database, 2_000, keys);
+            let requests = start(&database, |east| east.rate = Some(Rate { per_second: 0.4, burst: 1 }), |_| 200);
+            sleep(24 * SECOND).await;
+            let sizes = sizes(&requests);
+            assert!(sizes.len() == 10 && sizes.iter().all(|size| *size <= 100), "{keys} keys: {sizes:?}");
+            assert!(sizes.iter().sum::<usize>() >= 900, "{keys} keys: {sizes:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn bad_messages_cost_the_others_no_attempt_and_are_not_overtaken() {
+        for seed in 0..12_usize {
+            let (database, mut rng) = (database(), StdRng::seed_from_u64(seed as u64));
+            let (keys, status) = ([0, 1, 7, 200][seed % 4], [400, 413, 500][seed % 3]);
+            let ids = insert(&database, 400, keys);
+            let bad: HashSet<Uuid> = (0..4).map(|_| ids[rng.random_range(0..400)]).collect();
+            let known = bad.clone();
+            let requests = start(
+                &database,
+                |_| {},
+                move |all| if all.iter().any(|it| known.contains(&it.id)) { status } else { 200 },
+            );
+            drain(&database).await;
+            for row in database.lock().rows.values() {
+                let expected = if bad.contains(&row.id) { (State::Dead, 4) } else { (State::Sent, 0) };
+                assert_eq!((row.state, row.attempt), expected, "seed {seed}");
+            }
+            let requests = requests.lock().unwrap();
+            assert!(requests.len() < ids.len() / 2, "seed {seed}: {} requests", requests.len());
+            let counted =
+                requests.iter().filter(|(all, status)| *status == 200 || all.len() == 1).flat_map(|(all, _)| all);
+            for key in (0..keys).map(|key| Some(key.to_string())) {
+                let places =
+                    counted.clone().filter(|it| it.key == key).map(|it| ids.iter().position(|id| *id == it.id));
+                assert!(places.is_sorted(), "seed {seed}");
+            }
+        }
     }
 }

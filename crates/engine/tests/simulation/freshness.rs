@@ -74,25 +74,6 @@ pub fn count(database: &Database, state: State) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_destination_keeps_its_rate_and_its_order_with_small_reads() {
-    for keys in [0, 1, 10, 5_000] {
-        let database = database();
-        let ids = insert(&database, 2_000, keys);
-        let (worker, receiver) = start(line(&database, Weather::CALM), |_| {});
-        sleep(10 * SECOND).await;
-        let loaded = database.lock().loaded;
-        for _ in 0..60 {
-            insert(&database, 1, keys);
-            sleep(SECOND).await;
-        }
-        let (arrived, loaded) = (receiver.0.lock().unwrap().clone(), database.lock().loaded - loaded);
-        assert!(arrived.len() >= 65 && loaded < 600, "{keys} keys: {} arrived, {loaded} rows were read", arrived.len());
-        assert_eq!(arrived, ids[..arrived.len()], "{keys} keys");
-        worker.abort();
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn database_that_takes_seconds_still_makes_progress() {
     let database = database();
     insert(&database, 20, 3);
@@ -122,25 +103,6 @@ async fn overloaded_destination_keeps_its_rate_while_messages_expire() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn backlog_of_a_paused_destination_expires_with_linear_work() {
-    let mut scanned = Vec::new();
-    for rows in [10_000, 40_000] {
-        let database = database();
-        insert(&database, rows, 7);
-        let (worker, _) =
-            start(line(&database, Weather::CALM), |east| (east.paused, east.max_age) = (true, Some(9 * SECOND)));
-        sleep(8 * SECOND).await;
-        assert_eq!(count(&database, State::Dead), 0);
-        database.lock().scanned = 0;
-        sleep(10 * SECOND).await;
-        assert_eq!(count(&database, State::Dead), rows);
-        scanned.push(database.lock().scanned);
-        worker.abort();
-    }
-    assert!(scanned[1] < 6 * scanned[0], "{scanned:?} rows scanned");
-}
-
-#[tokio::test(start_paused = true)]
 async fn expired_message_holds_its_key() {
     let database = database();
     insert(&database, 1, 1);
@@ -152,4 +114,50 @@ async fn expired_message_holds_its_key() {
     sleep(20 * SECOND).await;
     assert_eq!([count(&database, State::Dead), count(&database, State::Pending)], [1, 1]);
     worker.abort();
+}
+
+mod thorough {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_destination_keeps_its_rate_and_its_order_with_small_reads() {
+        for keys in [0, 1, 10, 5_000] {
+            let database = database();
+            let ids = insert(&database, 2_000, keys);
+            let (worker, receiver) = start(line(&database, Weather::CALM), |_| {});
+            sleep(10 * SECOND).await;
+            let loaded = database.lock().loaded;
+            for _ in 0..60 {
+                insert(&database, 1, keys);
+                sleep(SECOND).await;
+            }
+            let (arrived, loaded) = (receiver.0.lock().unwrap().clone(), database.lock().loaded - loaded);
+            assert!(
+                arrived.len() >= 65 && loaded < 600,
+                "{keys} keys: {} arrived, {loaded} rows were read",
+                arrived.len()
+            );
+            assert_eq!(arrived, ids[..arrived.len()], "{keys} keys");
+            worker.abort();
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn backlog_of_a_paused_destination_expires_with_linear_work() {
+        let mut scanned = Vec::new();
+        for rows in [10_000, 40_000] {
+            let database = database();
+            insert(&database, rows, 7);
+            let (worker, _) =
+                start(line(&database, Weather::CALM), |east| (east.paused, east.max_age) = (true, Some(9 * SECOND)));
+            sleep(8 * SECOND).await;
+            assert_eq!(count(&database, State::Dead), 0);
+            database.lock().scanned = 0;
+            sleep(10 * SECOND).await;
+            assert_eq!(count(&database, State::Dead), rows);
+            scanned.push(database.lock().scanned);
+            worker.abort();
+        }
+        assert!(scanned[1] < 6 * scanned[0], "{scanned:?} rows scanned");
+    }
 }

@@ -102,32 +102,6 @@ fn deliver(
     })
 }
 
-#[test]
-fn messages_scheduled_for_tomorrow_stop_nothing() {
-    let tomorrow = |database: &Database| {
-        let user = |number| {
-            let row = row(database, "a.x".to_owned(), Some(format!("user-{number}")));
-            Row { scheduled_at: row.created_at + 86_400_000_000, ..row }
-        };
-        (0..100_001).map(user).collect()
-    };
-    let today = |database: &Database| {
-        let today = |key| row(database, "a.today".to_owned(), key);
-        vec![today(None), today(Some("user-7".to_owned())), today(Some("new".to_owned()))]
-    };
-    let sent = deliver(Weather::CALM, false, tomorrow, today, |row| row.topic == "a.today");
-    assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(1)), "{sent:?}");
-}
-
-#[test]
-fn messages_for_a_destination_that_is_away_stop_nothing() {
-    let held =
-        |database: &Database| (0..100_001).map(|n| row(database, "b.x".to_owned(), Some(format!("{n}")))).collect();
-    let free = |database: &Database| vec![row(database, "a.x".to_owned(), None)];
-    let sent = deliver(HELD, false, held, free, |row| row.topic == "a.x");
-    assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(1)), "{sent:?}");
-}
-
 /// Keys whose first row waits for a retry.
 fn blocked_keys(database: &Database, keys: usize, rows_per_key: usize) -> Vec<Row> {
     let mut rows: Vec<_> =
@@ -139,33 +113,6 @@ fn blocked_keys(database: &Database, keys: usize, rows_per_key: usize) -> Vec<Ro
 }
 
 #[test]
-fn held_keys_do_not_keep_the_database_busy() {
-    let free = |database: &Database| vec![row(database, "a.free".to_owned(), Some("free".to_owned()))];
-    // More keys than a destination has room for.
-    let held = |database: &Database| {
-        let mut rows = blocked_keys(database, 5_000, 3);
-        rows[..5_000].iter_mut().for_each(|first| first.state = State::Dead);
-        rows
-    };
-    let holding = Weather { dead_letters: f64::MIN_POSITIVE, ..Weather::CALM };
-    let is_free_or_overtook = |row: &Row| {
-        assert!(row.topic == "a.free" || row.state != State::Sent, "{row:?} overtook its dead letter");
-        row.topic == "a.free"
-    };
-    let sent = deliver(holding, false, held, free, is_free_or_overtook);
-    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 50), "{sent:?}");
-}
-
-#[test]
-fn blocked_keys_do_not_keep_the_database_busy() {
-    let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
-    // More keys than a destination has room for. Each sweep reads all of them again.
-    let blocked = |database: &Database| blocked_keys(database, 5_000, 10);
-    let sent = deliver(Weather::CALM, false, blocked, free, |row| row.topic == "a.free");
-    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 50), "{sent:?}");
-}
-
-#[test]
 fn backlog_of_blocked_keys_costs_reads_per_key_not_per_row() {
     let backlog = |database: &Database| {
         let mut rows = blocked_keys(database, 2_000, 11);
@@ -174,18 +121,6 @@ fn backlog_of_blocked_keys_costs_reads_per_key_not_per_row() {
     };
     let sent = deliver(Weather::CALM, false, |_| Vec::new(), backlog, |row| row.topic == "a.free");
     assert!(sent.is_ok_and(|(_, polls)| polls.queue_reads <= 4_000), "{sent:?}");
-}
-
-/// More keys wait for the held destination than the other one has room for, and each has later rows for that one.
-#[test]
-fn blocked_keys_do_not_hide_a_new_message() {
-    let blocked = |database: &Database| {
-        let topic = |n| if n < 5_000 { "b.x" } else { "a.x" };
-        (0..50_000).map(|n| row(database, topic(n).to_owned(), Some(format!("{}", n % 5_000)))).collect()
-    };
-    let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
-    let sent = deliver(HELD, false, blocked, free, |row| row.topic == "a.free");
-    assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 50), "{sent:?}");
 }
 
 /// A message that waits for its retry, and a second one of its key.
@@ -209,22 +144,6 @@ fn key_goes_on_when_a_user_deletes_the_row_that_blocks_it() {
     };
     let sent = deliver(Weather::CALM, false, |database| retry_in(database, 86_400_000_000), delete, |_| true);
     assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(6)), "{sent:?}");
-}
-
-/// The sweep finds the first of them. The others do not wait for its rests.
-#[test]
-fn large_transaction_that_commits_late_is_delivered_at_full_speed() {
-    let transaction = |database: &Database| -> Vec<_> {
-        (0..20_000).map(|n| row(database, "a.x".to_owned(), Some(format!("{n}")))).collect()
-    };
-    let (in_order, _) = deliver(Weather::CALM, false, |_| Vec::new(), transaction, |_| true).unwrap();
-    let uncommitted = Cell::new(Vec::new());
-    let overtaking = |database: &Database| {
-        uncommitted.set(transaction(database));
-        vec![row(database, "a.x".to_owned(), None)]
-    };
-    let (late, _) = deliver(Weather::CALM, false, overtaking, |_| uncommitted.take(), |_| true).unwrap();
-    assert!(late < in_order + Duration::from_secs(6), "{late:?} instead of {in_order:?}");
 }
 
 #[test]
@@ -273,30 +192,6 @@ fn possible_poison_message_gets_its_turn() {
     assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(1)), "{sent:?}");
 }
 
-/// With eight rows in a scan, a pass over the held rows takes several seconds.
-#[tokio::test(start_paused = true)]
-async fn worker_that_leaves_behind_held_rows_delays_only_its_own_lanes() {
-    let (world, _victims) = World::new(Plan { bounds: Bounds { scan: 8, ..Bounds::default() }, ..plan(HELD, false) });
-    let database = &world.database;
-    let keyed = |topic: &str, n: u32| row(database, topic.to_owned(), Some(format!("{topic}-{n}")));
-    database.commit((0..20_000).map(|n| keyed("b.x", n)).collect());
-    let [staying, leaving] = [0, 1].map(|number| start(&world, number, 0).worker);
-    tokio::time::sleep(Duration::from_secs(200)).await;
-    let kept = LaneSet::from_bits(staying.state().lease.outbox_lanes);
-    assert_eq!(kept.len(), 32);
-
-    let asked_at = tokio::time::Instant::now();
-    leaving.stop(Duration::from_secs(10)).await;
-    assert!(asked_at.elapsed() < Duration::from_secs(1), "{:?}", asked_at.elapsed());
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(staying.state().dispatcher.lanes, 64);
-    database.commit((0..100).map(|n| keyed("a.x", n)).collect());
-    let took = time_until_sent(database, |row| row.topic == "a.x" && kept.contains(database.lane(row))).await;
-    assert!(took.is_ok_and(|took| took < Duration::from_secs(1)), "{took:?}");
-    assert!(time_until_sent(database, |row| row.topic == "a.x").await.is_ok());
-    staying.abort();
-}
-
 /// After a crash every row is claimed, and a claim lasts as long as its publish.
 #[tokio::test(start_paused = true)]
 async fn slow_destination_delays_no_other_after_a_crash() {
@@ -339,4 +234,114 @@ async fn claimed_row_whose_outcome_is_refused_keeps_its_lane() {
     assert!((1..32).contains(&moved), "only lanes without such a row move: {moved}");
     first.abort();
     second.abort();
+}
+
+mod thorough {
+    use super::*;
+
+    #[test]
+    fn messages_scheduled_for_tomorrow_stop_nothing() {
+        let tomorrow = |database: &Database| {
+            let user = |number| {
+                let row = row(database, "a.x".to_owned(), Some(format!("user-{number}")));
+                Row { scheduled_at: row.created_at + 86_400_000_000, ..row }
+            };
+            (0..100_001).map(user).collect()
+        };
+        let today = |database: &Database| {
+            let today = |key| row(database, "a.today".to_owned(), key);
+            vec![today(None), today(Some("user-7".to_owned())), today(Some("new".to_owned()))]
+        };
+        let sent = deliver(Weather::CALM, false, tomorrow, today, |row| row.topic == "a.today");
+        assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(1)), "{sent:?}");
+    }
+
+    #[test]
+    fn messages_for_a_destination_that_is_away_stop_nothing() {
+        let held =
+            |database: &Database| (0..100_001).map(|n| row(database, "b.x".to_owned(), Some(format!("{n}")))).collect();
+        let free = |database: &Database| vec![row(database, "a.x".to_owned(), None)];
+        let sent = deliver(HELD, false, held, free, |row| row.topic == "a.x");
+        assert!(sent.is_ok_and(|(took, _)| took < Duration::from_secs(1)), "{sent:?}");
+    }
+
+    #[test]
+    fn held_keys_do_not_keep_the_database_busy() {
+        let free = |database: &Database| vec![row(database, "a.free".to_owned(), Some("free".to_owned()))];
+        // More keys than a destination has room for.
+        let held = |database: &Database| {
+            let mut rows = blocked_keys(database, 5_000, 3);
+            rows[..5_000].iter_mut().for_each(|first| first.state = State::Dead);
+            rows
+        };
+        let holding = Weather { dead_letters: f64::MIN_POSITIVE, ..Weather::CALM };
+        let is_free_or_overtook = |row: &Row| {
+            assert!(row.topic == "a.free" || row.state != State::Sent, "{row:?} overtook its dead letter");
+            row.topic == "a.free"
+        };
+        let sent = deliver(holding, false, held, free, is_free_or_overtook);
+        assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 50), "{sent:?}");
+    }
+
+    #[test]
+    fn blocked_keys_do_not_keep_the_database_busy() {
+        let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
+        // More keys than a destination has room for. Each sweep reads all of them again.
+        let blocked = |database: &Database| blocked_keys(database, 5_000, 10);
+        let sent = deliver(Weather::CALM, false, blocked, free, |row| row.topic == "a.free");
+        assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 50), "{sent:?}");
+    }
+
+    /// More keys wait for the held destination than the other one has room for, and each has later rows for that one.
+    #[test]
+    fn blocked_keys_do_not_hide_a_new_message() {
+        let blocked = |database: &Database| {
+            let topic = |n| if n < 5_000 { "b.x" } else { "a.x" };
+            (0..50_000).map(|n| row(database, topic(n).to_owned(), Some(format!("{}", n % 5_000)))).collect()
+        };
+        let free = |database: &Database| vec![row(database, "a.free".to_owned(), None)];
+        let sent = deliver(HELD, false, blocked, free, |row| row.topic == "a.free");
+        assert!(sent.is_ok_and(|(took, polls)| took < Duration::from_secs(1) && polls.per_second < 50), "{sent:?}");
+    }
+
+    /// The sweep finds the first of them. The others do not wait for its rests.
+    #[test]
+    fn large_transaction_that_commits_late_is_delivered_at_full_speed() {
+        let transaction = |database: &Database| -> Vec<_> {
+            (0..20_000).map(|n| row(database, "a.x".to_owned(), Some(format!("{n}")))).collect()
+        };
+        let (in_order, _) = deliver(Weather::CALM, false, |_| Vec::new(), transaction, |_| true).unwrap();
+        let uncommitted = Cell::new(Vec::new());
+        let overtaking = |database: &Database| {
+            uncommitted.set(transaction(database));
+            vec![row(database, "a.x".to_owned(), None)]
+        };
+        let (late, _) = deliver(Weather::CALM, false, overtaking, |_| uncommitted.take(), |_| true).unwrap();
+        assert!(late < in_order + Duration::from_secs(6), "{late:?} instead of {in_order:?}");
+    }
+
+    /// With eight rows in a scan, a pass over the held rows takes several seconds.
+    #[tokio::test(start_paused = true)]
+    async fn worker_that_leaves_behind_held_rows_delays_only_its_own_lanes() {
+        let (world, _victims) =
+            World::new(Plan { bounds: Bounds { scan: 8, ..Bounds::default() }, ..plan(HELD, false) });
+        let database = &world.database;
+        let keyed = |topic: &str, n: u32| row(database, topic.to_owned(), Some(format!("{topic}-{n}")));
+        database.commit((0..20_000).map(|n| keyed("b.x", n)).collect());
+        let [staying, leaving] = [0, 1].map(|number| start(&world, number, 0).worker);
+        tokio::time::sleep(Duration::from_secs(200)).await;
+        let kept = LaneSet::from_bits(staying.state().lease.outbox_lanes);
+        assert_eq!(kept.len(), 32);
+
+        let asked_at = tokio::time::Instant::now();
+        leaving.stop(Duration::from_secs(10)).await;
+        assert!(asked_at.elapsed() < Duration::from_secs(1), "{:?}", asked_at.elapsed());
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!(staying.state().dispatcher.lanes, 64);
+        database.commit((0..100).map(|n| keyed("a.x", n)).collect());
+        let took = time_until_sent(database, |row| row.topic == "a.x" && kept.contains(database.lane(row))).await;
+        assert!(took.is_ok_and(|took| took < Duration::from_secs(1)), "{took:?}");
+        assert!(time_until_sent(database, |row| row.topic == "a.x").await.is_ok());
+        staying.abort();
+    }
 }

@@ -65,14 +65,18 @@ async fn deliver(per_key: usize, response_ms: u64) -> Most {
     Most { queued, read }
 }
 
-#[tokio::test(start_paused = true)]
-async fn only_a_fast_destination_holds_more_than_512_keys() {
-    let (fast, slow) = (deliver(1, 1).await.queued, deliver(1, 20).await.queued);
-    assert!(fast > 512 && slow <= 512, "{fast} and {slow}");
-}
+mod thorough {
+    use super::*;
 
-#[tokio::test(start_paused = true)]
-async fn a_read_takes_twice_as_many_keys_while_each_has_one_row() {
-    assert_eq!(deliver(1, 1).await.read, 500);
-    assert_eq!(deliver(2, 1).await.read, 250);
+    #[tokio::test(start_paused = true)]
+    async fn only_a_fast_destination_holds_more_than_512_keys() {
+        let (fast, slow) = (deliver(1, 1).await.queued, deliver(1, 20).await.queued);
+        assert!(fast > 512 && slow <= 512, "{fast} and {slow}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_takes_twice_as_many_keys_while_each_has_one_row() {
+        assert_eq!(deliver(1, 1).await.read, 500);
+        assert_eq!(deliver(2, 1).await.read, 250);
+    }
 }

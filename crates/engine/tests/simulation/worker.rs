@@ -372,31 +372,6 @@ async fn slow_destination_keeps_no_more_payloads_than_fit_into_memory() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_behind_a_limit_that_all_workers_share_are_not_startable() {
-    let rate = Rate { per_second: 2.0, burst: 1 };
-    for (rate, per_worker, limit) in
-        [(None, 100, Some(SharedLimit::MaxInFlight)), (Some(rate), 100, Some(SharedLimit::Rate)), (None, 4, None)]
-    {
-        let database = database();
-        database.commit((0..400).map(|key| row(&database, "a.x".to_owned(), Some(key.to_string()))).collect());
-        let worker = start_with(line(&database, Weather::CALM), receiver(), |relay| {
-            relay.outbox.max_in_flight = per_worker;
-            relay.destinations.get_mut("east").unwrap().rate = rate;
-        });
-        sleep(Duration::from_secs(2)).await;
-        // Less than a window of the processor's usage, which real time would decide.
-        for _ in 0..20 {
-            sleep(Duration::from_millis(130)).await;
-            let state = worker.state().dispatcher.clone();
-            assert_eq!((state.destinations[0].limited_by, state.startable.rows == 0), (limit, limit.is_some()));
-        }
-        sleep(Duration::from_secs(220)).await;
-        assert_eq!(worker.state().dispatcher.destinations[0].limited_by, None, "nothing waits any more");
-        worker.abort();
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn row_that_is_claimed_during_a_stop_is_released() {
     let database = database();
     database.commit(vec![Row { crashes: 1, ..row(&database, "a.x".to_owned(), None) }]);
@@ -462,4 +437,33 @@ async fn idle_worker_finds_the_row_of_a_long_transaction() {
     sleep(Duration::from_secs(10)).await;
     assert_eq!(states(&database), [State::Sent; 2]);
     worker.abort();
+}
+
+mod thorough {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn messages_behind_a_limit_that_all_workers_share_are_not_startable() {
+        let rate = Rate { per_second: 2.0, burst: 1 };
+        for (rate, per_worker, limit) in
+            [(None, 100, Some(SharedLimit::MaxInFlight)), (Some(rate), 100, Some(SharedLimit::Rate)), (None, 4, None)]
+        {
+            let database = database();
+            database.commit((0..400).map(|key| row(&database, "a.x".to_owned(), Some(key.to_string()))).collect());
+            let worker = start_with(line(&database, Weather::CALM), receiver(), |relay| {
+                relay.outbox.max_in_flight = per_worker;
+                relay.destinations.get_mut("east").unwrap().rate = rate;
+            });
+            sleep(Duration::from_secs(2)).await;
+            // Less than a window of the processor's usage, which real time would decide.
+            for _ in 0..20 {
+                sleep(Duration::from_millis(130)).await;
+                let state = worker.state().dispatcher.clone();
+                assert_eq!((state.destinations[0].limited_by, state.startable.rows == 0), (limit, limit.is_some()));
+            }
+            sleep(Duration::from_secs(220)).await;
+            assert_eq!(worker.state().dispatcher.destinations[0].limited_by, None, "nothing waits any more");
+            worker.abort();
+        }
+    }
 }
