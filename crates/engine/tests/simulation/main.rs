@@ -1,6 +1,7 @@
 //! Thousands of seeded worlds: the real engine, its ports in memory, tokio's paused clock, and an oracle.
 //!
-//! `QUEUEBOX_WORLDS=20000` runs more of them; `QUEUEBOX_SEED=17 QUEUEBOX_WORLD=kills` runs one with its trace.
+//! `QUEUEBOX_WORLDS=20000` runs more of them in the modules `full`.
+//! `QUEUEBOX_SEED=17 QUEUEBOX_WORLD=kills` runs one with its trace.
 //! `QUEUEBOX_CONDITIONS=1` gives the routes of worlds with fan-out conditions. Those run on threads, so a seed may not repeat.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, reason = "tests end by panicking")]
@@ -18,13 +19,15 @@ mod rest;
 mod room;
 mod stalls;
 mod store;
+mod tiers;
 mod worker;
 mod world;
 
 use faults::{Sabotage, Weather};
 use queuebox_engine::config::Bounds;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use world::{Plan, Summary};
+use tiers::{Tier, setting};
+use world::{Plan, Situation, Summary};
 
 const LINES: Weather = Weather { lost_request: 0.05, lost_reply: 0.05, doubled: 0.05, stops: 2, ..Weather::CALM };
 
@@ -157,71 +160,65 @@ fn run(plan: Plan) -> Result<Summary, String> {
     runtime.block_on(world::run(plan))
 }
 
-fn worlds() -> u64 {
-    std::env::var("QUEUEBOX_WORLDS").ok().and_then(|count| count.parse().ok()).unwrap_or(2_100)
-}
-
-/// Runs the given seeds of one kind; the first failing one with its command.
-fn run_kind(kind: Kind, seeds: impl Iterator<Item = u64>) -> (u64, usize, usize) {
+/// Runs the given seeds of one kind. The first failing one panics with the command that repeats it.
+fn run_kind(kind: Kind, seeds: impl Iterator<Item = u64>) -> Vec<Summary> {
     let name = kind.name;
-    let (mut count, mut committed, mut arrivals) = (0, 0, 0);
-    for seed in seeds {
-        match run(plan(seed, kind, Sabotage::None)) {
-            Ok(summary) => {
-                count += 1;
-                committed += summary.committed;
-                arrivals += summary.arrivals;
-            }
-            Err(wrong) => panic!(
+    let run_seed = |seed| {
+        run(plan(seed, kind, Sabotage::None)).unwrap_or_else(|wrong| {
+            panic!(
                 "world {name}, seed {seed}:\n{wrong}\n\nrun it again: QUEUEBOX_SEED={seed} QUEUEBOX_WORLD={name} \
                  cargo test -p queuebox-engine --test simulation one_world -- --nocapture"
-            ),
-        }
-    }
-    (count, committed, arrivals)
+            )
+        })
+    };
+    seeds.map(run_seed).collect()
 }
 
-/// `./dev test` runs this many seeds of each kind.
-const FIRST_SEEDS: u64 = 8;
+const SEEDS_PER_KIND: u64 = 75;
 
 #[test]
 fn no_world_loses_reorders_or_invents_a_message() {
-    run_all_kinds(0, FIRST_SEEDS);
+    run_all_kinds(Tier::Quick.seeds(SEEDS_PER_KIND));
 }
 
-mod thorough {
-    use super::{FIRST_SEEDS, KINDS, run_all_kinds, worlds};
+/// Divides the seeds of a tier between two tests, which can run at the same time.
+macro_rules! further_worlds {
+    ($module:ident, $tier:ident) => {
+        mod $module {
+            use super::{SEEDS_PER_KIND, Tier, run_all_kinds};
 
-    #[test]
-    fn no_further_world_loses_reorders_or_invents_a_message() {
-        run_all_kinds(FIRST_SEEDS, worlds().div_ceil(KINDS.len() as u64).max(FIRST_SEEDS + 1));
-    }
+            #[test]
+            fn no_even_world_loses_reorders_or_invents_a_message() {
+                run_all_kinds(Tier::$tier.seeds(SEEDS_PER_KIND).filter(|seed| seed % 2 == 0));
+            }
+
+            #[test]
+            fn no_odd_world_loses_reorders_or_invents_a_message() {
+                run_all_kinds(Tier::$tier.seeds(SEEDS_PER_KIND).filter(|seed| seed % 2 == 1));
+            }
+        }
+    };
 }
+further_worlds!(thorough, Thorough);
+further_worlds!(full, Full);
 
-fn run_all_kinds(first_seed: u64, end: u64) {
-    let threads: Vec<_> = (0..2)
-        .map(|half| {
-            std::thread::spawn(move || {
-                for kind in KINDS {
-                    let (count, committed, arrivals) =
-                        run_kind(kind, (first_seed..end).filter(|seed| seed % 2 == half));
-                    println!("{}: {count} worlds, {committed} messages committed, {arrivals} arrivals", kind.name);
-                }
-            })
-        })
-        .collect();
-    for thread in threads {
-        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+fn run_all_kinds(seeds: impl Iterator<Item = u64> + Clone) {
+    let worlds: Vec<Summary> = KINDS.into_iter().flat_map(|kind| run_kind(kind, seeds.clone())).collect();
+    let counts = Situation::ALL.map(|it| (it, worlds.iter().filter(|world| world.situations.contains(&it)).count()));
+    println!("of {} worlds, these had each situation: {counts:?}", worlds.len());
+    // Some situations arise in only one kind of world, and not with every seed.
+    let least = (seeds.count() * 3).div_ceil(4);
+    for (situation, count) in counts {
+        assert!(count >= least, "{situation:?} arose in {count} worlds, but its checks need {least}");
     }
     let beside = store::SETTLED_BESIDE.load(std::sync::atomic::Ordering::SeqCst);
     assert!(beside > 0, "no delivery was settled while its worker read");
-    println!("{beside} times deliveries were settled while their worker read");
 }
 
 /// Runs a single world: `QUEUEBOX_SEED`, `QUEUEBOX_WORLD`.
 #[test]
 fn one_world() {
-    let seed = std::env::var("QUEUEBOX_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(1);
+    let seed = setting("QUEUEBOX_SEED").unwrap_or(SEEDS_PER_KIND);
     let name = std::env::var("QUEUEBOX_WORLD").unwrap_or_else(|_| "rough".to_owned());
     let kind = KINDS.into_iter().find(|kind| kind.name == name).expect("a kind of world");
     run_kind(kind, std::iter::once(seed));

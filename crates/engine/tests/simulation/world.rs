@@ -8,9 +8,10 @@ mod receiver;
 mod renames;
 mod replays;
 mod route_changes;
+mod situations;
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -30,6 +31,7 @@ use queuebox_engine::{
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::{sync::mpsc, time::Instant};
 
+pub use self::situations::Situation;
 use self::{oracle::judge, receiver::Receiver};
 use crate::{
     database::{Database, PAYLOAD, Row},
@@ -89,14 +91,13 @@ pub struct World {
     plan: Plan,
     pub database: Arc<Database>,
     log: Mutex<Log>,
+    situations: Mutex<BTreeSet<Situation>>,
     calm: Arc<AtomicBool>,
     /// The destinations of `a.*` for workers that start from now on, if the route was changed.
     changed_route: Mutex<Option<&'static [&'static str]>>,
     /// Destinations that cannot be reached until then.
     away: Mutex<HashMap<&'static str, Instant>>,
     began: Instant,
-    committed: Mutex<HashSet<Uuid>>,
-    rolled_back: Mutex<HashSet<Uuid>>,
     replayed: Mutex<HashSet<Uuid>>,
     /// Rows that were scheduled for later, or whose time was moved: later ones of their key need not wait for them.
     scheduled: Mutex<HashSet<Uuid>>,
@@ -241,12 +242,9 @@ async fn produce(world: Arc<World>, writer: usize, writers: usize) {
         if world.plan.weather.long_transactions > 0.0 && rng.random_bool(world.plan.weather.long_transactions) {
             tokio::time::sleep(Duration::from_millis(rng.random_range(1..120_u64).pow(2))).await;
         }
-        let ids = rows.iter().map(|row| row.id);
         if rng.random_bool(0.1) {
-            world.rolled_back.lock().unwrap().extend(ids);
             world.database.roll_back(&rows);
         } else {
-            world.committed.lock().unwrap().extend(ids);
             let scheduled = rows.iter().filter(|row| row.scheduled_at > row.created_at).map(|row| row.id);
             world.scheduled.lock().unwrap().extend(scheduled);
             name_killers(&world, &rows, &mut rng);
@@ -466,12 +464,11 @@ impl World {
             plan,
             database: Database::new(plan.lanes, plan.sabotage),
             log: Mutex::default(),
+            situations: Mutex::default(),
             calm: Arc::new(AtomicBool::new(false)),
             changed_route: Mutex::default(),
             away: Mutex::default(),
             began: Instant::now(),
-            committed: Mutex::default(),
-            rolled_back: Mutex::default(),
             replayed: Mutex::default(),
             scheduled: Mutex::default(),
             deleted: Mutex::default(),
@@ -502,11 +499,17 @@ pub async fn run(plan: Plan) -> Result<Summary, String> {
     }
     let mut wrong = Vec::new();
     let is_south_late = plan.weather.held || plan.weather.slow;
+    let waits_for_south = |row: &Row| row.topic == "b.x" && row.state == State::Pending;
+    world.note(Situation::LateDestination, is_south_late && world.database.lock().rows.values().any(waits_for_south));
     if is_south_late && !flows_past_held(&world).await {
         wrong.push("a message waited for a destination that is not its own".to_owned());
     }
     if is_south_late && plan.fan_out && !all_of_east_arrives(&world).await {
         wrong.push("a key waited at one destination for another one".to_owned());
+    }
+    if plan.weather.held {
+        // The watchdog needs this long to mistake the held messages for a stall.
+        tokio::time::sleep(Duration::from_secs(25)).await;
     }
     world.calm.store(true, Ordering::SeqCst);
     world.away.lock().unwrap().clear();
@@ -515,7 +518,6 @@ pub async fn run(plan: Plan) -> Result<Summary, String> {
     // A fresh message flows again.
     let fresh = new_row(&world, &mut StdRng::seed_from_u64(1), 0, writers);
     let fresh = Row { scheduled_at: fresh.created_at, ..fresh };
-    world.committed.lock().unwrap().insert(fresh.id);
     world.database.commit(vec![fresh]);
     let flows = settle_down(&world).await;
     replacing.abort();
@@ -530,10 +532,10 @@ pub async fn run(plan: Plan) -> Result<Summary, String> {
     for process in processes.lock().await.drain(..) {
         process.worker.abort();
     }
-    let log = world.log.lock().unwrap();
     if wrong.is_empty() {
-        return Ok(Summary { arrivals: log.arrivals.len(), committed: world.committed.lock().unwrap().len() });
+        return Ok(Summary { situations: world.all_situations() });
     }
+    let log = world.log.lock().unwrap();
     Err(format!("{}\n--- trace\n{}", wrong.join("\n"), log.trace.join("\n")))
 }
 
@@ -550,8 +552,7 @@ async fn first_stall(processes: Arc<tokio::sync::Mutex<Vec<Process>>>) -> String
 /// What happened in a world that is all right.
 #[derive(Debug)]
 pub struct Summary {
-    pub arrivals: usize,
-    pub committed: usize,
+    pub situations: BTreeSet<Situation>,
 }
 
 /// A message with a key of its own, to the destination that is there, while the other one is away.
@@ -559,7 +560,6 @@ async fn flows_past_held(world: &World) -> bool {
     let row = new_row(world, &mut StdRng::seed_from_u64(2), 0, 1);
     let row = Row { key: Some("fresh".to_owned()), topic: "a.x".to_owned(), scheduled_at: row.created_at, ..row };
     let id = row.id;
-    world.committed.lock().unwrap().insert(id);
     world.database.commit(vec![row]);
     for _ in 0..1_200 {
         if world.database.lock().find(id).is_some_and(|row| row.state == State::Sent) {

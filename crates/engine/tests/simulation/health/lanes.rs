@@ -1,10 +1,10 @@
 //! Lanes go to the workers that can deliver.
 
-use super::{Way, in_worlds};
+use super::{Pod, Way, in_worlds};
+use crate::tiers::{Tier, in_tiers};
 
-#[test]
-fn a_worker_that_does_worse_gives_up_its_lanes_until_it_has_recovered() {
-    in_worlds(async |world| {
+fn a_worker_that_does_worse_gives_up_its_lanes_until_it_has_recovered(tier: Tier) {
+    in_worlds(tier, async |world| {
         let (pods, fault) = (world.running(2).await, world.any_fault());
         pods[0].set(fault);
         world.insert(60);
@@ -23,9 +23,8 @@ fn a_worker_that_does_worse_gives_up_its_lanes_until_it_has_recovered() {
     });
 }
 
-#[test]
-fn nothing_moves_if_all_fail_alike() {
-    in_worlds(async |world| {
+fn nothing_moves_if_all_fail_alike(tier: Tier) {
+    in_worlds(tier, async |world| {
         world.share_of_bad = world.any(&[0.0, 0.1, 0.5, 0.9]);
         let pods = world.running(2).await;
         let moves = world.moves();
@@ -37,12 +36,12 @@ fn nothing_moves_if_all_fail_alike() {
             }
         }
         assert_eq!(world.moves(), moves);
+        world.has_judged = pods.iter().all(Pod::has_failed_repeatedly);
     });
 }
 
-#[test]
-fn a_way_that_comes_and_goes_does_not_swing_the_lanes() {
-    in_worlds(async |world| {
+fn a_way_that_comes_and_goes_does_not_swing_the_lanes(tier: Tier) {
+    in_worlds(tier, async |world| {
         let pods = world.running(2).await;
         let (moves, seconds) = (world.moves(), world.any(&[5, 12, 25]));
         for way in [Way::ClosedPort, Way::Open].repeat(6) {
@@ -50,12 +49,12 @@ fn a_way_that_comes_and_goes_does_not_swing_the_lanes() {
             world.pass(seconds).await;
         }
         assert!(world.moves() - moves <= 3 * 32, "{} moves", world.moves() - moves);
+        world.has_judged = pods[0].has_failed_repeatedly();
     });
 }
 
-#[test]
-fn lanes_in_recovery_move_too_and_the_last_worker_takes_all() {
-    in_worlds(async |world| {
+fn lanes_in_recovery_move_too_and_the_last_worker_takes_all(tier: Tier) {
+    in_worlds(tier, async |world| {
         let mut pods = world.running(3).await;
         pods[0].set(Way::ClosedPort);
         world.messages_per_second = 0.0;
@@ -66,4 +65,29 @@ fn lanes_in_recovery_move_too_and_the_last_worker_takes_all() {
         pods.drain(1..).for_each(|pod| pod.worker.abort());
         assert!(world.within(20, |_| pods[0].lanes() == 64).await);
     });
+}
+
+/// The recovery of an idle lane ends by itself, so this worker is kept busy.
+fn busy_lanes_in_recovery_move_too(tier: Tier) {
+    in_worlds(tier, async |world| {
+        let mut pods = world.running(3).await;
+        world.messages_per_second = 0.0;
+        world.pass(1).await;
+        pods.pop().unwrap().worker.abort();
+        world.pass(8).await;
+        let before = pods[0].lanes();
+        pods[0].set(Way::FailsSlowly);
+        world.insert(600);
+        world.has_judged = world.within(15, |_| pods[0].lanes() > before).await;
+        assert!(world.within(35, |_| pods[0].lanes() == 0).await, "it keeps {} lanes", pods[0].lanes());
+    });
+}
+
+in_tiers! {
+    without_full:
+    a_worker_that_does_worse_gives_up_its_lanes_until_it_has_recovered,
+    nothing_moves_if_all_fail_alike,
+    a_way_that_comes_and_goes_does_not_swing_the_lanes,
+    lanes_in_recovery_move_too_and_the_last_worker_takes_all,
+    busy_lanes_in_recovery_move_too,
 }

@@ -7,7 +7,10 @@ mod rollouts;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -33,6 +36,7 @@ use crate::{
     database::Database,
     faults::Weather,
     limits::row,
+    tiers::{Tier, setting},
     worker::{database, line, start_with_health},
 };
 
@@ -47,10 +51,14 @@ enum Way {
     ClosedPort,
     DropsPackets,
     Status(u16),
+    /// Each request fails after three seconds, in a way that opens no breaker.
+    FailsSlowly,
 }
 
 struct Receiver {
     way: Mutex<Way>,
+    /// How many messages of this worker have failed, and how many of its connections.
+    failures: AtomicUsize,
     /// The last message of each key, from any worker.
     arrived: Arc<Mutex<BTreeMap<String, u128>>>,
 }
@@ -63,6 +71,10 @@ impl Destination for Receiver {
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         self.probe().await?;
+        if *self.way.lock().unwrap() == Way::FailsSlowly {
+            sleep(3 * SECOND).await;
+            return Err(Fault::transient("slow", "refused"));
+        }
         let status = match *self.way.lock().unwrap() {
             Way::Status(status) => status,
             _ if delivery.topic == BAD => 500,
@@ -72,13 +84,15 @@ impl Destination for Receiver {
                 return Ok(());
             }
         };
+        self.failures.fetch_add(1, Ordering::SeqCst);
         Err(Fault::transient("status", "refused").with_signal(Signal::of_status(status)))
     }
 
     async fn probe(&self) -> Result<(), Fault> {
         let way = *self.way.lock().unwrap();
         sleep(if way == Way::DropsPackets { 10 * SECOND } else { SECOND / 50 }).await;
-        let connects = matches!(way, Way::Open | Way::Status(_));
+        let connects = matches!(way, Way::Open | Way::Status(_) | Way::FailsSlowly);
+        self.failures.fetch_add(usize::from(!connects), Ordering::SeqCst);
         if connects { Ok(()) } else { Err(Fault::not_connected("connect", "no connection")) }
     }
 }
@@ -91,6 +105,11 @@ struct Pod {
 impl Pod {
     fn set(&self, way: Way) {
         *self.receiver.way.lock().unwrap() = way;
+    }
+
+    /// Three failures are the fewest that the workers compare.
+    fn has_failed_repeatedly(&self) -> bool {
+        self.receiver.failures.load(Ordering::SeqCst) >= 3
     }
 
     fn lanes(&self) -> u32 {
@@ -118,35 +137,38 @@ struct World {
     share_of_bad: f64,
     /// The route of the workers that start from now on.
     route: &'static str,
+    /// Most tests bring about the situation of their promise. One that leaves it to chance says here whether it arose.
+    has_judged: bool,
 }
 
-/// Runs a promise in several worlds. The last line of the output names the one that has failed.
-fn in_worlds(promise: impl AsyncFn(&mut World)) {
-    let number = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    let seeds = number("QUEUEBOX_SEED").map_or(0..number("QUEUEBOX_HEALTH_WORLDS").unwrap_or(6), |seed| seed..seed + 1);
-    for seed in seeds {
-        let (messages_per_second, share_of_bad) = ([5.0, 2.0, 0.05][seed as usize % 3], [0.0, 0.1][seed as usize % 2]);
-        println!("QUEUEBOX_SEED={seed}: {messages_per_second} messages a second, {share_of_bad} of them bad");
-        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap().block_on(
-            async {
-                let (rng, arrived) = (StdRng::seed_from_u64(seed), Arc::default());
-                promise(&mut World {
-                    rng,
-                    database: database(),
-                    arrived,
-                    messages_per_second,
-                    share_of_bad,
-                    route: "**",
-                })
-                .await;
-            },
-        );
+/// Runs worlds until enough of them have judged a promise. The last line of the output names one that has failed.
+fn in_worlds(tier: Tier, promise: impl AsyncFn(&mut World)) {
+    if let Some(seed) = setting("QUEUEBOX_SEED") {
+        in_world(seed, &promise);
+        return;
     }
+    let (first, wanted) = match tier {
+        Tier::Quick => (6_000, 1),
+        _ => (0, setting("QUEUEBOX_HEALTH_WORLDS").unwrap_or(11) as usize),
+    };
+    let judged = (first..).take(wanted * 3).filter(|seed| in_world(*seed, &promise)).take(wanted).count();
+    assert_eq!(judged, wanted, "too few worlds have judged the promise");
+}
+
+/// Returns whether the world has judged the promise.
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn in_world(seed: u64, promise: &impl AsyncFn(&mut World)) -> bool {
+    let (messages_per_second, share_of_bad) = ([5.0, 2.0, 0.05][seed as usize % 3], [0.0, 0.1][seed as usize % 2]);
+    println!("QUEUEBOX_SEED={seed}: {messages_per_second} messages a second, {share_of_bad} of them bad");
+    let (rng, database, arrived) = (StdRng::seed_from_u64(seed), database(), Arc::default());
+    let mut world = World { rng, database, arrived, messages_per_second, share_of_bad, route: "**", has_judged: true };
+    promise(&mut world).await;
+    world.has_judged
 }
 
 impl World {
     fn start(&mut self, template: &str, way: Way) -> Pod {
-        let receiver = Arc::new(Receiver { way: Mutex::new(way), arrived: self.arrived.clone() });
+        let receiver = Arc::new(Receiver { way: Mutex::new(way), failures: 0.into(), arrived: self.arrived.clone() });
         let health = HealthOptions { check: None, template: Some(template.to_owned()), is_candidate: true };
         let line = line(&self.database, Weather { lists_writers: true, ..Weather::CALM });
         let worker = start_with_health(line, Some(receiver.clone()), health, |relay| {

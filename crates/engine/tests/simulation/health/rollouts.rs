@@ -1,6 +1,7 @@
 //! The promises of the rollout check.
 
 use super::{Pod, Way, World, in_worlds};
+use crate::tiers::{Tier, in_tiers};
 
 /// A new worker with a fault, once that has blocked it. A quiet Relay gets the messages that it needs for that.
 async fn blocked(world: &mut World) -> Pod {
@@ -12,9 +13,8 @@ async fn blocked(world: &mut World) -> Pod {
     new
 }
 
-#[test]
-fn a_worker_that_does_worse_stays_out_while_the_old_ones_deliver() {
-    in_worlds(async |world| {
+fn a_worker_that_does_worse_stays_out_while_the_old_ones_deliver(tier: Tier) {
+    in_worlds(tier, async |world| {
         let _old = world.running(1).await;
         let new = blocked(world).await;
         assert!(world.within(30, |world| world.has_delivered_all()).await, "messages wait for it");
@@ -22,9 +22,8 @@ fn a_worker_that_does_worse_stays_out_while_the_old_ones_deliver() {
     });
 }
 
-#[test]
-fn a_blocked_worker_gets_its_chance_when_the_receiver_moves() {
-    in_worlds(async |world| {
+fn a_blocked_worker_gets_its_chance_when_the_receiver_moves(tier: Tier) {
+    in_worlds(tier, async |world| {
         let old = world.running(1).await;
         let new = blocked(world).await;
         let (seconds, fault) = (world.any(&[0, 45, 100]), world.any_fault());
@@ -37,9 +36,8 @@ fn a_blocked_worker_gets_its_chance_when_the_receiver_moves() {
     });
 }
 
-#[test]
-fn a_block_outlasts_a_short_outage_and_expires_in_a_long_one() {
-    in_worlds(async |world| {
+fn a_block_outlasts_a_short_outage_and_expires_in_a_long_one(tier: Tier) {
+    in_worlds(tier, async |world| {
         let old = world.running(1).await;
         let new = blocked(world).await;
         old.iter().for_each(|pod| pod.set(Way::ClosedPort));
@@ -49,9 +47,8 @@ fn a_block_outlasts_a_short_outage_and_expires_in_a_long_one() {
     });
 }
 
-#[test]
-fn what_fails_for_both_holds_nothing_up() {
-    in_worlds(async |world| {
+fn what_fails_for_both_holds_nothing_up(tier: Tier) {
+    in_worlds(tier, async |world| {
         let (old, fault) = (world.running(1).await, world.any_fault());
         let way = world.any(&[Way::Open, fault]);
         old.iter().for_each(|pod| pod.set(way));
@@ -61,21 +58,20 @@ fn what_fails_for_both_holds_nothing_up() {
         let count = world.any(&[0, 2, 12]);
         world.insert(count);
         assert!(world.within(35, |_| new.is_ready() || new.is_blocked()).await && new.is_ready(), "{:?}", new.health());
+        world.has_judged = new.has_failed_repeatedly() || matches!(way, Way::ClosedPort | Way::DropsPackets);
     });
 }
 
-#[test]
-fn a_pod_of_a_running_template_is_ready_at_once() {
-    in_worlds(async |world| {
+fn a_pod_of_a_running_template_is_ready_at_once(tier: Tier) {
+    in_worlds(tier, async |world| {
         let (_old, fault) = (world.running(1).await, world.any_fault());
         let pod = world.start("old", fault);
         assert!(world.within(1, |_| pod.is_ready()).await && pod.health().unproven.is_empty());
     });
 }
 
-#[test]
-fn a_rollout_without_messages_goes_on_unproven() {
-    in_worlds(async |world| {
+fn a_rollout_without_messages_goes_on_unproven(tier: Tier) {
+    in_worlds(tier, async |world| {
         let old = world.running(1).await;
         (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
         world.pass(2).await;
@@ -93,9 +89,8 @@ fn a_rollout_without_messages_goes_on_unproven() {
     });
 }
 
-#[test]
-fn a_missing_route_blocks_without_a_dead_letter() {
-    in_worlds(async |world| {
+fn a_missing_route_blocks_without_a_dead_letter(tier: Tier) {
+    in_worlds(tier, async |world| {
         let _old = world.running(1).await;
         world.route = "orders.**";
         let (moves, new) = (world.moves(), world.start("new", Way::Open));
@@ -105,4 +100,15 @@ fn a_missing_route_blocks_without_a_dead_letter() {
         world.pass(seconds).await;
         assert!(new.is_blocked() && world.moves() == moves && new.worker.state().lease.lanes == (0, 0));
     });
+}
+
+in_tiers! {
+    without_full:
+    a_worker_that_does_worse_stays_out_while_the_old_ones_deliver,
+    a_blocked_worker_gets_its_chance_when_the_receiver_moves,
+    a_block_outlasts_a_short_outage_and_expires_in_a_long_one,
+    what_fails_for_both_holds_nothing_up,
+    a_pod_of_a_running_template_is_ready_at_once,
+    a_rollout_without_messages_goes_on_unproven,
+    a_missing_route_blocks_without_a_dead_letter,
 }

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use queuebox_core::{Uuid, message::State};
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{World, short};
+use super::{Situation, World, short};
 use crate::database::Row;
 
 /// A dead letter that a receiver has refused.
@@ -33,6 +33,11 @@ pub async fn repair(world: Arc<World>) {
             let is_manual = world.plan.weather.old_snapshot && rng.random_bool(0.3);
             row.scheduled_at = if is_manual { row.scheduled_at } else { now };
             (row.state, row.attempt, row.crashes, row.error) = (State::Pending, 0, 0, None);
+            let dead = row.clone();
+            let is_behind = |row: &Row| {
+                (&row.key, &row.destination) == (&dead.key, &dead.destination) && row.sequence > dead.sequence
+            };
+            world.note(Situation::HeldKey, dead.key.is_some() && tables.rows.values().any(is_behind));
         }
         drop(tables);
         world.trace(|| format!("dead letter {} is {}", short(id), if discards { "discarded" } else { "replayed" }));

@@ -5,7 +5,12 @@ use std::{sync::atomic::Ordering, time::Duration};
 use tokio::time::sleep;
 
 use super::{LEASE, Plan, World, oracle::judge, settle_down, start};
-use crate::{CALM, faults::Sabotage, limits::row};
+use crate::{
+    CALM,
+    faults::Sabotage,
+    limits::row,
+    tiers::{Tier, in_tiers},
+};
 
 async fn fail_over(plan: Plan) {
     let (world, _victims) = World::new(plan);
@@ -25,10 +30,11 @@ async fn fail_over(plan: Plan) {
     assert_eq!(judge(&world), [""; 0], "seed {}", plan.seed);
 }
 
-#[test]
-fn what_was_delivered_during_a_failover_is_not_sent_again() {
-    for seed in 0..crate::worlds() / 70 {
+fn what_was_delivered_during_a_failover_is_not_sent_again(tier: Tier) {
+    for seed in tier.seeds(30) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         runtime.block_on(fail_over(crate::plan(seed, CALM, Sabotage::None)));
     }
 }
+
+in_tiers!(all: what_was_delivered_during_a_failover_is_not_sent_again);

@@ -51,13 +51,12 @@ pub fn judge(world: &World) -> Vec<String> {
             wrong.push(format!("DUPLICATE: {} arrived {arrived} times without a cause", short(row.id)));
         }
     }
-    for arrival in &log.arrivals {
-        if world.rolled_back.lock().unwrap().contains(&arrival.id) {
-            wrong.push(format!("INVENTED: {} was rolled back and arrived", short(arrival.id)));
-        }
-    }
     let deleted = world.deleted.lock().unwrap();
     let rows: Vec<Row> = tables.rows.values().chain(deleted.iter()).cloned().collect();
+    let committed: HashSet<Uuid> = rows.iter().map(|row| row.id).collect();
+    for arrival in log.arrivals.iter().filter(|arrival| !committed.contains(&arrival.id)) {
+        wrong.push(format!("INVENTED: {} arrived, but no such row was committed", short(arrival.id)));
+    }
     let scheduled = world.scheduled.lock().unwrap();
     let is_scheduled =
         |row: &Row| scheduled.contains(&row.id) || row.parent_id.is_some_and(|id| scheduled.contains(&id));

@@ -17,11 +17,14 @@ use queuebox_engine::outbox::copies::ORIGINAL_ID;
 use rand::{RngExt, rngs::StdRng};
 use tokio::time::Instant;
 
-use super::{Arrival, MAX_AGE, PAUSED_WITHIN, World, short};
+use super::{Arrival, MAX_AGE, PAUSED_WITHIN, Situation, World, short};
 use crate::{
     faults::{Sabotage, Weather},
     store::Ahead,
 };
+
+/// The watchdog reports a message that has waited this long without a reason.
+const LONG_WAIT: Duration = Duration::from_secs(15);
 
 pub struct Receiver {
     pub name: &'static str,
@@ -63,6 +66,7 @@ impl Destination for Receiver {
         let sent_as: Vec<Uuid> = deliveries.iter().map(|delivery| delivery.id).collect();
         for delivery in &mut deliveries {
             delivery.id = self.row_of(delivery);
+            self.note_wait(delivery.id);
             self.expects_no_pause(delivery);
             self.expects_fresh(delivery.id);
         }
@@ -88,6 +92,7 @@ impl Destination for Receiver {
             tokio::time::sleep(Duration::from_secs(3)).await;
         }
         if roll < weather.publish_fails {
+            self.world.note(Situation::Retry, deliveries[0].key.is_some());
             return Err(Fault::transient("refused", "connection refused").tripping());
         }
         if roll > 1.0 - weather.dead_letters {
@@ -136,6 +141,19 @@ impl Receiver {
         children
             .find(|row| row.destination.as_ref().is_some_and(|to| to.starts_with(self.name)))
             .map_or(delivery.id, |row| row.id)
+    }
+
+    /// Notes what a message has waited for.
+    fn note_wait(&self, id: Uuid) {
+        let (world, now) = (&self.world, Instant::now());
+        let Some(due) = world.database.lock().first_due(id) else { return };
+        let waited = Duration::from_micros((world.database.now() - due).try_into().unwrap_or(0));
+        let is_slow = world.plan.weather.slow && self.name == "south";
+        world.note(Situation::OldRead, is_slow && waited > Duration::from_secs(3));
+        world.note(Situation::LongWait, waited > LONG_WAIT);
+        if let Some(&(since, until)) = world.database.pauses.lock().unwrap().get(self.name) {
+            world.note(Situation::Pause, since + PAUSED_WITHIN < until && (until..until + waited).contains(&now));
+        }
     }
 
     fn expects_no_pause(&self, delivery: &Delivery) {

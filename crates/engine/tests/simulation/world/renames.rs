@@ -11,6 +11,7 @@ use crate::{
     Kind,
     faults::{Sabotage, Weather},
     limits::row,
+    tiers::{Tier, in_tiers},
 };
 
 const OLD: &str = "east";
@@ -69,11 +70,12 @@ async fn rename(plan: Plan) {
     assert_eq!(ids.len(), ROUNDS * MESSAGES, "seed {}: each message has one id", plan.seed);
 }
 
-#[test]
-fn waiting_copies_follow_a_rename_in_order() {
-    for seed in 0..crate::worlds() / 35 {
+fn waiting_copies_follow_a_rename_in_order(tier: Tier) {
+    for seed in tier.seeds(60) {
         let kind = Kind::new("renames", Weather { publish_fails: 0.1, ..Weather::CALM }).with_fan_out();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         runtime.block_on(rename(crate::plan(seed, kind, Sabotage::None)));
     }
 }
+
+in_tiers!(all: waiting_copies_follow_a_rename_in_order);

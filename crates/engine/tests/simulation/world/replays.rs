@@ -11,7 +11,12 @@ use super::{
     oracle::{judge_order, judge_repeats},
     settle_down, start, trouble,
 };
-use crate::{INBOX, database::Row, faults::Sabotage};
+use crate::{
+    INBOX,
+    database::Row,
+    faults::Sabotage,
+    tiers::{Tier, in_tiers},
+};
 
 /// Replays the received messages that have these rows in the outbox.
 fn replay_page(world: &World, table: Scope, ids: &[Uuid]) {
@@ -59,9 +64,8 @@ fn in_world(seed: u64, table: Scope, arrange: fn(&mut [Uuid])) -> Vec<String> {
     runtime.block_on(replay_all(crate::plan(seed, INBOX, Sabotage::None), table, arrange))
 }
 
-#[test]
-fn a_replay_of_either_table_keeps_the_first_order() {
-    for seed in 0..crate::worlds() / 70 {
+fn a_replay_of_either_table_keeps_the_first_order(tier: Tier) {
+    for seed in tier.seeds(30) {
         for table in [Scope::Outbox, Scope::Inbox] {
             assert_eq!(in_world(seed, table, |_| {}), [""; 0], "seed {seed}, {table:?}");
         }
@@ -75,3 +79,5 @@ fn pages_in_another_order_are_caught() {
         assert!(wrong.any(|line| line.starts_with("ORDER")), "{table:?}");
     }
 }
+
+in_tiers!(all: a_replay_of_either_table_keeps_the_first_order);

@@ -14,6 +14,7 @@ use crate::{
     Kind,
     faults::{Sabotage, Weather},
     limits::row,
+    tiers::{Tier, in_tiers},
 };
 
 const MESSAGES: usize = 60;
@@ -62,9 +63,9 @@ async fn roll_out(plan: Plan, route: &'static [&'static str], is_rough: bool) ->
     seen.iter().filter(|((destination, _), ids)| *destination == "east" && ids.is_subset(&parents)).count()
 }
 
-fn in_worlds(route: &'static [&'static str], is_rough: bool) {
+fn in_worlds(tier: Tier, route: &'static [&'static str], is_rough: bool) {
     // In world 181 a replayed row is first met at the front of its queue, and not by a scan.
-    let kept = (0..crate::worlds() / 35).chain([181]).map(|seed| {
+    let kept = tier.seeds(60).chain((tier == Tier::Quick).then_some(181)).map(|seed| {
         let kind = Kind { fan_out: seed % 2 == 0, ..Kind::new("route changes", LOSSY) };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         runtime.block_on(roll_out(crate::plan(seed, kind, Sabotage::None), route, is_rough))
@@ -72,14 +73,12 @@ fn in_worlds(route: &'static [&'static str], is_rough: bool) {
     assert!(kept.sum::<usize>() > 0, "no message was sent before and after the change");
 }
 
-#[test]
-fn a_retry_keeps_its_id_wherever_a_destination_is_added() {
-    in_worlds(&["south", "east"], false);
+fn a_retry_keeps_its_id_wherever_a_destination_is_added(tier: Tier) {
+    in_worlds(tier, &["south", "east"], false);
 }
 
-#[test]
-fn the_first_destination_keeps_its_ids_through_kills_and_manual_replays() {
-    in_worlds(&["east", "south"], true);
+fn the_first_destination_keeps_its_ids_through_kills_and_manual_replays(tier: Tier) {
+    in_worlds(tier, &["east", "south"], true);
 }
 
 /// The topics `a.*` get `route` while their messages wait. `south` is away for as long as a worker has the old routes.
@@ -113,20 +112,26 @@ async fn reroute_backlog(plan: Plan, route: &'static [&'static str]) {
     assert!(wrong.is_empty(), "seed {}: {}\n{}", plan.seed, wrong.join("\n"), log.trace.join("\n"));
 }
 
-fn backlogs_keep_their_order(route: &'static [&'static str]) {
-    for seed in 0..crate::worlds() / 35 {
+fn backlogs_keep_their_order(tier: Tier, route: &'static [&'static str]) {
+    for seed in tier.seeds(60) {
         let kind = Kind::new("route changes", LOSSY).with_fan_out();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         runtime.block_on(reroute_backlog(crate::plan(seed, kind, Sabotage::None), route));
     }
 }
 
-#[test]
-fn a_backlog_keeps_its_order_when_its_route_moves() {
-    backlogs_keep_their_order(&["south"]);
+fn a_backlog_keeps_its_order_when_its_route_moves(tier: Tier) {
+    backlogs_keep_their_order(tier, &["south"]);
 }
 
-#[test]
-fn a_backlog_keeps_its_order_when_its_route_gets_another_destination() {
-    backlogs_keep_their_order(&["east", "south"]);
+fn a_backlog_keeps_its_order_when_its_route_gets_another_destination(tier: Tier) {
+    backlogs_keep_their_order(tier, &["east", "south"]);
+}
+
+in_tiers! {
+    all:
+    a_retry_keeps_its_id_wherever_a_destination_is_added,
+    the_first_destination_keeps_its_ids_through_kills_and_manual_replays,
+    a_backlog_keeps_its_order_when_its_route_moves,
+    a_backlog_keeps_its_order_when_its_route_gets_another_destination,
 }

@@ -1,8 +1,12 @@
 //! Judges flow control against receivers that are generated from [traits].
 //!
-//! `QUEUEBOX_RECEIVERS=2000` runs more of them, and `QUEUEBOX_SEED=17` makes `one_receiver` print the requests of one.
-//! `QUEUEBOX_TRAIT=Threads` runs only the worlds that have this text in their description.
+//! Few receivers put a given promise to the test, so each promise draws its own. The first 170 seeds are also judged by
+//! all promises. In all of these worlds, exactly the [known misses](misses) may break a promise, and they must.
+//!
+//! `QUEUEBOX_RECEIVERS=2000` makes `promises_hold_for_further_receivers` run more seeds, and `QUEUEBOX_TRAIT=Threads` only
+//! those with this text in their description. `QUEUEBOX_SEED=17` makes `one_receiver` print the requests of one.
 
+mod misses;
 mod promises;
 mod run;
 mod server;
@@ -11,85 +15,151 @@ mod traits;
 use std::{collections::BTreeMap, ops::Range};
 
 use self::{
-    promises::{PROMISES, comparison_for, is_not_worse},
+    misses::{is_known_miss, percent_beyond_list},
+    promises::Promise,
     run::run,
     traits::World,
 };
+use crate::tiers::{Tier, in_tiers};
 
-/// `./dev test` runs this many receivers.
-const FIRST_SEEDS: u64 = 12;
+/// The seeds below this one have a baseline, and all their misses are listed.
+const LISTED_SEEDS: u64 = 170;
 
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |value| value.parse().unwrap())
+/// The four comparisons are one promise, so they share its 12 worlds.
+fn worlds_of(promise: Promise) -> usize {
+    if promise.is_comparison() { 3 } else { 12 }
 }
 
-/// What a released build has delivered with `adaptive: false`, if that was recorded for this seed.
-fn baseline(seed: u64) -> Option<usize> {
-    let lines = include_str!("baseline.txt").lines().filter(|line| !line.starts_with('#'));
-    lines.flat_map(str::split_whitespace).nth(seed as usize).map(|count| count.parse().unwrap())
+/// The seeds of the first worlds that put a promise to the test. Comparisons begin with those that have a baseline.
+fn draw(promise: Promise) -> Vec<u64> {
+    let first = if promise.is_comparison() { 0 } else { 1_000 };
+    (first..20_000).filter(|seed| promise.is_at_risk_in(&World::generate(*seed))).take(worlds_of(promise)).collect()
 }
 
-/// Compares the default with `adaptive: false`, and both with the baseline.
-fn compare_modes(world: &World, adaptive: usize) -> Result<(), String> {
-    let (baseline, most) = (baseline(world.seed), (0..world.messages()).filter(|it| !world.always_fails(*it)).count());
-    if baseline.is_none() && is_not_worse(adaptive, most) {
-        return Ok(());
-    }
-    let fixed = run(world, false).delivered_since(0.0);
-    if is_not_worse(adaptive, fixed) && baseline.is_none_or(|baseline| is_not_worse(adaptive.min(fixed), baseline)) {
-        return Ok(());
-    }
-    Err(format!("{adaptive} messages by default, {fixed} without adapting, {baseline:?} in the baseline"))
+/// The verdicts of several worlds.
+#[derive(Default)]
+struct Tally {
+    judged: BTreeMap<Promise, usize>,
+    /// The misses that are not listed, with their seeds.
+    new_misses: Vec<(Promise, u64)>,
+    /// The listed misses that did not happen.
+    former_misses: Vec<(Promise, u64)>,
 }
 
-fn judge(seeds: Range<u64>) {
-    let mut counts = BTreeMap::<(&str, usize), (usize, usize)>::new();
-    let only = std::env::var("QUEUEBOX_TRAIT").unwrap_or_default();
-    for world in seeds.map(World::generate).filter(|world| format!("{world:?}").contains(&only)) {
+impl Tally {
+    fn judge(&mut self, seed: u64, promises: &[Promise]) {
+        let world = World::generate(seed);
         let history = run(&world, true);
-        let verdicts = PROMISES
-            .iter()
-            .filter_map(|(name, percent, promise)| Some(((*name, *percent), promise(&world, &history)?)));
-        let comparison = comparison_for(&world);
-        for (promise, verdict) in verdicts.chain([(comparison, compare_modes(&world, history.delivered_since(0.0)))]) {
-            let (judged, broken) = counts.entry(promise).or_default();
-            *judged += 1;
-            if let Err(how) = verdict {
-                *broken += 1;
-                println!("{}: {how}: {world:?}", promise.0);
+        for &promise in promises {
+            let verdict = promise.judge(&world, &history);
+            *self.judged.entry(promise).or_default() += usize::from(verdict.is_some());
+            let miss = verdict.and_then(Result::err).inspect(|how| println!("{promise:?}: {how}: {world:?}"));
+            match (miss, is_known_miss(promise, seed)) {
+                (Some(_), false) => self.new_misses.push((promise, seed)),
+                (None, true) => self.former_misses.push((promise, seed)),
+                _ => {}
             }
         }
     }
-    println!("worlds that were judged, and that broke the promise: {counts:?}");
-    for ((promise, percent), (judged, broken)) in counts {
-        let tolerated = (judged * percent).div_ceil(100);
-        assert!(broken <= tolerated, "{promise}: broken in {broken} of {judged} worlds");
+
+    fn assert_only_known_misses(&self) {
+        println!("worlds that judged each promise: {:?}", self.judged);
+        assert!(
+            self.new_misses.is_empty() && self.former_misses.is_empty(),
+            "broken promises and their seeds: {:?}\nno longer broken, so remove them from misses.rs: {:?}",
+            self.new_misses,
+            self.former_misses
+        );
     }
 }
 
-#[test]
-fn promises_hold_for_generated_receivers() {
-    judge(0..FIRST_SEEDS);
+fn holds_in_its_worlds(promise: Promise, tier: Tier) {
+    let part = if tier == Tier::Quick { 0..1 } else { 1..worlds_of(promise) };
+    let (mut tally, alone) = (Tally::default(), [promise]);
+    for seed in draw(promise).into_iter().take(part.end).skip(part.start) {
+        tally.judge(seed, if seed < LISTED_SEEDS { Promise::ALL } else { &alone });
+    }
+    tally.assert_only_known_misses();
+    assert_eq!(tally.judged.get(&promise), Some(&part.len()), "the number of worlds that judged {promise:?}");
+}
+
+/// Gives each promise its tests. A promise that is missing here is never constructed, which the compiler reports.
+macro_rules! tests_of_promises {
+    ($($test:ident: $promise:ident,)+) => {
+        impl Promise {
+            const ALL: &[Self] = &[$(Self::$promise),+];
+        }
+        $(fn $test(tier: Tier) {
+            holds_in_its_worlds(Promise::$promise, tier);
+        })+
+        in_tiers!(without_full: $($test),+);
+    };
+}
+
+tests_of_promises! {
+    nothing_slows_down_without_a_failure: NoSlowdown,
+    trouble_ends_when_it_ends: TroubleEnds,
+    new_message_is_tried_behind_a_backlog: TriedBehindBacklog,
+    new_message_is_tried_next_to_failing_tenants: TriedNextToTenants,
+    retries_keep_their_schedule: RetriesOnSchedule,
+    small_receiver_wastes_little: LittleWaste,
+    small_receiver_that_is_shared_wastes_little: LittleWasteShared,
+    receiver_that_is_down_gets_few_requests: FewRequestsWhenDown,
+    waiting_is_free: WaitingIsFree,
+    adapting_is_never_worse_with_one_trait: NeverWorseWithOneTrait,
+    adapting_is_never_worse_with_several_traits: NeverWorseWithSeveralTraits,
+    adapting_is_never_worse_with_a_limit_and_a_backlog: NeverWorseWithLimitAndBacklog,
+    adapting_is_never_worse_with_very_slow_responses: NeverWorseWhenVerySlow,
+}
+
+/// Judges all promises in these worlds, except in those where the test of one promise has done so.
+fn judge_others(seeds: Range<u64>) -> Tally {
+    let done: Vec<u64> = Promise::ALL.iter().copied().flat_map(draw).filter(|seed| *seed < LISTED_SEEDS).collect();
+    let (mut tally, only) = (Tally::default(), std::env::var("QUEUEBOX_TRAIT").unwrap_or_default());
+    for seed in seeds.filter(|seed| !done.contains(seed) && format!("{:?}", World::generate(*seed)).contains(&only)) {
+        tally.judge(seed, Promise::ALL);
+    }
+    tally
 }
 
 /// In this world, 18 of 24 tenants refuse everything with 503.
 #[test]
 fn groups_that_are_down_start_no_pace_for_the_others() {
-    judge(361..362);
+    let mut tally = Tally::default();
+    tally.judge(361, Promise::ALL);
+    tally.assert_only_known_misses();
+    assert_eq!(tally.judged[&Promise::TriedNextToTenants], 1);
 }
 
-mod thorough {
-    use super::{FIRST_SEEDS, judge, setting};
+mod full {
+    use super::*;
+    use crate::tiers::setting;
+
+    #[test]
+    fn promises_hold_for_generated_receivers() {
+        judge_others(0..100).assert_only_known_misses();
+    }
 
     #[test]
     fn promises_hold_for_further_receivers() {
-        judge(setting("QUEUEBOX_SEED", FIRST_SEEDS)..setting("QUEUEBOX_RECEIVERS", 170));
+        let (first, end) = (setting("QUEUEBOX_SEED").unwrap_or(100), setting("QUEUEBOX_RECEIVERS").unwrap_or(0));
+        judge_others(first..LISTED_SEEDS).assert_only_known_misses();
+        let mut beyond = judge_others(first.max(LISTED_SEEDS)..end);
+        for (&promise, judged) in &beyond.judged {
+            let missed = beyond.new_misses.iter().filter(|(it, _)| *it == promise).count();
+            println!("{promise:?}: {missed} misses that are not listed, in {judged} worlds");
+            if missed <= (judged * percent_beyond_list(promise)).div_ceil(100) {
+                beyond.new_misses.retain(|(it, _)| *it != promise);
+            }
+        }
+        beyond.assert_only_known_misses();
     }
-}
 
-#[test]
-fn one_receiver() {
-    let seed = setting("QUEUEBOX_SEED", 1);
-    run(&World::generate(seed), true).requests.iter().for_each(|request| println!("{request:.2?}"));
-    judge(seed..seed + 1);
+    #[test]
+    fn one_receiver() {
+        let (mut tally, seed) = (Tally::default(), setting("QUEUEBOX_SEED").unwrap_or(LISTED_SEEDS));
+        run(&World::generate(seed), true).requests.iter().for_each(|request| println!("{request:.2?}"));
+        tally.judge(seed, Promise::ALL);
+        tally.assert_only_known_misses();
+    }
 }

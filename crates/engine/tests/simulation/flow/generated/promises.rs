@@ -2,6 +2,7 @@
 //! its promise, as the guide "Retries and overload" does.
 
 use super::{
+    run::run,
     server::Request,
     traits::{Failure, LENGTH, Limit, MAX_IN_FLIGHT, Part, SPELL_BEGINS, Trait, World},
 };
@@ -10,6 +11,7 @@ use super::{
 const OPEN_FOR: f64 = 10.0;
 
 /// What happened in a world.
+#[derive(Default)]
 pub struct History {
     pub requests: Vec<Request>,
     pub writes: usize,
@@ -18,36 +20,85 @@ pub struct History {
 
 /// `None` if the promise says nothing about the world. An error says how the promise was broken.
 pub type Verdict = Option<Result<(), String>>;
-type Promise = fn(&World, &History) -> Verdict;
 
-/// Each promise with the percentage of worlds that may break it.
-pub const PROMISES: [(&str, usize, Promise); 8] = [
-    ("no failure, no slowdown", 0, no_failure_no_slowdown),
-    ("trouble ends when it ends", 0, trouble_ends_when_it_ends),
-    ("a new message is tried", 0, new_message_is_tried),
-    ("retries keep their schedule", 0, retries_keep_their_schedule),
-    ("little waste", 0, |world, history| small_receiver_wastes_little(world, history).filter(|_| !is_shared(world))),
-    // Workers and groups each learn alone, and disturb each other's measurements.
-    ("little waste, shared", 30, |world, history| {
-        small_receiver_wastes_little(world, history).filter(|_| is_shared(world))
-    }),
-    ("few requests to a receiver that is down", 0, receiver_that_is_down_gets_few_requests),
-    ("waiting is free", 0, waiting_is_free),
-];
-
-fn is_shared(world: &World) -> bool {
-    world.workers > 1 || world.has_groups
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Promise {
+    NoSlowdown,
+    TroubleEnds,
+    TriedBehindBacklog,
+    TriedNextToTenants,
+    RetriesOnSchedule,
+    LittleWaste,
+    /// Workers and groups each learn alone, and disturb each other's measurements.
+    LittleWasteShared,
+    FewRequestsWhenDown,
+    WaitingIsFree,
+    NeverWorseWithOneTrait,
+    NeverWorseWithSeveralTraits,
+    /// A burst of refusals turns a backlog into retries, which then wait for their back-off.
+    NeverWorseWithLimitAndBacklog,
+    /// Responses that take more than half of the time-out leave no time to learn from them.
+    NeverWorseWhenVerySlow,
 }
 
-/// The name of the comparison with `adaptive: false` and the baseline, and the percentage of worlds that may lose it.
-pub fn comparison_for(world: &World) -> (&'static str, usize) {
+impl Promise {
+    pub fn judge(self, world: &World, history: &History) -> Verdict {
+        let is_shared = world.workers > 1 || world.has_groups;
+        let backlog_fails = matches!(world.traits[0], Trait::Failing(Part::Old, _));
+        match self {
+            Self::NoSlowdown => no_failure_no_slowdown(world, history),
+            Self::TroubleEnds => trouble_ends_when_it_ends(world, history),
+            Self::TriedBehindBacklog if backlog_fails => new_message_is_tried(world, history),
+            Self::TriedNextToTenants if !backlog_fails => new_message_is_tried(world, history),
+            Self::RetriesOnSchedule => retries_keep_their_schedule(world, history),
+            Self::LittleWaste if !is_shared => small_receiver_wastes_little(world, history),
+            Self::LittleWasteShared if is_shared => small_receiver_wastes_little(world, history),
+            Self::FewRequestsWhenDown => receiver_that_is_down_gets_few_requests(world, history),
+            Self::WaitingIsFree => waiting_is_free(history),
+            _ if self == comparison_for(world) => adapting_is_never_worse(world, history),
+            _ => None,
+        }
+    }
+
+    /// Whether it compares the default with `adaptive: false` and the baseline.
+    pub fn is_comparison(self) -> bool {
+        matches!(
+            self,
+            Self::NeverWorseWithOneTrait
+                | Self::NeverWorseWithSeveralTraits
+                | Self::NeverWorseWithLimitAndBacklog
+                | Self::NeverWorseWhenVerySlow
+        )
+    }
+
+    /// Whether the promise applies to a world, and the engine has to do something to keep it there.
+    pub fn is_at_risk_in(self, world: &World) -> bool {
+        let is_demanding = match (self, &world.traits[..]) {
+            _ if self.is_comparison() => return self == comparison_for(world),
+            // No request may time out, and messages must wait for more than a moment.
+            (Self::NoSlowdown, [Trait::SomeQuick(_) | Trait::LongTail(3.0)]) => {
+                world.backlog > 0 && world.response_time >= 1.0 && world.response_time * 3.3 < world.patience()
+            }
+            (Self::WaitingIsFree, [Trait::Spell(20.0.., _), _, ..]) => world.stream >= 5.0,
+            (Self::NoSlowdown | Self::WaitingIsFree, _) => false,
+            // Enough messages must arrive during the trouble to open a breaker.
+            (Self::TroubleEnds, [Trait::Spell(length, _)]) => world.stream * length >= 10.0,
+            (Self::TriedBehindBacklog, _) => world.backlog > 0,
+            // Without a connection, the receiver sees no request whatever the engine does.
+            (Self::FewRequestsWhenDown, [Trait::Spell(_, Failure::NoConnection)]) => false,
+            _ => true,
+        };
+        // An exempt world gets no verdict for any history, so it need not run to show that.
+        is_demanding && self.judge(world, &History::default()).is_some()
+    }
+}
+
+fn comparison_for(world: &World) -> Promise {
     match world.traits[..] {
-        // A burst of refusals turns a backlog into retries, which then wait for their back-off.
-        [Trait::Limited(..)] if world.backlog > 0 => ("never worse, with a limit and a backlog", 20),
-        // Responses that take more than half of the time-out leave no time to learn from them.
-        [_] if world.response_time * 2.0 > world.patience() => ("never worse, with very slow responses", 3),
-        [_] => ("never worse, with one trait", 0),
-        _ => ("never worse, with several traits", 3),
+        [Trait::Limited(..)] if world.backlog > 0 => Promise::NeverWorseWithLimitAndBacklog,
+        [_] if world.response_time * 2.0 > world.patience() => Promise::NeverWorseWhenVerySlow,
+        [_] => Promise::NeverWorseWithOneTrait,
+        _ => Promise::NeverWorseWithSeveralTraits,
     }
 }
 
@@ -56,7 +107,7 @@ fn demand(holds: bool, otherwise: String) -> Verdict {
 }
 
 impl History {
-    pub fn delivered_since(&self, since: f64) -> usize {
+    fn delivered_since(&self, since: f64) -> usize {
         self.requests.iter().filter(|it| it.failure.is_none() && (since..LENGTH).contains(&it.ended)).count()
     }
 
@@ -177,12 +228,32 @@ fn receiver_that_is_down_gets_few_requests(world: &World, history: &History) -> 
     demand(requests <= 7 * scopes, format!("{requests} requests in the last minute"))
 }
 
-fn waiting_is_free(_: &World, history: &History) -> Verdict {
+fn waiting_is_free(history: &History) -> Verdict {
     let (writes, requests) = (history.writes, history.requests.len());
     demand(writes <= requests, format!("{writes} writes for {requests} requests"))
 }
 
+/// Compares the default with `adaptive: false`, and both with the baseline.
+fn adapting_is_never_worse(world: &World, history: &History) -> Verdict {
+    let (adaptive, baseline) = (history.delivered_since(0.0), baseline(world.seed));
+    let most = (0..world.messages()).filter(|it| !world.always_fails(*it)).count();
+    if baseline.is_none() && is_not_worse(adaptive, most) {
+        return Some(Ok(()));
+    }
+    let fixed = run(world, false).delivered_since(0.0);
+    demand(
+        is_not_worse(adaptive, fixed) && baseline.is_none_or(|baseline| is_not_worse(adaptive.min(fixed), baseline)),
+        format!("{adaptive} messages by default, {fixed} without adapting, {baseline:?} in the baseline"),
+    )
+}
+
+/// What a released build has delivered with `adaptive: false`, if that was recorded for this seed.
+fn baseline(seed: u64) -> Option<usize> {
+    let lines = include_str!("baseline.txt").lines().filter(|line| !line.starts_with('#'));
+    lines.flat_map(str::split_whitespace).nth(seed as usize).map(|count| count.parse().unwrap())
+}
+
 /// Whether `delivered` is at least 0.8 times `other`. A difference of a few messages is chance.
-pub fn is_not_worse(delivered: usize, other: usize) -> bool {
+fn is_not_worse(delivered: usize, other: usize) -> bool {
     (delivered + 10) * 5 >= other * 4
 }

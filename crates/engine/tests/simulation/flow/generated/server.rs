@@ -7,7 +7,7 @@ use super::traits::{Failure, Limit, Part, SPELL_BEGINS, Trait, World};
 /// The time that a refusal takes.
 const QUICK: f64 = 0.01;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Request {
     pub message: usize,
     pub began: f64,
