@@ -7,7 +7,8 @@ on:
 permissions: {contents: read}
 
 concurrency:
-  group: ci-${{ github.ref }}
+  # A release calls this workflow under its own name, so a push does not cancel it.
+  group: ci-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -20,7 +21,7 @@ jobs:
     timeout-minutes: 40
     env:
       RUSTUP_TOOLCHAIN: "1.95"
-      # As in .ci/run, which has the reasons.
+      # As in .ci/steps.sh, which has the reasons.
       CARGO_INCREMENTAL: "0"
     steps:
       - uses: actions/checkout@v6
@@ -29,7 +30,24 @@ jobs:
       - run: ./dev run
       - run: ./dev test
 
+  # The commands of the next job: the gate, and each part of the full CI. SQL Server has its own job below.
+  parts:
+    runs-on: ubuntu-24.04
+    outputs: {commands: "${{ steps.list.outputs.commands }}"}
+    steps:
+      - uses: actions/checkout@v6
+      - id: list
+        shell: bash
+        run: |
+          commands=$(.ci/parts list | jq -Rnc '["run", (inputs | split(" ")[0] | select(. != "sqlserver") | "full " + .)]')
+          echo "commands=$commands" >> "$GITHUB_OUTPUT"
+
   ci:
+    needs: parts
+    name: .ci/${{ matrix.command }}
+    strategy:
+      fail-fast: false
+      matrix: {command: "${{ fromJSON(needs.parts.outputs.commands) }}"}
     runs-on: ubuntu-24.04
     # The tests install Debian's packages. Their Kubernetes node needs privileges, and can't divide the
     # cgroup of a container that has processes in its root.
@@ -55,8 +73,8 @@ jobs:
       - uses: actions/cache@v5
         with:
           path: ~/.cache/queuebox
-          key: packages-${{ hashFiles('tests/packages', 'tests/cluster/cluster', 'clients/csharp/tools.sh', 'clients/python/tests/requirements.txt', '.ci/lint') }}
-      - run: .ci/run
+          key: packages-${{ matrix.command }}-${{ hashFiles('tests/packages', 'tests/cluster/cluster', 'clients/csharp/tools.sh', 'clients/python/tests/requirements.txt', '.ci/lint') }}
+      - run: .ci/${{ matrix.command }}
 
   minimum-rust:
     runs-on: ubuntu-24.04
@@ -87,15 +105,16 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     env:
+      RUSTUP_TOOLCHAIN: "1.95"
       QUEUEBOX_TEST_SQLSERVER_URL: sqlserver://sa:Canary-7731-mssql@127.0.0.1:1433
       SQLSERVER_IMAGE: ${{ vars.SQLSERVER_IMAGE }}
     steps:
       - uses: actions/checkout@v6
       - run: docker compose --profile sqlserver up --detach --wait sqlserver
-      - run: rustup toolchain install 1.95 --profile minimal
-      - run: cargo +1.95 test --locked -p queuebox-sqlserver -- --include-ignored
-      - run: cargo +1.95 build --locked -p queuebox
-      - run: cargo +1.95 test --locked -p queuebox-tests -p queuebox-lab -- --ignored on_sqlserver
+      - run: rustup toolchain install 1.95 --profile minimal --component clippy
+      - uses: mamba-org/setup-micromamba@v2
+        with: {init-shell: none}
+      - run: .ci/full sqlserver
 
   image:
     runs-on: ubuntu-24.04

@@ -194,4 +194,5 @@ jobs:
         env: {GH_TOKEN: "${{ github.token }}"}
         run: |
           .ci/release notes "$VERSION" > notes.md
-          gh release create "$GITHUB_REF_NAME" --verify-tag --title "QueueBox $VERSION" --notes-file notes.md files/*
+          case "$VERSION" in *-*) prerelease=true ;; *) prerelease=false ;; esac
+          gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease="$prerelease" --title "QueueBox $VERSION" --notes-file notes.md files/*

@@ -91,6 +91,12 @@ function whySkipped(language: Language, kind: Kind): string | false {
   return kind !== "sqlite" && !env.QUEUEBOX_TEST_DOTNET_DRIVERS && "no driver: set QUEUEBOX_TEST_DOTNET_DRIVERS";
 }
 
+/** The databases on which a test runs. With QUEUEBOX_TEST_ONCE that is only the first one for which the language has a driver. */
+function chosen(kinds: Kind[], language: Language): Kind[] {
+  if (!env.QUEUEBOX_TEST_ONCE) return kinds;
+  return [...kinds.filter((kind) => !whySkipped(language, kind)), ...kinds].slice(0, 1);
+}
+
 /** One worker program. */
 export class Worker {
   readonly language: Language;
@@ -214,7 +220,7 @@ export function testEach(
   body: (fixture: Fixture & { start: (options?: Partial<Options>) => Worker }) => Promise<void>,
 ): void {
   for (const language of languages) {
-    for (const kind of kinds) {
+    for (const kind of chosen(kinds, language)) {
       test(`${name} (${language}, ${kind})`, { skip: whySkipped(language, kind) }, (t) =>
         run(t, kind, (fixture) => body({ ...fixture, start: (options) => fixture.processes.start(language, fixture.database, options) })),
       );
@@ -224,7 +230,7 @@ export function testEach(
 
 /** Declares a test for all languages together on each of these databases. */
 export function testTogether(name: string, kinds: Kind[], body: (fixture: Fixture & { languages: Language[] }) => Promise<void>): void {
-  for (const kind of kinds) {
+  for (const kind of chosen(kinds, "typescript")) {
     const present = languages.filter((language) => !whySkipped(language, kind));
     test(`${name} (${present.join(", ")}, ${kind})`, (t) => run(t, kind, (fixture) => body({ ...fixture, languages: present })));
     for (const language of languages.filter((language) => !present.includes(language))) {

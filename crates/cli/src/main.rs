@@ -5,6 +5,7 @@
 #[macro_use]
 extern crate queuebox;
 
+#[cfg(feature = "brokers")]
 mod bench;
 mod caller;
 mod check;
@@ -94,6 +95,7 @@ enum Command {
     /// Watch QueueBox survive a crash: a demonstration with SQLite and a small receiver.
     Demo(demo::Options),
     /// Measure the speed of QueueBox on this machine.
+    #[cfg(feature = "brokers")]
     Bench(bench::Options),
     /// Print generated files, such as the CRDs or the table of endpoints.
     #[command(subcommand)]
@@ -131,6 +133,7 @@ async fn run() -> anyhow::Result<()> {
         Command::Convert(options) => manifests::convert(&options),
         Command::Lab(lab) => lab::run(lab).await,
         Command::Demo(options) => demo::run(&options).await,
+        #[cfg(feature = "brokers")]
         Command::Bench(options) => bench::run(options).await,
         Command::Generate(what) => generate::run(what, &mut <Arguments as clap::CommandFactory>::command()),
     }
@@ -175,9 +178,13 @@ mod tests {
         let mut program = <Arguments as clap::CommandFactory>::command();
         let help = program.render_long_help().to_string();
         assert!(!help.contains("  replay") && !help.contains("dead]"), "{help}");
-        for (command, old) in
-            [("dead-letters", "requeue"), ("demo", "--stay"), ("demo", "--folder"), ("bench", "--rungs")]
-        {
+        for (command, old) in [
+            ("dead-letters", "requeue"),
+            ("demo", "--stay"),
+            ("demo", "--folder"),
+            #[cfg(feature = "brokers")]
+            ("bench", "--rungs"),
+        ] {
             let help = program.find_subcommand_mut(command).unwrap().render_long_help().to_string();
             assert!(!help.contains(old), "{help}");
         }

@@ -60,6 +60,7 @@ fn may_see(krate: &str) -> Option<BTreeSet<&'static str>> {
     let seen: Vec<&'static str> = match krate {
         // The client library is published alone.
         "queuebox-core" | "queuebox-pages" | "queuebox-testkit" | "queuebox-inbox" | "xtask" | SUPERVISOR => vec![],
+        "queuebox-features" => CONNECTORS.to_vec(),
         "queuebox-inbox-contract" => vec!["queuebox-inbox"],
         "queuebox-api" | "queuebox-sql" | "queuebox-conformance" | "queuebox-connect" | "queuebox-tls" => vec![core],
         "queuebox-engine" => vec![core, SUPERVISOR],

@@ -1,82 +1,141 @@
 //! What users rely on, one module per topic.
 
+// `./dev test` runs these on SQLite, or needs their helpers. They use no client of a broker.
 mod apis;
-mod aws;
 mod batches;
-mod broken_log;
-mod broker_clusters;
-mod broker_faults;
-mod broker_logins;
-mod broker_sources;
-mod brokers_in;
-mod brokers_matrix;
-mod brokers_out;
-mod bytes;
 mod cancel;
 mod causes;
 pub mod claims;
-mod classic;
 mod cleanup;
-mod cloud_events;
 mod conditions;
-mod console;
-mod database_faults;
-mod database_layouts;
-mod doctor;
 mod endpoints;
 mod erase;
 mod expiry;
 mod fan_out;
-mod first_hour;
-mod forwarded_attempts;
-mod hazards;
-mod health;
-mod histories;
 mod hold_key;
 mod inbound;
-mod key_order;
-mod kit;
 mod letters;
-mod load;
-mod locks;
-mod new_workers;
-mod operation;
 mod order;
-mod original_0_9;
-mod outages;
-mod outdated_routes;
-mod own_tables;
 mod pause;
-mod privacy;
-mod prometheus;
 mod pull;
-mod real_input;
-mod received;
-mod receivers;
 mod refused_rows;
 mod relay;
-mod releases;
-mod reload;
-mod renames;
 mod retrying;
-mod rollout;
-mod rotation;
-mod schema;
-mod sender_needs;
-mod senders;
 mod sending;
-mod soak;
-mod source_order;
-mod stalls;
 mod stand_by;
-mod standard_webhooks;
-pub mod start;
-mod tenants;
-mod time;
-mod tools;
-mod triggers;
-mod version_11;
-mod versions;
 mod wait;
+
+#[cfg(feature = "all")]
+mod aws;
+#[cfg(feature = "all")]
+mod broken_log;
+#[cfg(feature = "all")]
+mod broker_clusters;
+#[cfg(feature = "all")]
+mod broker_faults;
+#[cfg(feature = "all")]
+mod broker_logins;
+#[cfg(feature = "all")]
+mod broker_sources;
+#[cfg(feature = "all")]
+mod brokers_in;
+#[cfg(feature = "all")]
+mod brokers_matrix;
+#[cfg(feature = "all")]
+mod brokers_out;
+#[cfg(feature = "all")]
+mod bytes;
+#[cfg(feature = "all")]
+mod classic;
+#[cfg(feature = "all")]
+mod cloud_events;
+#[cfg(feature = "all")]
+mod console;
+#[cfg(feature = "all")]
+mod database_faults;
+#[cfg(feature = "all")]
+mod database_layouts;
+#[cfg(feature = "all")]
+mod doctor;
+#[cfg(feature = "all")]
+mod first_hour;
+#[cfg(feature = "all")]
+mod forwarded_attempts;
+#[cfg(feature = "all")]
+mod hazards;
+#[cfg(feature = "all")]
+mod health;
+#[cfg(feature = "all")]
+mod histories;
+#[cfg(feature = "all")]
+mod key_order;
+#[cfg(feature = "all")]
+mod kit;
+#[cfg(feature = "all")]
+mod load;
+#[cfg(feature = "all")]
+mod locks;
+#[cfg(feature = "all")]
+mod new_workers;
+#[cfg(feature = "all")]
+mod operation;
+#[cfg(feature = "all")]
+mod original_0_9;
+#[cfg(feature = "all")]
+mod outages;
+#[cfg(feature = "all")]
+mod outdated_routes;
+#[cfg(feature = "all")]
+mod own_tables;
+#[cfg(feature = "all")]
+mod privacy;
+#[cfg(feature = "all")]
+mod prometheus;
+#[cfg(feature = "all")]
+mod real_input;
+#[cfg(feature = "all")]
+mod received;
+#[cfg(feature = "all")]
+mod receivers;
+#[cfg(feature = "all")]
+mod releases;
+#[cfg(feature = "all")]
+mod reload;
+#[cfg(feature = "all")]
+mod renames;
+#[cfg(feature = "all")]
+mod rollout;
+#[cfg(feature = "all")]
+mod rotation;
+#[cfg(feature = "all")]
+mod schema;
+#[cfg(feature = "all")]
+mod sender_needs;
+#[cfg(feature = "all")]
+mod senders;
+#[cfg(feature = "all")]
+mod soak;
+#[cfg(feature = "all")]
+mod source_order;
+#[cfg(feature = "all")]
+mod stalls;
+#[cfg(feature = "all")]
+mod standard_webhooks;
+#[cfg(feature = "all")]
+pub mod start;
+#[cfg(feature = "all")]
+mod tenants;
+#[cfg(feature = "all")]
+mod time;
+#[cfg(feature = "all")]
+mod tools;
+#[cfg(feature = "all")]
+mod triggers;
+#[cfg(feature = "all")]
+mod version_11;
+#[cfg(feature = "all")]
+mod versions;
+#[cfg(feature = "all")]
 mod wake_up;
+#[cfg(feature = "all")]
 mod widened;

@@ -33,7 +33,7 @@ pub use self::http::inbound_auth;
 pub(crate) use self::without_aws as aws;
 
 #[cfg(not(feature = "brokers"))]
-const NO_BROKERS: &str = "the demo was built without brokers; use the program that ./dev build makes";
+const NO_BROKERS: &str = "this program was built without brokers; run ./dev build, or add --features brokers";
 
 /// What a constructor needs besides the settings of its connector.
 pub(crate) struct Context<'a, Object> {

@@ -1,0 +1,65 @@
+# shellcheck shell=bash
+# What .ci/run and .ci/full share. They run in the root of the checkout.
+
+# With this variable, a test that lacks its server installs it or fails, instead of being skipped.
+export QUEUEBOX_CI_INNER=1
+# Nothing is built twice here, and the files for it are gigabytes.
+export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0
+export PATH="${QUEUEBOX_CACHE:-$HOME/.cache/queuebox}/bin:$PATH"
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+reports=$target/ci
+mkdir -p "$reports"
+times=() failed=()
+
+command -v micromamba >/dev/null || { echo "$0: micromamba is missing; it installs MySQL and other servers of the tests" >&2 && exit 1; }
+
+# try NAME COMMAND…: runs a step, and notes its time and whether it failed.
+try() {
+    local name=$1 started=$SECONDS outcome=''
+    shift
+    echo "== $name"
+    "$@" || { failed+=("$name") && outcome=' FAILED'; }
+    times+=("$(printf '%6d s  %s' $((SECONDS - started)) "$name$outcome")")
+    echo "${times[-1]}"
+}
+
+# step NAME COMMAND…: the same for a step without which the later ones are pointless.
+step() {
+    try "$@"
+    [ ${#failed[@]} = 0 ] || finish
+}
+
+# Prints the times of all steps, and exits.
+finish() {
+    echo "== times"
+    printf '%s\n' "${times[@]}" "$(printf '%6d s  in all' $SECONDS)" | tee "$reports/times.txt"
+    [ ${#failed[@]} = 0 ] || { echo "$0: failed: ${failed[*]}" >&2 && exit 1; }
+    exit 0
+}
+
+# Clippy compiles our crates and lints them in one pass. `cargo clippy` would check all dependencies again.
+with_clippy() { RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings "$@"; }
+
+# Builds all programs and tests. Afterwards `./dev test` builds nothing.
+build() {
+    export QUEUEBOX_TEST_BINARIES=$target/test-binaries.json
+    with_clippy ./dev cargo build --profile demo --workspace --all-targets --locked &&
+        with_clippy ./dev cargo nextest list --cargo-profile demo --workspace --all-targets --list-type binaries-only \
+            --message-format json >"$QUEUEBOX_TEST_BINARIES"
+}
+
+# run_part PART HOW…: runs the Rust tests that .ci/parts gives to a part, with `./dev test HOW…`. It keeps the time of each.
+run_part() {
+    local filters=$reports/$1.filters status=0
+    .ci/parts filters "$1" >"$filters" || return
+    [ -s "$filters" ] || { echo "$0: no test belongs to $1" >&2 && return 1; }
+    QUEUEBOX_TEST_FILTERS=$filters ./dev test "${@:2}" || status=$?
+    cp "$target/test-output/nextest-1.xml" "$reports/$1.xml" || true
+    return $status
+}
+
+# skip NAME REASON
+skip() {
+    echo "skipped: $1: $2" >&2
+    times+=(" skipped  $1: $2")
+}
