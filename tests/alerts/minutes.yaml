@@ -160,6 +160,7 @@ tests:
       - {series: 'queuebox_source_up', values: 1x9 0x70}
       - {series: 'queuebox_inbox_rejections_total{reason="storage_failed"}', values: 0x9 1+1x70}
       - {series: 'queuebox_db_pool_waiting', values: 0x9 1x70}
+      - {series: 'queuebox_triggers_broken', values: 0x9 1x70}
       - {series: 'queuebox_info{version="1"}', values: 1x80}
       - {series: 'queuebox_info{version="2"}', values: _x10 1x70}
     promql_expr_test:
@@ -174,6 +175,7 @@ tests:
           - {labels: '{alertname="QueueBoxSourceDown"}', value: 1}
           - {labels: '{alertname="QueueBoxStorageFails"}', value: 1}
           - {labels: '{alertname="QueueBoxDatabasePoolExhausted"}', value: 1}
+          - {labels: '{alertname="QueueBoxTriggerBroken"}', value: 1}
           - {labels: '{alertname="QueueBoxVersionsDiffer"}', value: 1}
   - name: faults that the operator reports
     interval: 1m

@@ -333,7 +333,8 @@ async fn changes_of_a_table_are_published_as_documented_on_postgres() {
     let [migrate, trigger, _psql, run] = commands.lines().collect::<Vec<_>>().try_into().unwrap();
     assert!(program(migrate).run(PATIENCE).await.0.success());
     let (_, script, log) = program(trigger).run(PATIENCE).await;
-    assert_eq!(log, "");
+    // The server of the tests allows two-phase commits, which is not the default.
+    assert!(log.lines().all(|line| line.contains("max_prepared_transactions")), "{log}");
     world.psql(&script).await.unwrap();
     let _worker = program(run).spawn();
     world.db.execute(&update).await;

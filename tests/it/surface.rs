@@ -117,6 +117,8 @@ async fn management_port(worker: &Worker, rows: &Rows, found: &mut Found) {
 }
 
 async fn commands(world: &World, worker: &Worker, rows: &Rows, found: &mut Found) {
+    world.db.execute("CREATE TABLE orders (id INT PRIMARY KEY)").await;
+    world.db.execute(&world.printed(&["trigger", "orders", "--columns", "id"]).await).await;
     let manifests = world.write_manifests(worker.http, worker.management);
     let broken =
         "apiVersion: queuebox.io/v1alpha1\nkind: Relay\nmetadata: {name: shop}\nspec: {capture: {}, route: []}";
@@ -131,6 +133,7 @@ async fn commands(world: &World, worker: &Worker, rows: &Rows, found: &mut Found
         ("convert", "queuebox.yml".to_owned()),
         ("migrate", file.clone()),
         ("doctor", file.clone()),
+        ("trigger --list", file.clone()),
         ("status", file.clone()),
         ("explain", file.clone()),
         ("probe", worker.management_url("/readyz")),

@@ -66,6 +66,14 @@ groups:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeliverylate
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} has a message that should have gone {{ $value | humanizeDuration }} ago"
           description: "`kubectl queuebox explain {{ $labels.relay }}` names what holds it: the database, a destination, too few workers."
+      - alert: QueueBoxTriggerBroken
+        expr: max by (namespace, relay) (queuebox_triggers_broken) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxtriggerbroken
+          summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} misses changes of a published table"
+          description: "`kubectl queuebox explain {{ $labels.relay }}` names the table, and the command that repairs its triggers."
       - alert: QueueBoxDeadLetters
         # More than at some time in the last 15 minutes, or than at the last count before. No worker may have run in between.
         expr: |

@@ -21,6 +21,7 @@ const DESTINATION_DOWN: [CauseKind; 4] = [
 pub(crate) fn text(parts: &ManagementParts) -> String {
     let (metrics, missing) = (&parts.metrics, (parts.missing)());
     let causes = causes::find(parts, &(parts.state)(), None);
+    metrics.triggers_broken.set(causes.iter().map(|it| i64::from(it.kind == CauseKind::TriggerBroken)).sum());
     let has_secrets =
         |kind: Kind, name: &str| !missing.iter().any(|it| it.kind == kind && it.name == name && causes::is_needed(it));
     for source in &parts.relay.sources {

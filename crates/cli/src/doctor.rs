@@ -15,6 +15,7 @@ use queuebox_core::{
     ports::{
         Destination, Scope, Store,
         schema::{Finding, MigrateOptions},
+        triggers::{PublishedTable, Search, TriggerState},
     },
     redact::redact,
 };
@@ -98,6 +99,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
         tokio::time::timeout(PROBE_MAX, store.unsupported_server()),
         tokio::time::timeout(PROBE_MAX, examining)
     );
+    let is_reachable = matches!(examined, Ok(Ok(_)));
     let mut examined = match examined {
         Ok(Ok(findings)) => findings,
         Ok(Err(fault)) => match token_login_fix(&loaded.relay, &fault) {
@@ -106,6 +108,9 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
         },
         Err(_) => vec![unreachable_database(&Fault::transient("timeout", "no response within 10s"))],
     };
+    if is_reachable {
+        examined.extend(triggers(store.as_ref()).await);
+    }
     store.close().await;
     if let Ok(Some(server)) = server {
         examined.retain(|finding| finding.check != server.check || finding.level != "ok");
@@ -126,6 +131,26 @@ async fn short_lived_owner(loaded: &Loaded, store: &dyn Store) -> Option<Finding
     let fix =
         "give them to a lasting role with REASSIGN OWNED, and create each user with ALTER ROLE … SET ROLE to that role";
     Some(finding("owner", "warning", &detail, Some(fix)))
+}
+
+/// One finding for each table whose changes are published.
+async fn triggers(store: &dyn Store) -> Vec<Finding> {
+    let of_table = |it: PublishedTable| {
+        let level = match it.state {
+            TriggerState::Publishing => "ok",
+            TriggerState::Outdated | TriggerState::Unchecked => "warning",
+            TriggerState::Broken => "error",
+        };
+        let detail = it.problem.unwrap_or_else(|| format!("publishes {}", it.columns.join(", ")));
+        finding(&format!("trigger {}", it.table), level, &detail, it.fix.as_deref())
+    };
+    let reason = match tokio::time::timeout(PROBE_MAX, store.published_tables(Search::All)).await {
+        Ok(Ok(tables)) => return tables.into_iter().map(of_table).collect(),
+        Ok(Err(fault)) => fault.detail,
+        Err(_) => "no response within 10s".to_owned(),
+    };
+    let fix = "if you publish the changes of tables, try `queuebox trigger --list`";
+    vec![finding("triggers", "warning", &format!("not checked: {reason}"), Some(fix))]
 }
 
 async fn inbox_owner(store: &dyn Store) -> Option<Finding> {

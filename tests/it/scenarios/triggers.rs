@@ -27,11 +27,63 @@ impl Shop {
         Self { world: World::with(db, tempfile::tempdir().unwrap()).await, mysql: Some(server) }
     }
 
+    /// Another database on the same server.
+    async fn twin(&self) -> Self {
+        match &self.mysql {
+            Some(server) => Self::on_server(server.clone()).await,
+            None => Self::on(self.world.db.kind).await,
+        }
+    }
+
+    fn database(&self) -> &str {
+        self.world.db.address.rsplit('/').next().unwrap()
+    }
+
+    /// Creates a user who can log in, and returns the name and the URL.
+    async fn new_user(&self) -> (String, String) {
+        let (db, user) = (&self.world.db, testkit::unique("u"));
+        let password = if db.kind == Kind::Mysql { "IDENTIFIED BY" } else { "PASSWORD" };
+        db.execute(&format!("CREATE USER {user} {password} 'w'")).await;
+        let (scheme, server) = (db.address.split_once("://").unwrap().0, db.address.rsplit_once('@').unwrap().1);
+        let url = format!("{scheme}://{user}:w@{server}");
+        (user, url)
+    }
+
+    /// Creates the outbox, and a table without triggers.
+    async fn create_orders(&self) {
+        self.world.migrate().await;
+        self.world.db.execute("CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), total INT)").await;
+    }
+
+    /// Inserts a row and deletes it, and returns the topics that the insert has published.
+    async fn topics_of_an_insert(&self, table: &str) -> Vec<Value> {
+        self.published().await;
+        self.world.db.execute(&format!("INSERT INTO {table} (id) VALUES (99)")).await;
+        let topics = self.published().await.iter().map(|message| message[0].clone()).collect();
+        self.world.db.execute(&format!("DELETE FROM {table} WHERE id = 99; DELETE FROM outbox")).await;
+        topics
+    }
+
+    async fn list(&self) -> Vec<Value> {
+        serde_json::from_str(&self.world.printed(&["trigger", "--list", "--output", "json"]).await).unwrap()
+    }
+
+    /// Expects one published table with this problem, and follows the advice.
+    async fn repair(&self, state: &str, problem: &str) {
+        let [table] = self.list().await.try_into().unwrap();
+        assert!(table["state"] == state && text(&table, "problem").contains(problem), "{problem}: {table}");
+        let command = text(&table, "fix").rsplit('`').nth(1).unwrap();
+        self.trigger(&command.split(' ').skip(2).collect::<Vec<_>>()).await;
+        let after = self.list().await;
+        assert!(after.iter().all(|table| table["state"] == "Publishing"), "{after:?}");
+        assert_eq!(after.len(), usize::from(!command.ends_with("--remove")));
+    }
+
     async fn run(&self, script: &str) -> Result<(), String> {
         let db = &self.world.db;
         match (&self.mysql, db.kind) {
             (Some(server), _) => {
-                let done = server.try_sql(db.address.rsplit('/').next().unwrap(), script).await;
+                let done = server.try_sql(self.database(), script).await;
                 done.map(drop).map_err(|error| format!("{error:#}"))
             }
             (_, Kind::Postgres) => self.world.psql(script).await,
@@ -68,6 +120,10 @@ macro_rules! on_all {
         }
     )+};
 }
+
+mod checks;
+mod comparison;
+mod scripts;
 
 on_all!(changes_become_messages, odd_names_keys_and_values_fail_no_write, a_receivers_copy_ends_equal_to_the_table);
 
@@ -110,9 +166,10 @@ async fn changes_become_messages(shop: Shop) {
     assert_eq!(shop.published().await, expected);
 
     let dropped = db.try_execute("ALTER TABLE users DROP COLUMN name").await;
-    let written = db.try_execute("INSERT INTO users (id) VALUES (3)").await;
-    assert_eq!((dropped.is_err(), written.is_err()), (db.kind == Kind::Sqlite, db.kind == Kind::Mysql));
-    assert_eq!(shop.published().await.len(), usize::from(written.is_ok()));
+    assert_eq!(dropped.is_err(), db.kind == Kind::Sqlite);
+    db.execute("INSERT INTO users (id) VALUES (3)").await;
+    let rest = if dropped.is_ok() { json!({ "id": 3 }) } else { json!({ "id": 3, "name": null }) };
+    assert_eq!(shop.published().await, [message("users.created", "users:3", &Value::Null, &rest)]);
     shop.trigger(&["users", "--remove"]).await;
     db.execute("INSERT INTO users (id) VALUES (4); UPDATE users SET id = id + 10; DELETE FROM users").await;
     assert!(shop.published().await.is_empty());
@@ -152,6 +209,8 @@ async fn odd_names_keys_and_values_fail_no_write(shop: Shop) {
     assert_ne!(inserted[1][1], inserted[2][1]);
     shop.trigger(&[name, "--columns", "bytes,doc,done", "--existing-rows"]).await;
     assert_eq!(shop.published().await, inserted);
+    let [listed] = shop.list().await.try_into().unwrap();
+    assert!(listed["table"] == name && listed["state"] == "Publishing", "{listed}");
 }
 
 /// Applies the messages in the order of their arrival, with all repeats.

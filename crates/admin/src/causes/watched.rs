@@ -20,6 +20,8 @@ pub(super) fn hazard(hazard: &Hazard) -> Cause {
         HazardKind::SequenceUnordered => (CauseKind::SequenceUnordered, "Order of messages at risk"),
         HazardKind::LocalTimes => (CauseKind::LocalTimes, "Messages may leave early or late"),
         HazardKind::SequenceBehind => (CauseKind::SequenceBehind, "Sequence behind waiting messages"),
+        HazardKind::TriggerBroken => (CauseKind::TriggerBroken, "Trigger broken"),
+        HazardKind::TriggerUnchecked => (CauseKind::TriggerUnchecked, "Trigger not checked"),
     };
     let cause = Cause::new(kind, what, format!("{}; {}", hazard.detail, hazard.fix));
     if hazard.is_blocking { cause.down(&["outbox-poller"]) } else { cause.counted() }

@@ -62,6 +62,10 @@ pub enum CauseKind {
     SequenceUnordered,
     /// A time column without a zone seems to hold local times.
     LocalTimes,
+    /// The triggers of an application's table are gone, or no longer fit it.
+    TriggerBroken,
+    /// The worker cannot check the triggers of an application's table.
+    TriggerUnchecked,
     /// A reference has no value.
     SecretMissing,
     /// A reference has lost its value, and the worker goes on with the last one.

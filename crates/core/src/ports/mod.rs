@@ -17,6 +17,7 @@ pub mod pauses;
 pub mod pull;
 pub mod schema;
 pub mod source;
+pub mod triggers;
 pub mod undelivered;
 
 pub use destination::{Delivery, Destination};

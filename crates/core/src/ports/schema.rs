@@ -2,7 +2,10 @@
 
 use async_trait::async_trait;
 
-use super::blocker::{Blocker, Waiter};
+use super::{
+    blocker::{Blocker, Waiter},
+    triggers::{PublishedTable, Search, Trigger},
+};
 use crate::Fault;
 
 /// What `migrate` should do.
@@ -96,6 +99,10 @@ pub enum HazardKind {
     SequenceUnordered,
     /// A time column without a zone seems to hold local times.
     LocalTimes,
+    /// The triggers of an application's table don't publish what their script has recorded.
+    TriggerBroken,
+    /// The worker cannot tell whether they do.
+    TriggerUnchecked,
 }
 
 /// How the rows of an application's own outbox table are taken over.
@@ -115,19 +122,6 @@ pub struct Takeover {
 
 /// Begins a line of a script that users must see, even if they don't read the rest.
 pub const SCRIPT_WARNING: &str = "-- Warning: ";
-
-/// What the triggers on an application's table publish.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Trigger {
-    /// `NAME` or `SCHEMA.NAME`, not quoted.
-    pub table: String,
-    /// The columns besides the primary key.
-    pub columns: Vec<String>,
-    /// The script also publishes the rows that are there.
-    pub existing_rows: bool,
-    /// The script removes the triggers instead.
-    pub remove: bool,
-}
 
 /// The schema of one database.
 #[async_trait]
@@ -173,6 +167,11 @@ pub trait Schema: Send + Sync + 'static {
     /// An SQL script with triggers that publish the changes of an application's table.
     async fn trigger(&self, _trigger: &Trigger) -> Result<String, Fault> {
         Err(Fault::misconfigured("trigger", "triggers are printed only for PostgreSQL, MySQL, MariaDB and SQLite"))
+    }
+
+    /// The tables whose triggers publish into this outbox, each compared with the catalog. It works without the outbox.
+    async fn published_tables(&self, _search: Search) -> Result<Vec<PublishedTable>, Fault> {
+        Ok(Vec::new())
     }
 
     /// A warning if the server is another product that speaks this protocol. It works where other statements fail.

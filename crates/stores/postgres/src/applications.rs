@@ -77,7 +77,7 @@ impl PostgresStore {
         Ok(findings)
     }
 
-    async fn examine_two_phase_commits(&self) -> Result<Option<Finding>, Error> {
+    pub(crate) async fn examine_two_phase_commits(&self) -> Result<Option<Finding>, Error> {
         let rows = self.db.rows(&self.sql(PREPARES), Args::new()).await?;
         let Some(row) = rows.first() else { return Ok(None) };
         let mut cells = RowReader::of(row);

@@ -57,6 +57,7 @@ pub fn finding(hazard: &Hazard) -> Finding {
         HazardKind::LocalTimes => "local times",
         HazardKind::OtherTables => "other tables",
         HazardKind::SequenceBehind | HazardKind::SequenceUnordered => "sequence",
+        HazardKind::TriggerBroken | HazardKind::TriggerUnchecked => "triggers",
     };
     let (found, fix) = (&hazard.detail, &hazard.fix);
     if hazard.is_blocking { failure(check, found.to_owned(), fix) } else { warning(check, found, fix) }

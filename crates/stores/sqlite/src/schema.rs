@@ -7,6 +7,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use queuebox_core::ports::triggers::{PublishedTable, Search, Trigger};
 use queuebox_core::{
     Fault,
     ports::schema::{Finding, Hazard, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
@@ -528,7 +529,12 @@ impl Schema for SqliteStore {
         self.takeover_script(takeover).await
     }
 
-    async fn trigger(&self, trigger: &queuebox_core::ports::schema::Trigger) -> Result<String, Fault> {
+    async fn published_tables(&self, search: Search) -> Result<Vec<PublishedTable>, Fault> {
+        queuebox_sql::trigger::published_tables(self, &queuebox_sql::trigger::sqlite::DIALECT, self.names(), search)
+            .await
+    }
+
+    async fn trigger(&self, trigger: &Trigger) -> Result<String, Fault> {
         if !trigger.remove {
             self.check().await?;
         }

@@ -8,6 +8,7 @@ mod takeover;
 mod types;
 
 use async_trait::async_trait;
+use queuebox_core::ports::triggers::{PublishedTable, Search, Trigger};
 use queuebox_core::{
     Fault,
     ports::{
@@ -240,7 +241,11 @@ impl Schema for MysqlStore {
         Ok(self.takeover_script(takeover).await?)
     }
 
-    async fn trigger(&self, trigger: &queuebox_core::ports::schema::Trigger) -> Result<String, Fault> {
+    async fn published_tables(&self, search: Search) -> Result<Vec<PublishedTable>, Fault> {
+        queuebox_sql::trigger::published_tables(self, &queuebox_sql::trigger::mysql::DIALECT, &self.names, search).await
+    }
+
+    async fn trigger(&self, trigger: &Trigger) -> Result<String, Fault> {
         if !trigger.remove {
             self.check().await?;
         }

@@ -14,6 +14,7 @@ mod types;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use queuebox_core::ports::triggers::{PublishedTable, Search, Trigger};
 use queuebox_core::{
     Fault,
     ports::{
@@ -226,11 +227,21 @@ impl Schema for PostgresStore {
         Ok(self.takeover_script(takeover).await?)
     }
 
-    async fn trigger(&self, trigger: &queuebox_core::ports::schema::Trigger) -> Result<String, Fault> {
+    async fn published_tables(&self, search: Search) -> Result<Vec<PublishedTable>, Fault> {
+        queuebox_sql::trigger::published_tables(self, &queuebox_sql::trigger::postgres::DIALECT, &self.names, search)
+            .await
+    }
+
+    async fn trigger(&self, trigger: &Trigger) -> Result<String, Fault> {
+        let mut script = String::new();
         if !trigger.remove {
             self.check().await?;
+            if let Some(Finding { detail, fix: Some(fix), .. }) = self.examine_two_phase_commits().await? {
+                script = queuebox_sql::trigger::warning(&format!("{detail}; {fix}"));
+            }
         }
-        queuebox_sql::trigger::postgres::script(self, &self.names, trigger).await
+        script.push_str(&queuebox_sql::trigger::postgres::script(self, &self.names, trigger).await?);
+        Ok(script)
     }
 
     async fn unsupported_server(&self) -> Option<Finding> {

@@ -1,11 +1,18 @@
 //! The script for MySQL and MariaDB. It has no `INSERT … SELECT`, for which MariaDB locks the counter of the outbox.
 
-use queuebox_core::{Fault, ports::schema::Trigger};
+use queuebox_core::{Fault, ports::triggers::Trigger};
 
-use super::{BATCH, Column, Dialect, Plan, TRIAL, Tables, list, literal};
+use super::{
+    BATCH, Database, Dialect, EMPTY_LINE, TRIAL,
+    catalog::{Column, Id},
+    grants::Rights,
+    list, literal,
+    plan::{Plan, Target},
+    record,
+};
 use crate::{Names, portable::Portable};
 
-/// The type has the form that declares a variable.
+/// The type has the form that declares a variable. Without `DISTINCT`, MariaDB would read the indexes of all databases.
 const COLUMNS: &str = "
 SELECT {readable c.table_schema}, {readable c.table_name}, {readable c.column_name},
        CONCAT({readable c.column_type},
@@ -15,114 +22,316 @@ SELECT {readable c.table_schema}, {readable c.table_name}, {readable c.column_na
        {readable (NULLIF(c.column_default, 'NULL') IS NOT NULL OR c.extra LIKE '%auto_increment%' OR c.extra LIKE '%GENERATED%')},
        {readable (c.is_nullable = 'YES')}
   FROM information_schema.columns c
-  LEFT JOIN information_schema.statistics k ON k.table_schema = COALESCE(NULLIF({?}, ''), DATABASE()) AND k.table_name = {?}
-   AND k.index_name = 'PRIMARY' AND k.column_name = c.column_name
+  LEFT JOIN (SELECT DISTINCT column_name, seq_in_index FROM information_schema.statistics
+              WHERE table_schema = COALESCE(NULLIF({?}, ''), DATABASE()) AND table_name = {?} AND index_name = 'PRIMARY') k
+    ON k.column_name = c.column_name
  WHERE c.table_schema = COALESCE(NULLIF({?}, ''), DATABASE()) AND c.table_name = {?}
  ORDER BY c.ordinal_position";
 
-const DIALECT: Dialect = Dialect {
+const TRIGGERS: &str = "
+SELECT {readable event_object_schema}, {readable trigger_name}, {readable event_object_schema}, {readable event_object_table},
+       {readable action_statement}, {readable definer}, {readable ''}, {readable ''}
+  FROM information_schema.triggers WHERE trigger_name LIKE 'queuebox%'";
+
+/// A foreign key is named by its columns, because a rebuild of the table can change its own name.
+const GAPS: &str = "
+SELECT {readable 'cascade'}, {readable k.column_name}, {readable IF(r.delete_rule = 'CASCADE', '', k.column_name)}
+  FROM information_schema.referential_constraints r
+  JOIN information_schema.key_column_usage k ON k.constraint_name = r.constraint_name
+ WHERE r.constraint_schema = {?} AND r.table_name = {?} AND k.table_schema = {?} AND k.table_name = {?}
+   AND (r.delete_rule IN ('CASCADE', 'SET NULL') OR r.update_rule IN ('CASCADE', 'SET NULL'))
+UNION ALL
+SELECT {readable 'engine'}, {readable engine}, {readable ''} FROM information_schema.tables
+ WHERE table_schema = {?} AND table_name = {?} AND engine NOT IN ('InnoDB', 'ROCKSDB')";
+
+/// MySQL and MariaDB.
+pub const DIALECT: Dialect = Dialect {
+    database: Database::Mysql,
     quote: '`',
+    default_schema: "SELECT {readable DATABASE()}",
     columns: COLUMNS,
+    triggers: TRIGGERS,
+    gaps: GAPS,
+    purposes: &["insert", "update", "delete"],
+    earlier: ("HANDLER FOR", "a restored copy publishes into the original's outbox, a changed column fails all writes"),
     is_same_name: str::eq_ignore_ascii_case,
     hint: "write NAME or DATABASE.NAME, and grant SELECT on it to the user in the manifest",
     new_id: "UUID()",
 };
 
-/// A trigger keeps the `sql_mode` under which it was created.
-const SETTINGS: &str = "SET NAMES utf8mb4;
--- After error 1205, the table was in use: run the script again.
-SET SESSION sql_mode = 'STRICT_ALL_TABLES', lock_wait_timeout = 10;";
-
 const VARIABLES: &str = "DECLARE old_row, new_row, old_key, new_key LONGTEXT CHARACTER SET utf8mb4;";
+
+/// Lets the application write when a column is gone (1054), or its new type doesn't fit the conversion (the others).
+const HANDLER: &str = "DECLARE CONTINUE HANDLER FOR 1054, 1210, 1292, 1300, 1366, 1977, 3156, 3854, 4035, 4036, 4037, 4038, 4078 BEGIN END;";
+
+/// Types whose values can be too large for a message.
+const LARGE: [&str; 5] = ["mediumblob", "longblob", "mediumtext", "longtext", "json"];
 
 /// Implements [`Schema::trigger`](queuebox_core::ports::schema::Schema::trigger).
 pub async fn script(store: &impl Portable, names: &Names, trigger: &Trigger) -> Result<String, Fault> {
-    let tables = Tables::read(store, &DIALECT, names, &trigger.table).await?;
-    let [on_insert, on_update, on_delete, procedure] =
-        ["insert", "update", "delete", "load"].map(|it| tables.object(it));
-    let removal = list([&on_insert, &on_update, &on_delete], "\n", |name| format!("DROP TRIGGER IF EXISTS {name};"));
-    let database = DIALECT.quoted(&tables.source.schema);
+    let target = Target::read(store, &DIALECT, names, trigger).await?;
+    let procedure = object(&target.id, "load");
+    let (source, outbox) = (&target.source, &target.catalog.outbox);
+    let missing_grants = Rights::read(store).await?.missing(&source.schema, &source.name, outbox);
     if trigger.remove {
-        return Ok(format!("{SETTINGS}\n{removal}\nDROP PROCEDURE IF EXISTS {procedure};"));
+        // The table's database may be gone too.
+        let has_only_record = source.columns.is_empty() && target.renamed.is_empty() && missing_grants.is_none();
+        let database = if has_only_record { &outbox.schema } else { &source.schema };
+        let mut statements = drops(&target, &["insert", "update", "delete", "trial"]);
+        if target.may_have_record() {
+            statements.extend([create_records(&target), delete_records(&target)]);
+        }
+        statements.push(format!("DROP PROCEDURE IF EXISTS {procedure}"));
+        return Ok(format!("{}{}", target.warnings, frame(database, trigger, statements)));
     }
-    let plan = Plan::new(&tables, names, trigger)?;
+    let mut plan = Plan::read(store, &target, names, trigger).await?;
+    if let Some(grants) = missing_grants {
+        plan.warn(&format!("workers cannot check the triggers until you run this after the script: {grants}"));
+    }
+    if source.schema != outbox.schema {
+        plan.warn(&format!("a restored copy of {} also publishes into the outbox in {}", source.schema, outbox.schema));
+    }
+    let large =
+        list(plan.columns.iter().filter(|it| LARGE.contains(&base_type(&it.type_name))), ", ", |it| it.name.clone());
+    if !large.is_empty() {
+        plan.warn(&format!(
+            "a write fails if its message exceeds max_allowed_packet, which these columns allow: {large}"
+        ));
+    }
     Ok(format!(
-        "{heading}
--- Run this with the client mysql or mariadb. The triggers insert with the rights of that user, who must not be dropped.
--- Before you drop or rename one of these columns, replace or remove the triggers. Otherwise all writes fail.
-{SETTINGS}
-USE {database};
+        "{}-- The triggers insert with the rights of the user who runs this, who must not be dropped. TRUNCATE publishes nothing.\n{}{}",
+        plan.heading,
+        frame(&source.schema, trigger, creation(&target, &plan)),
+        if trigger.existing_rows { load(&plan, &procedure) } else { String::new() },
+    ))
+}
 
-{TRIAL}
-START TRANSACTION;
-{trial};
-ROLLBACK;
+/// Joins the statements. A client sends them as one request, so that the server stops at an error even if the client would not.
+fn frame(database: &str, trigger: &Trigger, mut statements: Vec<String>) -> String {
+    // A trigger keeps the `sql_mode` under which it was created.
+    let settings = "-- After error 1205, a table was in use: run the script again.
+SET @queuebox_mode = @@sql_mode, @queuebox_wait = @@lock_wait_timeout, sql_mode = 'STRICT_ALL_TABLES', lock_wait_timeout = 10";
+    statements.insert(0, settings.to_owned());
+    if trigger.plain {
+        statements.push("SET sql_mode = @queuebox_mode, lock_wait_timeout = @queuebox_wait".to_owned());
+        return list(statements, EMPTY_LINE, |statement| statement + ";");
+    }
+    format!(
+        "-- Run this with the client mysql or mariadb.\nSET NAMES utf8mb4;\nUSE {};\nDELIMITER ;;\n{};;\nDELIMITER ;\nUNLOCK TABLES;",
+        DIALECT.quoted(database),
+        statements.join(";\n")
+    )
+}
 
-LOCK TABLES {table} WRITE;
-{removal}
-DELIMITER ;;
-CREATE TRIGGER {on_insert} AFTER INSERT ON {table} FOR EACH ROW BEGIN
+fn object(id: &Id, purpose: &str) -> String {
+    DIALECT.quoted(&id.name(purpose))
+}
+
+fn drops(target: &Target, purposes: &[&str]) -> Vec<String> {
+    let names = target.ids().flat_map(|id| purposes.iter().map(move |purpose| object(id, purpose)));
+    names.map(|name| format!("DROP TRIGGER IF EXISTS {name}")).collect()
+}
+
+/// The table of records, and the value of its column `table_schema`.
+fn records(target: &Target) -> (String, String) {
+    let (own, outbox) = (&target.source.schema, &target.catalog.outbox.schema);
+    (target.table_name(outbox, record::TABLE), literal(if own == outbox { "" } else { own }))
+}
+
+fn create_records(target: &Target) -> String {
+    format!(
+        "CREATE TABLE IF NOT EXISTS {} (
+    table_schema VARCHAR(64) NOT NULL, name VARCHAR(64) NOT NULL, record LONGTEXT NOT NULL, PRIMARY KEY (table_schema, name)
+) ENGINE = InnoDB CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+        records(target).0
+    )
+}
+
+fn delete_records(target: &Target) -> String {
+    let ((table, schema), stems) = (records(target), list(target.ids(), ", ", |id| literal(&id.stem)));
+    format!("DELETE FROM {table} WHERE table_schema = {schema} AND name IN ({stems})")
+}
+
+/// These servers cannot roll back a dropped trigger, so everything that can fail is tried first.
+fn creation(target: &Target, plan: &Plan) -> Vec<String> {
+    let (table, (records, schema)) = (&plan.table, records(target));
+    let record = format!(
+        "INSERT INTO {records} (table_schema, name, record) VALUES ({schema}, {}, {})",
+        literal(&target.id.stem),
+        plan.record.literal(Database::Mysql)
+    );
+    let trial = object(&target.id, "trial");
+    let renamed = list(&target.renamed, "", |(schema, name)| format!(", {} WRITE", target.table_name(schema, name)));
+    let mut statements = vec![
+        create_records(target),
+        "START TRANSACTION".to_owned(),
+        format!("{TRIAL}\n{} VALUES ({})", plan.insert, plan.values("created", "'trial'", "'{}'")),
+        delete_records(target),
+        record.clone(),
+        "ROLLBACK".to_owned(),
+        format!("DROP TRIGGER IF EXISTS {trial}"),
+        format!(
+            "-- This fails if a column is missing, or if you may not create triggers.
+CREATE TRIGGER {trial} AFTER INSERT ON {table} FOR EACH ROW BEGIN
+    IF FALSE THEN DO {}; END IF;
+END",
+            row(plan, "NEW")
+        ),
+        format!("DROP TRIGGER {trial}"),
+        format!(
+            "-- The lock on a table with triggers includes the outbox, whose writers wait meanwhile.
+SET lock_wait_timeout = COALESCE((SELECT 2 FROM information_schema.triggers
+    WHERE event_object_schema = DATABASE() AND event_object_table = {} AND trigger_name LIKE 'queuebox%' LIMIT 1), 10)",
+            literal(&target.source.name)
+        ),
+        format!("LOCK TABLES {table} WRITE{renamed}"),
+        "SET lock_wait_timeout = 60".to_owned(),
+    ];
+    statements.extend(drops(target, DIALECT.purposes));
+    statements.extend(triggers(&target.id, plan));
+    statements.extend(["UNLOCK TABLES".to_owned(), "START TRANSACTION".to_owned()]);
+    statements.extend([delete_records(target), record, "COMMIT".to_owned()]);
+    statements
+}
+
+fn triggers(id: &Id, plan: &Plan) -> [String; 3] {
+    let trigger = |event: &str, read: &str, write: &str| {
+        format!(
+            "CREATE TRIGGER {} AFTER {} ON {} FOR EACH ROW BEGIN
     {VARIABLES}
-    {read_new};
-    {created};
-END;;
-CREATE TRIGGER {on_update} AFTER UPDATE ON {table} FOR EACH ROW BEGIN
-    {VARIABLES}
-    {read_old};
-    {read_new};
-    IF CAST(old_key AS BINARY) <> CAST(new_key AS BINARY) THEN
+    DECLARE is_unchanged, is_same_row BOOLEAN;
+    BEGIN
+        {HANDLER}
+        {read};
+    END;
+    {write};
+END",
+            object(id, event),
+            event.to_uppercase(),
+            plan.table
+        )
+    };
+    let (read_old, read_new) = (read(plan, "OLD"), read(plan, "NEW"));
+    let created = publish(plan, "created", "new_key", "'null'", "new_row");
+    let updated = publish(plan, "updated", "new_key", "old_row", "new_row");
+    let deleted = publish(plan, "deleted", "old_key", "old_row", "'null'");
+    let read_both = format!(
+        "SET is_unchanged = {};
+        IF is_unchanged IS NOT TRUE THEN
+        SET is_same_row = {};
+        {read_old};
+        {read_new};
+        END IF",
+        list(&plan.columns, " AND ", is_unchanged),
+        list(&plan.identity, " AND ", is_unchanged),
+    );
+    let write_change = format!(
+        "IF is_same_row IS FALSE THEN
         {deleted};
         {created};
-    ELSEIF NOT (CAST(old_row AS BINARY) <=> CAST(new_row AS BINARY)) THEN
+    ELSEIF CAST(old_row AS BINARY) <> CAST(new_row AS BINARY) THEN
         {updated};
-    END IF;
-END;;
-CREATE TRIGGER {on_delete} AFTER DELETE ON {table} FOR EACH ROW BEGIN
-    {VARIABLES}
-    {read_old};
-    {deleted};
-END;;
-DELIMITER ;
-UNLOCK TABLES;{load}",
-        heading = plan.heading(),
-        table = plan.table,
-        trial = format_args!("{} VALUES ({})", plan.insert, plan.values("created", "'trial'", "'{}'")),
-        read_old = format_args!("SET old_key = {},\n        old_row = {}", key(&plan, "OLD"), row(&plan, "OLD")),
-        read_new = format_args!("SET new_key = {},\n        new_row = {}", key(&plan, "NEW"), row(&plan, "NEW")),
-        created = publish(&plan, "created", "new_key", "'null'", "new_row"),
-        updated = publish(&plan, "updated", "new_key", "old_row", "new_row"),
-        deleted = publish(&plan, "deleted", "old_key", "old_row", "'null'"),
-        load = if trigger.existing_rows { load(&plan, &procedure) } else { String::new() },
-    ))
+    END IF"
+    );
+    [
+        trigger("insert", &read_new, &created),
+        trigger("update", &read_both, &write_change),
+        trigger("delete", &read_old, &deleted),
+    ]
+}
+
+/// Fills the variables of the record `OLD` or `NEW`. If the whole row fails or gives no JSON, the columns
+/// are read one by one, with the variable of the key as their buffer.
+fn read(plan: &Plan, record: &str) -> String {
+    let side = record.to_lowercase();
+    let each = list(&plan.columns, "", |column| {
+        format!(
+            "\n            SET {side}_key = JSON_MERGE_PRESERVE({side}_row, JSON_OBJECT({})); SET {side}_row = IF(JSON_VALID({side}_key), {side}_key, {side}_row);",
+            member(record, column)
+        )
+    });
+    format!(
+        "SET {side}_row = {row};
+        IF JSON_VALID({side}_row) IS NOT TRUE THEN
+            SET {side}_row = JSON_OBJECT();{each}
+            SET {side}_key = NULL;
+        END IF;
+        SET {side}_key = {key};
+        SET {side}_key = COALESCE({side}_key, {common_key})",
+        row = row(plan, record),
+        key = key(plan, record),
+        common_key = literal(&format!("{}:", plan.key_prefix)),
+    )
+}
+
+/// How a column becomes a value in JSON.
+#[derive(PartialEq, Eq)]
+pub(super) enum Conversion {
+    /// Most numbers and JSON need none, so they are still right after a change to text.
+    None,
+    /// MariaDB would write bits as bytes, a float with fewer digits, and the zeros of `ZEROFILL`, which are not JSON.
+    Number,
+    Timestamp,
+    Text,
+    /// Dates and addresses.
+    Printed,
+    Bytes,
+}
+
+impl Conversion {
+    pub(super) fn of(type_name: &str) -> Self {
+        match base_type(type_name) {
+            _ if type_name.ends_with(" zerofill") => Self::Number,
+            "float" | "bit" | "year" => Self::Number,
+            "json" | "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "double" => Self::None,
+            "timestamp" => Self::Timestamp,
+            _ if type_name.contains(" CHARACTER SET ") => Self::Text,
+            "date" | "datetime" | "time" | "uuid" | "inet4" | "inet6" => Self::Printed,
+            _ => Self::Bytes,
+        }
+    }
+}
+
+fn base_type(type_name: &str) -> &str {
+    type_name.split(['(', ' ']).next().unwrap_or_default()
 }
 
 /// A column as a number, as JSON, or as a text in UTF-8.
 fn value(record: &str, column: &Column) -> String {
     let name = format!("{record}.{}", DIALECT.quoted(&column.name));
-    let text = match column.type_name.split(['(', ' ']).next().unwrap_or_default() {
-        "json" => return name,
-        // MariaDB would write the zeros of ZEROFILL, which are not JSON.
-        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "float" | "double" | "bit" | "year" => {
-            return format!("{name} + 0");
-        }
-        "timestamp" => {
+    let text = match Conversion::of(&column.type_name) {
+        Conversion::None => return name,
+        Conversion::Number => return format!("{name} + 0"),
+        Conversion::Timestamp => {
             format!("TIMESTAMP'1970-01-01 00:00:00' + INTERVAL IF({name} = 0, 0, UNIX_TIMESTAMP({name})) SECOND")
         }
         // MariaDB would embed its JSON texts in the first load, but not in a trigger.
-        _ if column.type_name.contains(" CHARACTER SET ") => format!("CONCAT({name}, '')"),
-        "date" | "datetime" | "time" | "uuid" | "inet4" | "inet6" => name,
-        _ => format!("HEX({name})"),
+        Conversion::Text => format!("CONCAT({name}, '')"),
+        Conversion::Printed => name,
+        Conversion::Bytes => format!("HEX({name})"),
     };
     format!("CONVERT({text} USING utf8mb4)")
 }
 
-fn row(plan: &Plan, record: &str) -> String {
-    let members = list(&plan.columns, ", ", |column| format!("{}, {}", literal(&column.name), value(record, column)));
-    format!("JSON_OBJECT({members})")
+/// Compares bytes, because a collation ignores case. Large values are not converted for that.
+fn is_unchanged(column: &Column) -> String {
+    list(["OLD", "NEW"], " <=> ", |record| match Conversion::of(&column.type_name) {
+        Conversion::Text | Conversion::Bytes => format!("CAST({record}.{} AS BINARY)", DIALECT.quoted(&column.name)),
+        _ => format!("CAST({} AS BINARY)", value(record, column)),
+    })
 }
 
+fn member(record: &str, column: &Column) -> String {
+    format!("{}, {}", literal(&column.name), value(record, column))
+}
+
+fn row(plan: &Plan, record: &str) -> String {
+    format!("JSON_OBJECT({})", list(&plan.columns, ", ", |column| member(record, column)))
+}
+
+/// `CONCAT_WS` skips NULL.
 fn key(plan: &Plan, record: &str) -> String {
-    format!("CONCAT({})", plan.key_parts(|column| value(record, column)).join(", "))
+    format!("CONCAT_WS('', {})", plan.key_parts(|column| value(record, column)).join(", "))
 }
 
 fn publish(plan: &Plan, event: &str, key: &str, old: &str, new: &str) -> String {

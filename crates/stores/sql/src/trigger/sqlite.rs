@@ -1,8 +1,13 @@
 //! The script for SQLite. It has one writer at a time, so no row needs a lock.
 
-use queuebox_core::{Fault, ports::schema::Trigger};
+use queuebox_core::{Fault, ports::triggers::Trigger};
 
-use super::{Column, Dialect, Plan, TRIAL, Tables, list, literal};
+use super::{
+    Database, Dialect, EMPTY_LINE, TRIAL,
+    catalog::{Column, Id},
+    list, literal,
+    plan::{Plan, Target},
+};
 use crate::{Names, portable::Portable};
 
 const COLUMNS: &str = r#"
@@ -12,16 +17,36 @@ SELECT '', t.name, c.name, c.type, CAST(nullif(c.pk, 0) AS TEXT), '',
  WHERE {?} IN ('', 'main') AND t.type = 'table' AND t.name = {?} COLLATE NOCASE
  ORDER BY c.cid"#;
 
-const DIALECT: Dialect = Dialect {
+const TRIGGERS: &str = "
+SELECT '', g.name, '', t.name, g.sql, '', '', ''
+  FROM sqlite_master g JOIN sqlite_master t ON t.type = 'table' AND t.name = g.tbl_name COLLATE NOCASE
+ WHERE g.type = 'trigger' AND g.name LIKE 'queuebox%'";
+
+const GAPS: &str = "
+SELECT 'replace', '', '' FROM sqlite_master WHERE {?} = '' AND type = 'table' AND name = {?} AND sql LIKE '%ON CONFLICT REPLACE%'";
+
+/// SQLite.
+pub const DIALECT: Dialect = Dialect {
+    database: Database::Sqlite,
     quote: '"',
+    default_schema: "SELECT ''",
     columns: COLUMNS,
+    triggers: TRIGGERS,
+    gaps: GAPS,
+    purposes: &["insert", "update", "delete"],
+    earlier: ("COLLATE BINARY", "they slow updates that publish nothing"),
     is_same_name: str::eq_ignore_ascii_case,
     hint: "it must be in the same file as the outbox",
     new_id: "lower(printf('%s-%s-4%.3s-a%.3s-%s', hex(randomblob(4)), hex(randomblob(2)), hex(randomblob(2)), \
              hex(randomblob(2)), hex(randomblob(6))))",
 };
 
-const BEGIN: &str = "PRAGMA busy_timeout = 60000;\nBEGIN IMMEDIATE;";
+const CREATE_RECORDS: &str = "CREATE TABLE IF NOT EXISTS queuebox_trigger (
+    table_schema TEXT NOT NULL, name TEXT NOT NULL, record TEXT NOT NULL, PRIMARY KEY (table_schema, name)
+)";
+
+/// Before SQLite 3.48 a function takes at most 127 arguments. With more in a trigger, it cannot read the file at all.
+const MEMBERS_MAX: usize = 50;
 
 /// SQLite has no loops, so the first load has a line for each batch of this size.
 const BATCH: u64 = 500;
@@ -37,54 +62,90 @@ pub async fn script<Count: Future<Output = Result<u64, Fault>>>(
     trigger: &Trigger,
     count: impl FnOnce(String) -> Count,
 ) -> Result<String, Fault> {
-    let tables = Tables::read(store, &DIALECT, names, &trigger.table).await?;
-    let [on_insert, on_update, on_delete] = ["insert", "update", "delete"].map(|it| tables.object(it));
-    let removal = list([&on_insert, &on_update, &on_delete], "\n", |name| format!("DROP TRIGGER IF EXISTS {name};"));
+    let target = Target::read(store, &DIALECT, names, trigger).await?;
     if trigger.remove {
-        return Ok(format!("{BEGIN}\n{removal}\nCOMMIT;"));
+        return Ok(format!("{}{}", target.warnings, frame(trigger, removal(&target))));
     }
-    let plan = Plan::new(&tables, names, trigger)?;
+    let mut plan = Plan::read(store, &target, names, trigger).await?;
+    plan.warn("SQLite refuses to drop a published column, and a migration that rebuilds the table drops the triggers");
     let load = if trigger.existing_rows {
         load(&plan, count(format!("SELECT count(*) FROM {}", plan.table)).await?)
     } else {
         String::new()
     };
-    let (old, new) = (row(&plan, "OLD"), row(&plan, "NEW"));
-    let is_same_row = format!("{} = {}", key(&plan, "OLD"), key(&plan, "NEW"));
-    Ok(format!(
-        "{heading}
--- Run this with sqlite3 -bail.
-{BEGIN}
+    let mut statements = vec![
+        format!("{TRIAL}\nSAVEPOINT queuebox_trial"),
+        format!("{} VALUES ({})", plan.insert, plan.values("created", "'trial'", "'{}'")),
+        "ROLLBACK TO queuebox_trial".to_owned(),
+        "RELEASE queuebox_trial".to_owned(),
+        format!(
+            "-- This fails if a column is missing.\nSELECT {} FROM {} t LIMIT 0",
+            fields(&plan.columns, "t"),
+            plan.table
+        ),
+    ];
+    statements.extend(removal(&target));
+    statements.extend(triggers(&target.id, &plan));
+    statements.push(format!(
+        "INSERT INTO queuebox_trigger (table_schema, name, record) VALUES ('', {}, {})",
+        literal(&target.id.stem),
+        plan.record.literal(Database::Sqlite)
+    ));
+    Ok(format!("{}{}{load}", plan.heading, frame(trigger, statements)))
+}
 
-{TRIAL}
-SAVEPOINT trial;
-{trial};
-ROLLBACK TO trial;
+/// Joins the statements. A migration has its own transaction.
+fn frame(trigger: &Trigger, statements: Vec<String>) -> String {
+    let statements = list(statements, EMPTY_LINE, |statement| statement + ";");
+    if trigger.plain {
+        return statements;
+    }
+    format!(
+        "-- Run this with sqlite3 -bail.\nPRAGMA busy_timeout = 60000;\nBEGIN IMMEDIATE;\n\n{statements}\n\nCOMMIT;"
+    )
+}
 
-{removal}
-CREATE TRIGGER {on_insert} AFTER INSERT ON {table} BEGIN
-    {created};
-END;
-CREATE TRIGGER {on_update} AFTER UPDATE ON {table}
-WHEN {old} <> {new} BEGIN
+fn removal(target: &Target) -> Vec<String> {
+    let names = target.ids().flat_map(|id| DIALECT.purposes.iter().map(move |it| DIALECT.quoted(&id.name(it))));
+    let mut statements: Vec<String> = names.map(|name| format!("DROP TRIGGER IF EXISTS {name}")).collect();
+    if target.may_have_record() {
+        let stems = list(target.ids(), ", ", |id| literal(&id.stem));
+        statements.extend([CREATE_RECORDS.to_owned(), format!("DELETE FROM queuebox_trigger WHERE name IN ({stems})")]);
+    }
+    statements
+}
+
+fn triggers(id: &Id, plan: &Plan) -> [String; 3] {
+    let head = |event: &str| {
+        format!("CREATE TRIGGER {} AFTER {} ON {}", DIALECT.quoted(&id.name(event)), event.to_uppercase(), plan.table)
+    };
+    let is_same = |columns: &[Column]| format!("({}) IS ({})", fields(columns, "OLD"), fields(columns, "NEW"));
+    let (is_unchanged, is_same_row) = (is_same(&plan.columns), is_same(&plan.identity));
+    let (old, new) = (row(plan, "OLD"), row(plan, "NEW"));
+    let created = publish(plan, "created", "NEW", "NULL", &new);
+    let updated = publish(plan, "updated", "NEW", &old, &new);
+    let deleted = publish(plan, "deleted", "OLD", &old, "NULL");
+    [
+        format!("{} BEGIN\n    {created};\nEND", head("insert")),
+        format!(
+            "{}
+WHEN NOT {is_unchanged} BEGIN
     {updated}
      WHERE {is_same_row};
     {deleted}
      WHERE NOT {is_same_row};
     {created}
      WHERE NOT {is_same_row};
-END;
-CREATE TRIGGER {on_delete} AFTER DELETE ON {table} BEGIN
-    {deleted};
-END;
-COMMIT;{load}",
-        heading = plan.heading(),
-        table = plan.table,
-        trial = format_args!("{} VALUES ({})", plan.insert, plan.values("created", "'trial'", "'{}'")),
-        created = publish(&plan, "created", "NEW", "NULL", &new),
-        updated = publish(&plan, "updated", "NEW", &old, &new),
-        deleted = publish(&plan, "deleted", "OLD", &old, "NULL"),
-    ))
+END",
+            head("update")
+        ),
+        format!("{} BEGIN\n    {deleted};\nEND", head("delete")),
+    ]
+}
+
+/// The columns for a comparison that doesn't ignore case.
+fn fields(columns: &[Column], record: &str) -> String {
+    list(columns, ", ", |column| format!("{record}.{} COLLATE BINARY", DIALECT.quoted(&column.name)))
 }
 
 /// Any column may hold bytes or infinity, which JSON cannot. A text is copied, or one that comes from `json()` would be embedded.
@@ -96,9 +157,16 @@ fn value(record: &str, column: &Column) -> String {
     )
 }
 
+/// A wide row is joined from several objects. No value is an object, so trimming removes only their own braces.
 fn row(plan: &Plan, record: &str) -> String {
-    let members = list(&plan.columns, ", ", |column| format!("{}, {}", literal(&column.name), value(record, column)));
-    format!("json_object({members})")
+    let object = |columns: &[Column]| {
+        format!("json_object({})", list(columns, ", ", |it| format!("{}, {}", literal(&it.name), value(record, it))))
+    };
+    if plan.columns.len() <= MEMBERS_MAX {
+        return object(&plan.columns);
+    }
+    let members = list(plan.columns.chunks(MEMBERS_MAX), " || ',' || ", |it| format!("trim({}, '{{}}')", object(it)));
+    format!("json('{{' || {members} || '}}')")
 }
 
 fn key(plan: &Plan, record: &str) -> String {

@@ -1,0 +1,81 @@
+//! Triggers that publish the changes of an application's table.
+
+use serde::Serialize;
+
+use super::schema::{Hazard, HazardKind};
+
+/// What the triggers on an application's table publish.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Trigger {
+    /// `NAME` or `SCHEMA.NAME`, not quoted.
+    pub table: String,
+    /// The columns besides the primary key.
+    pub columns: Vec<String>,
+    /// The columns of the message's key. Empty for the primary key.
+    pub key_from: Vec<String>,
+    /// How the key begins. `None` for the table.
+    pub key_prefix: Option<String>,
+    /// The script is for a migration tool, and not for the database's client.
+    pub plain: bool,
+    /// The script also publishes the rows that are there.
+    pub existing_rows: bool,
+    /// The script removes the triggers instead.
+    pub remove: bool,
+}
+
+/// Which triggers to look for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Search {
+    /// Those whose script has left a record. That is one cheap statement if there are none.
+    Recorded,
+    /// Also those without a record, in all schemas.
+    All,
+}
+
+/// The state of a table's triggers, from best to worst. The names are public.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum TriggerState {
+    /// They match their record.
+    Publishing,
+    /// They publish all changes, but their script should be printed again.
+    Outdated,
+    /// The login or this release cannot check them.
+    Unchecked,
+    /// Messages are missing or wrong, or the application's statements fail.
+    Broken,
+}
+
+/// A table of `queuebox trigger --list`. The names of its fields are public.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PublishedTable {
+    /// As `queuebox trigger` takes it.
+    pub table: String,
+    /// How its topics begin.
+    pub topic_prefix: String,
+    /// The published columns.
+    pub columns: Vec<String>,
+    /// How its keys begin.
+    pub key_prefix: String,
+    /// The columns of its keys.
+    pub key_from: Vec<String>,
+    /// The result of the check.
+    pub state: TriggerState,
+    /// What is wrong.
+    pub problem: Option<String>,
+    /// What to do.
+    pub fix: Option<String>,
+}
+
+impl PublishedTable {
+    /// What a worker reports. The worker stays healthy, because it still delivers all that reaches the outbox.
+    pub fn hazard(self) -> Option<Hazard> {
+        let kind = match self.state {
+            TriggerState::Broken => HazardKind::TriggerBroken,
+            TriggerState::Unchecked => HazardKind::TriggerUnchecked,
+            TriggerState::Publishing | TriggerState::Outdated => return None,
+        };
+        let detail = format!("table {}: {}", self.table, self.problem?);
+        Some(Hazard { kind, detail, fix: self.fix?, is_blocking: false })
+    }
+}

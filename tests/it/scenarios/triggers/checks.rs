@@ -1,0 +1,136 @@
+//! What breaks a trigger is reported, and the command in the report repairs it.
+
+use super::*;
+
+on_all!(migrations_are_reported_with_their_repair, triggers_of_an_earlier_build_work_and_are_replaced);
+
+const REBUILD: &str = "DROP TABLE orders; CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), total INT)";
+
+async fn migrations_are_reported_with_their_repair(shop: Shop) {
+    let db = &shop.world.db;
+    shop.create_orders().await;
+    shop.trigger(&["orders", "--columns", "status,total", "--key-from", "id", "--key-prefix", "sale"]).await;
+    let swap = REBUILD.replace("DROP TABLE orders", "ALTER TABLE orders RENAME TO former");
+    let mut cases =
+        vec![(REBUILD, "Broken", "its triggers are gone"), (swap.as_str(), "Broken", "on the table former")];
+    let rename = "ALTER TABLE orders RENAME COLUMN status TO phase";
+    cases.extend(match db.kind {
+        Kind::Postgres => vec![
+            (rename, "Broken", "status is gone"),
+            ("ALTER TABLE orders DISABLE TRIGGER USER", "Broken", "disabled"),
+            ("ALTER TABLE orders ALTER total TYPE text", "Outdated", "from int4 to text"),
+            ("CREATE TABLE archive () INHERITS (orders)", "Broken", "archive inherits"),
+            ("DROP FUNCTION queuebox_orders_75ef4524_publish CASCADE", "Broken", "its triggers are gone"),
+            ("DROP SEQUENCE queuebox_orders_75ef4524_lastval", "Broken", "sequence"),
+        ],
+        Kind::Mysql => vec![
+            ("ALTER TABLE orders MODIFY status BLOB", "Broken", "to blob"),
+            (rename, "Broken", "status is gone"),
+            (
+                "ALTER TABLE orders ADD FOREIGN KEY (total) REFERENCES former (id) ON DELETE SET NULL",
+                "Broken",
+                "cascades",
+            ),
+            (
+                "ALTER TABLE orders ADD part INT DEFAULT 0, DROP PRIMARY KEY, ADD PRIMARY KEY (id, part)",
+                "Broken",
+                "primary key",
+            ),
+        ],
+        _ => vec![
+            (rename, "Outdated", "status was renamed"),
+            ("DROP TRIGGER queuebox_orders_75ef4524_update", "Broken", "update trigger is gone"),
+        ],
+    });
+    for (migration, state, problem) in cases {
+        db.execute(migration).await;
+        shop.repair(state, problem).await;
+        assert_eq!(shop.topics_of_an_insert("orders").await, ["orders.created"], "{migration}");
+    }
+    db.execute("DROP TABLE IF EXISTS archive; ALTER TABLE orders RENAME TO sales").await;
+    shop.repair("Outdated", "renamed").await;
+    db.execute("INSERT INTO sales (id) VALUES (1); DROP TABLE sales").await;
+    let [created] = shop.published().await.try_into().unwrap();
+    assert!(created[0] == "sales.created" && created[1] == "sale:1", "{created}");
+    shop.repair("Broken", "the table is gone").await;
+}
+
+/// The files are what 8974d1a printed for `orders --columns status`. Never change them.
+async fn triggers_of_an_earlier_build_work_and_are_replaced(shop: Shop) {
+    shop.create_orders().await;
+    let script = match shop.world.db.kind {
+        Kind::Postgres => include_str!("earlier/postgres.sql"),
+        Kind::Mysql => include_str!("earlier/mysql.sql"),
+        _ => include_str!("earlier/sqlite.sql"),
+    };
+    shop.run(&script.replace("`shop`", &format!("`{}`", shop.database()))).await.unwrap();
+    let messages = async || {
+        let writes = "INSERT INTO orders VALUES (1, 'new', 2); UPDATE orders SET status = 'paid'; DELETE FROM orders";
+        shop.world.db.execute(writes).await;
+        shop.published().await
+    };
+    let (before, doctor) = (messages().await, shop.world.command(&["doctor"]).await.1);
+    assert!(doctor.contains("warning  trigger orders: an earlier build"), "{doctor}");
+    shop.repair("Outdated", "an earlier build").await;
+    assert_eq!((before.len(), messages().await), (3, before));
+}
+
+#[tokio::test]
+async fn a_worker_reports_a_lost_trigger_and_stays_healthy_on_sqlite() {
+    let shop = Shop::on(Kind::Sqlite).await;
+    shop.create_orders().await;
+    shop.trigger(&["orders", "--columns", "status"]).await;
+    shop.world.db.execute(REBUILD).await;
+    let worker = shop.world.start().await;
+    worker.wait_metric("queuebox_triggers_broken", &[], |count| count == 1.0).await;
+    worker.wait_component("outbox-poller", "up").await;
+    let (status, repair) =
+        (worker.get("/status").await.json(), "queuebox trigger orders --columns status --existing-rows");
+    let cause = status["causes"].as_array().unwrap().iter().find(|it| it["kind"] == "TriggerBroken").unwrap();
+    assert!(text(cause, "reason").contains(repair), "{cause}");
+    let (is_ok, doctor, _) = shop.world.command(&["doctor"]).await;
+    assert!(!is_ok && doctor.contains(repair), "{doctor}");
+    shop.repair("Broken", "gone").await;
+    worker.wait_metric("queuebox_triggers_broken", &[], |count| count == 0.0).await;
+    shop.world.finish().await;
+}
+
+#[tokio::test]
+async fn a_user_without_rights_sees_that_the_trigger_has_lost_its_own_on_postgres() {
+    let mut shop = Shop::on(Kind::Postgres).await;
+    shop.create_orders().await;
+    let ((owner, _), (_, stranger)) = (shop.new_user().await, shop.new_user().await);
+    let rights = format!("ALTER TABLE orders OWNER TO {owner}; GRANT ALL ON outbox, outbox_sequence_seq TO {owner}");
+    shop.world.db.execute(&rights).await;
+    shop.trigger(&["orders", "--columns", "status"]).await;
+    shop.world = shop.world.env("DATABASE_URL", &stranger);
+    assert_eq!(shop.list().await[0]["state"], "Publishing");
+    shop.world.db.execute(&format!("REVOKE ALL ON outbox_sequence_seq FROM {owner}")).await;
+    assert!(text(&shop.list().await[0], "problem").contains(&format!("{owner}, who may not insert")));
+}
+
+#[tokio::test]
+async fn missing_rights_are_named_on_mysql_and_mariadb() {
+    for server in [testkit::mysql().await, testkit::mariadb().await] {
+        let mut shop = Shop::on_server(server).await;
+        shop.create_orders().await;
+        let ((definer, _), (worker, url)) = (shop.new_user().await, shop.new_user().await);
+        let script = shop.world.printed(&["trigger", "orders", "--columns", "status"]).await;
+        shop.run(&script.replace("CREATE TRIGGER", &format!("CREATE DEFINER = {definer} TRIGGER"))).await.unwrap();
+        assert!(text(&shop.list().await[0], "problem").contains("lacks INSERT on outbox"));
+        shop.world.db.execute(&format!("DROP USER {definer}")).await;
+        shop.repair("Broken", "no longer exists").await;
+
+        // A trigger that the user may not see is not a lost one.
+        shop.world.db.execute(&format!("GRANT SELECT, INSERT, UPDATE, DELETE ON * TO {worker}")).await;
+        shop.world = shop.world.env("DATABASE_URL", &url);
+        let [table] = shop.list().await.try_into().unwrap();
+        assert_eq!(table["state"], "Unchecked");
+        let grant = text(&table, "fix").split_once(": ").unwrap().1;
+        assert!(shop.world.command(&["trigger", "orders", "--columns", "status"]).await.2.contains(grant));
+        shop.world.db.execute(grant).await;
+        assert_eq!(shop.list().await[0]["state"], "Publishing");
+        shop.world.db.execute("ALTER TABLE orders ENGINE = MyISAM").await;
+        assert!(shop.world.command(&["trigger", "orders", "--columns", "status"]).await.2.contains("engine MyISAM"));
+    }
+}
