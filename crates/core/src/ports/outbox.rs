@@ -214,7 +214,7 @@ pub struct Polled {
     pub next_due_in_us: Option<i64>,
     /// The [first dead letters](Outbox::first_dead_letters) of the keys of the queues. Stores leave it empty: the engine adds them.
     pub dead_letters: Vec<DeadOfKey>,
-    /// The [ages](Outbox::ages) of the rows that were tried before, if they can expire. The engine adds them too.
+    /// The [ages](Outbox::ages) of the rows that can expire, and were tried before or seem old. The engine adds them too.
     pub ages: Vec<(Uuid, i64)>,
 }
 
@@ -388,8 +388,8 @@ pub trait Outbox: Send + Sync + 'static {
     /// Cancelled messages are left out, because they hold no key.
     async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault>;
 
-    /// Microseconds since each of these rows was first due, or was last replayed. Rows that are gone are left out. It needs the
-    /// column `first_due_at`. At most 1,000 ids a call.
+    /// Microseconds since each of these rows was created, first due or last replayed, whichever is latest. Rows that are gone
+    /// are left out. It needs the column `first_due_at`. At most 1,000 ids a call.
     async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault>;
 
     /// `None` if the database does not tell them. `_after` is the highest `sequence` that the caller has seen.

@@ -57,10 +57,13 @@ fn duration(us: i64) -> Duration {
     Duration::from_micros(us.max(0).unsigned_abs())
 }
 
-/// Fills [`Polled::ages`]. That costs a statement only if the poll has read retries.
-pub async fn add_ages(store: &dyn Store, mut polled: Polled) -> Result<Polled, Fault> {
-    let tried = polled.queues.iter().flatten().chain(&polled.rows).filter(|row| row.attempt > 0 || row.crashes > 0);
-    let ids: Vec<Uuid> = tried.map(|row| row.id).collect();
+/// Fills [`Polled::ages`]. That costs a statement only if the poll has read retries, or rows that seem about to expire.
+/// Those may have been created after their due time. All others are read again before they reach `shortest_max_age`.
+pub async fn add_ages(store: &dyn Store, mut polled: Polled, shortest_max_age: Duration) -> Result<Polled, Fault> {
+    let seems_old = |due_in_us| time_left(shortest_max_age, None, due_in_us) <= FRESH_FOR * 2;
+    let rows = polled.queues.iter().flatten().chain(&polled.rows);
+    let ids: Vec<Uuid> =
+        rows.filter(|row| row.attempt > 0 || row.crashes > 0 || seems_old(row.due_in_us)).map(|row| row.id).collect();
     for some in ids.chunks(PAGE as usize) {
         polled.ages.extend(store.ages(some).await?);
     }
@@ -156,13 +159,15 @@ impl Sweeper {
                 Way::One { destination, .. } => max_ages[destination],
                 _ => None,
             };
-        rows.retain(|row| max_age(row).is_some());
-        let tried = rows.iter().filter(|row| row.version.attempt > 0 || row.crashes > 0);
-        let ids: Vec<Uuid> = tried.map(|row| row.position.id).collect();
+        rows.retain(|row| {
+            let was_tried = row.version.attempt > 0 || row.crashes > 0;
+            max_age(row).is_some_and(|it| was_tried || time_left(it, None, row.due_in_us).is_zero())
+        });
+        let ids: Vec<Uuid> = rows.iter().map(|row| row.position.id).collect();
         let ages: HashMap<Uuid, i64> =
             if ids.is_empty() { HashMap::new() } else { self.store.ages(&ids).await?.into_iter().collect() };
         rows.retain(|row| {
-            max_age(row).is_some_and(|it| time_left(it, ages.get(&row.position.id).copied(), row.due_in_us).is_zero())
+            max_age(row).zip(ages.get(&row.position.id)).is_some_and(|(max_age, age_us)| duration(*age_us) >= max_age)
         });
         Ok(rows)
     }

@@ -553,7 +553,7 @@ impl Tables {
     pub fn first_due(&self, id: Uuid) -> Option<i64> {
         let row = self.get(id)?;
         let saved = self.first_due.get(&id).copied().unwrap_or(row.created_at);
-        Some(if row.attempt == 0 && row.crashes == 0 { row.scheduled_at } else { saved })
+        Some(if row.attempt == 0 && row.crashes == 0 { row.scheduled_at } else { saved }.max(row.created_at))
     }
 
     fn keep_first_due(&mut self, id: Uuid) {

@@ -14,7 +14,9 @@ use crate::{
 pub(crate) const FIRST_DUE: &str = "CASE WHEN o.{o.attempt} = 0 AND o.{o.crashes} = 0 THEN {due_at o} \
     ELSE COALESCE(o.{o.first_due_at}, o.{o.created_at}) END";
 
-const AGES: &str = "SELECT o.{o.id}, {as_time {now}}, {as_time {first_due}} FROM {outbox} o {unlocked} WHERE o.{o.id}";
+const AGES: &str = "
+SELECT o.{o.id}, {as_time {now}}, {as_time {first_due}}, {as_time o.{o.created_at}}
+  FROM {outbox} o {unlocked} WHERE o.{o.id}";
 
 /// Implements [`Outbox::ages`](queuebox_core::ports::Outbox::ages).
 ///
@@ -30,7 +32,9 @@ impl Decoder for Ages {
     type Row = Option<(Uuid, i64)>;
 
     fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error> {
-        let (id, now, first_due) = (cells.optional_id()?, cells.time()?, cells.time()?);
-        Ok(id.zip(now.zip(first_due).map(|(now, first_due)| C::unix_us(now).saturating_sub(C::unix_us(first_due)))))
+        let (id, now) = (cells.optional_id()?, cells.time()?);
+        // A message is never older than its row, even if it was scheduled for the past.
+        let since = cells.time()?.max(cells.time()?);
+        Ok(id.zip(now.zip(since).map(|(now, since)| C::unix_us(now).saturating_sub(C::unix_us(since)))))
     }
 }

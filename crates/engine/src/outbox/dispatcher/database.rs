@@ -105,7 +105,7 @@ impl Dispatcher {
     fn execute(&self, fence: Fence, mut statement: Statement) -> Call {
         let (store, poll_time) = (self.parts.store.clone(), self.parts.metrics.poll.clone());
         let holds_keys = self.parts.config.holds_keys();
-        let can_expire = self.parts.config.shortest_max_age().is_some();
+        let max_age = self.parts.config.shortest_max_age();
         let call = async move {
             if let Err(fault) = statement.survey.answer(&*store, &fence).await {
                 return Response::Statement(Box::new(statement), Err(fault));
@@ -125,9 +125,9 @@ impl Dispatcher {
                     }
                 }
             };
-            let result = match result {
-                Ok(polled) if can_expire => expiry::add_ages(&*store, polled).await,
-                other => other,
+            let result = match (result, max_age) {
+                (Ok(polled), Some(max_age)) => expiry::add_ages(&*store, polled, max_age).await,
+                (other, _) => other,
             };
             Response::Statement(Box::new(statement), result)
         };
