@@ -4544,6 +4544,13 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      keepMissedFor:
+                        description: >-
+                          For this long after its disabled_at, an endpoint gets its messages as dead
+                          letters, which you can replay. Default 7d.
+                        maxLength: 32
+                        type: string
+                        pattern: ^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))+$
                       maxAttempts:
                         description: |-
                           Failed attempts after which a copy becomes a dead letter. Default: outbox.maxAttempts if the Relay sets it, else 24,

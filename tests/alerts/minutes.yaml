@@ -148,6 +148,20 @@ tests:
         expr: *firing
         exp_samples:
           - {labels: '{alertname="QueueBoxInboxLate"}', value: 2}
+  - name: one destination without subscribers, and one whose customers fail
+    interval: 1m
+    input_series:
+      - *leader
+      - {series: 'queuebox_endpoint_events_total{destination="a",event="no_subscriber"}', values: 0+1x30}
+      - {series: 'queuebox_endpoint_events_total{destination="a",event="matched"}', values: 0x30}
+      - {series: 'queuebox_endpoint_events_total{destination="b",event="no_subscriber"}', values: 0+9x30}
+      - {series: 'queuebox_endpoint_events_total{destination="b",event="matched"}', values: 0+1x30}
+      - {series: 'queuebox_outbox_destination_messages_total{destination="b",outcome="endpoint_failure"}', values: 0+9x30}
+    promql_expr_test:
+      - eval_time: 30m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="QueueBoxNoSubscribers"}', value: 1}
   - name: lasting faults of workers
     interval: 1m
     input_series:

@@ -122,6 +122,15 @@ groups:
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxmanyfailures
           summary: "{{ $value | humanizePercentage }} of the attempts at {{ $labels.destination }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} fail"
+      - alert: QueueBoxNoSubscribers
+        expr: |
+          sum by (namespace, relay, destination) (increase(queuebox_endpoint_events_total{event="no_subscriber"}[1h])) >= 10
+          and sum by (namespace, relay, destination) (increase(queuebox_endpoint_events_total{event="matched"}[1h])) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxnosubscribers
+          summary: "No message for {{ $labels.destination }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} finds a subscriber"
       - alert: QueueBoxClaimsLost
         expr: |
           sum by (namespace, relay) (

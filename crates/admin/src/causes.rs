@@ -3,6 +3,7 @@
 
 pub(crate) mod handlers;
 mod held;
+mod lookups;
 #[cfg(test)]
 mod tests;
 mod watched;
@@ -146,6 +147,7 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
     if let (Some(refused), None) = (&state.dispatcher.refused, &state.dispatcher.failing) {
         found.push(Cause::new(CauseKind::OutboxRowsRefused, "Database refusing to update outbox messages", refused));
     }
+    found.extend(state.dispatcher.lookups.iter().flat_map(lookups::causes));
     found.extend(watched::routes_outdated(state));
     found.extend(watched::outbox_stalled(state).filter(|_| has_database));
     if !found.iter().any(|cause| cause.is_timed) {

@@ -36,6 +36,8 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(25), Duration::from_
 const PAUSE_FACTOR: u32 = 4;
 /// How long a count may outlast the time-out.
 const GRACE: Duration = Duration::from_secs(30);
+/// No index finds dropped messages, so their count may take too long for a large table.
+const COUNT_DROPPED_MAX: Duration = Duration::from_secs(2);
 
 const FIELDS: [&str; 6] = ["topics", "destination", "key", "createdAfter", "skipScheduled", "timeout"];
 
@@ -134,6 +136,10 @@ pub struct Outcome {
     pub dead_letters: u64,
     /// Scheduled messages that were left out on request.
     pub skipped: u64,
+    /// Messages that a route has dropped or that had no subscriber. They are counted once nothing is left, if the Relay
+    /// can have any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dropped: Option<u64>,
     /// For people.
     pub message: String,
 }
@@ -184,12 +190,17 @@ pub async fn wait(
         pause = PAUSES.1.min(pause * 2);
     };
     let (dead, open): (Vec<Group>, Vec<Group>) = left.into_iter().partition(is_dead);
+    let can_drop = relay.routes.iter().any(|route| route.destinations.is_empty())
+        || relay.destinations.iter().any(|destination| destination.endpoints().is_some());
+    let dropped = if can_drop && dead.is_empty() && open.is_empty() { waiter.dropped().await } else { None };
     let (status, message) = match (dead.is_empty(), open.is_empty()) {
-        (true, true) => (Status::Delivered, reasons::delivered(waiter.skipped)),
+        (true, true) => {
+            (Status::Delivered, reasons::delivered(waiter.skipped, if can_drop { dropped } else { Some(0) }))
+        }
         (true, false) => (Status::Timeout, reasons::timed_out(history, pauses, relay, request.timeout, &open).await),
         (false, _) => (Status::DeadLetter, reasons::dead_letters(history, &dead).await),
     };
-    Ok(Outcome { status, waiting: rows(&open), dead_letters: rows(&dead), skipped: waiter.skipped, message })
+    Ok(Outcome { status, waiting: rows(&open), dead_letters: rows(&dead), skipped: waiter.skipped, dropped, message })
 }
 
 fn is_dead((_, group): &Group) -> bool {
@@ -237,14 +248,28 @@ impl Waiter<'_> {
         Ok(if left.is_empty() { self.count(table, bound).await?.0 } else { left })
     }
 
+    fn filter(&self) -> UndeliveredFilter {
+        let Filter { key, created_after_us, .. } = &self.request.filter;
+        UndeliveredFilter { key: key.clone(), created_after_us: *created_after_us, ..UndeliveredFilter::default() }
+    }
+
+    /// The number of selected messages that went nowhere, if the database tells it in time.
+    async fn dropped(&self) -> Option<u64> {
+        let filter = UndeliveredFilter { only_dropped: true, ..self.filter() };
+        let groups = tokio::time::timeout(COUNT_DROPPED_MAX, self.history.undelivered(Scope::Outbox, &filter))
+            .await
+            .ok()?
+            .ok()?;
+        Some(groups.iter().filter(|it| self.request.selects(self.relay, Scope::Outbox, it)).map(|it| it.rows).sum())
+    }
+
     /// The selected rows, and the number of skipped ones.
     async fn count(&self, table: Scope, up_to: Option<i64>) -> Result<(Vec<Group>, u64), Fault> {
-        let Request { filter, skips_scheduled, .. } = self.request;
-        let filter = UndeliveredFilter { key: filter.key.clone(), created_after_us: filter.created_after_us, up_to };
-        let groups = self.history.undelivered(table, &filter).await?.into_iter();
+        let groups = self.history.undelivered(table, &UndeliveredFilter { up_to, ..self.filter() }).await?.into_iter();
         let selected =
             groups.filter(|group| self.request.selects(self.relay, table, group)).map(|group| (table, group));
-        let (skipped, left): (Vec<Group>, _) = selected.partition(|(_, group)| *skips_scheduled && group.is_scheduled);
+        let (skipped, left): (Vec<Group>, _) =
+            selected.partition(|(_, group)| self.request.skips_scheduled && group.is_scheduled);
         Ok((left, rows(&skipped)))
     }
 }

@@ -9,12 +9,13 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueEnum};
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
-use queuebox_admin::replay::{Decision, DryRun, Request, RequestError, Verb, discard, list, replay, show};
+use queuebox_admin::replay::{DryRun, Request, RequestError, Verb, discard, list, replay, show};
 use queuebox_api::checked;
 use queuebox_catalog::open_store;
 use queuebox_core::{
     Uuid,
-    ports::{Scope, Store, endpoints::endpoint_of},
+    ending::Ending,
+    ports::{Scope, Store},
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -38,8 +39,8 @@ pub enum DeadLetters {
     Export(bulk::Export),
     /// Replace the payload or the headers of one dead letter or retrying message, and deliver it again.
     Correct(edit::Correct),
-    /// Start the next attempt of one waiting message.
-    TryNow(edit::Retrying),
+    /// Start the next attempt of one waiting message, or of all retries of an endpoint.
+    TryNow(edit::TryNow),
     /// Make a dead letter of one waiting message.
     GiveUp(edit::Retrying),
     /// Delete one message that is scheduled for later.
@@ -89,7 +90,7 @@ pub struct Filters {
     #[arg(long = "topic", value_name = "PATTERN")]
     topics: Vec<String>,
 
-    /// Outbox: destination.
+    /// Outbox: destination, or "(dropped)".
     #[arg(long, value_name = "NAME")]
     destination: Option<String>,
 
@@ -291,8 +292,8 @@ pub async fn run(command: &DeadLetters) -> anyhow::Result<()> {
         DeadLetters::Groups(options) => bulk::groups(options).await,
         DeadLetters::Export(options) => bulk::export(options).await,
         DeadLetters::Correct(options) => edit::correct(options).await,
-        DeadLetters::TryNow(options) => edit::decide(options, Decision::TryNow).await,
-        DeadLetters::GiveUp(options) => edit::decide(options, Decision::GiveUp).await,
+        DeadLetters::TryNow(options) => edit::try_now(options).await,
+        DeadLetters::GiveUp(options) => edit::give_up(options).await,
         DeadLetters::Cancel(options) => edit::cancel(options).await,
         DeadLetters::Show(one) => print_row(one).await,
         DeadLetters::Replay(replay) => apply(&replay.change, Verb::Replay, replay).await,
@@ -322,20 +323,20 @@ async fn print_list(find: &Find) -> anyhow::Result<()> {
         return Ok(());
     }
     let mut table = Table::new();
-    let has_endpoints = page.items.iter().any(|item| endpoint_of(item.0.destination.as_deref()).is_some());
+    let has_endpoints = page.items.iter().any(|item| item.0.endpoint().is_some());
     let header = ["id", "state", "topic", "key", "attempt", "why"].into_iter();
     table.load_style(ASCII_MARKDOWN).set_header(header.chain(has_endpoints.then_some("endpoint")));
     for item in &page.items {
         let row = &item.0;
-        let endpoint =
-            has_endpoints.then(|| short(endpoint_of(row.destination.as_deref()).unwrap_or_default(), REASON_MAX));
+        let endpoint = has_endpoints.then(|| short(row.endpoint().unwrap_or_default(), REASON_MAX));
+        let why = if row.ending() == Some(Ending::Dropped) { Some("dropped") } else { row.last_error.as_deref() };
         let cells = [
             row.id.to_string(),
             row.state.as_str().to_owned(),
             short(row.topic.as_deref().or(row.source.as_deref()).unwrap_or_default(), NAME_MAX),
             short(row.key.as_deref().unwrap_or_default(), NAME_MAX),
             row.attempt.to_string(),
-            short(row.last_error.as_deref().unwrap_or_default(), REASON_MAX),
+            short(why.unwrap_or_default(), REASON_MAX),
         ];
         table.add_row(cells.into_iter().chain(endpoint));
     }
@@ -397,8 +398,13 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
         Some(found) => print_dry_run(found, word),
         None => outln!("{} {word}.", count(outcome.done, "message")),
     }
-    if let Some(to) = request.to.as_ref().filter(|_| outcome.without_route > 0) {
+    if let Some(to) = request.to.as_ref().or(request.filter.destination.as_ref()).filter(|_| outcome.without_route > 0)
+    {
         outln!("Skipped {} whose topic has no route to {to}.", count(outcome.without_route, "message"));
+    }
+    if outcome.skipped > 0 {
+        let skipped = count(outcome.skipped, "cancelled or expired message");
+        outln!("Skipped {skipped}. Use --code cancelled, --code expired or --id to send them.");
     }
     if outcome.left_rejected > 0 {
         let rejected = count(outcome.left_rejected, "message");

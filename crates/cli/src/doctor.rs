@@ -3,6 +3,8 @@
 //! Invariants: it writes nothing, waits at most [`PROBE_MAX`] for each server, and continues after a failure, so that
 //! one run shows all problems.
 
+mod endpoints;
+
 use std::{fmt::Write as _, sync::Arc, time::Duration};
 
 use anyhow::bail;
@@ -23,7 +25,7 @@ use queuebox_core::{
 use crate::{
     manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
-    serve::{check_endpoints, forwards, lacking_column, token_login_fix},
+    serve::{forwards, lacking_column, token_login_fix},
 };
 
 /// Time limit for checking one server.
@@ -83,8 +85,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
             let level = if loaded.relay.database.migrate { "warning" } else { "error" };
             findings
                 .extend(lacking_column(&loaded.relay, store.as_ref()).map(|it| finding("columns", level, &it, None)));
-            let endpoints = check_endpoints(&loaded.relay, store.as_ref()).await;
-            findings.extend(endpoints.err().map(|fault| finding("endpoints", "error", &fault.detail, None)));
+            findings.extend(endpoints::examine(&loaded.relay, store.as_ref()).await);
             findings.extend(short_lived_owner(loaded, store.as_ref()).await);
             if forwards(&loaded.relay) {
                 findings.extend(store.forwarding_problems().iter().map(|it| finding("columns", "warning", it, None)));

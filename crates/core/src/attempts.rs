@@ -15,6 +15,8 @@ pub const LINE_MAX: usize = 1_000;
 const EXCERPT_MAX: usize = 400;
 /// What a line needs besides its error, at most.
 const FRAME_MAX: usize = 100;
+/// With lines of this length, the column has room for all attempts at an endpoint in three days.
+const ENDPOINT_LINE_MAX: usize = 330;
 
 /// One attempt to deliver a message that failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +36,19 @@ impl FailedAttempt {
     /// The attempt that ended with `fault`.
     pub fn new(at_us: i64, duration_ms: u64, fault: &Fault) -> Self {
         let status = fault.code.strip_prefix("http_").and_then(|status| status.parse().ok());
-        Self { at_us, duration_ms, status, error: excerpt(&redact(&fault.detail)) }
+        Self { at_us, duration_ms, status, error: excerpt(&redact(&fault.detail), LINE_MAX) }
+    }
+
+    /// The same for a delivery log, which customers read. It leaves out our own failures, and the advice that follows a
+    /// semicolon. Those name our settings, and stay in `last_error`.
+    pub fn at_endpoint(at_us: i64, duration_ms: u64, fault: &Fault) -> Self {
+        let attempt = Self::new(at_us, duration_ms, fault);
+        let error = match attempt.status {
+            Some(_) => attempt.error.as_str(),
+            None if fault.is_of_receiver() => attempt.error.split("; ").next().unwrap_or_default(),
+            None => "the sender could not prepare the request",
+        };
+        Self { error: excerpt(error, ENDPOINT_LINE_MAX), ..attempt }
     }
 
     /// What a store appends to the column.
@@ -57,7 +71,7 @@ pub fn success_line(at_us: i64, duration_ms: u64, status: u16) -> String {
 }
 
 /// As much of an error as fits into a line.
-fn excerpt(error: &str) -> String {
+fn excerpt(error: &str, line_max: usize) -> String {
     let mut length = FRAME_MAX;
     let is_beyond = |(number, (_, character)): &(usize, (usize, char))| {
         length += match character {
@@ -65,7 +79,7 @@ fn excerpt(error: &str) -> String {
             ' '..='~' => 1,
             _ => 6 * character.len_utf16(),
         };
-        *number >= EXCERPT_MAX || length + 6 > LINE_MAX
+        *number >= EXCERPT_MAX || length + 6 > line_max
     };
     let end = error.char_indices().enumerate().find(is_beyond);
     end.map_or_else(|| error.to_owned(), |(_, (end, _))| format!("{}…", &error[..end]))
@@ -109,6 +123,14 @@ mod tests {
             assert_eq!(attempt.status, Some(503));
             assert_eq!(FailedAttempts::parse(&line), FailedAttempts { kept: vec![attempt], gap_before: None });
         }
+    }
+
+    #[test]
+    fn a_delivery_log_has_room_for_three_days_and_none_of_our_settings() {
+        let logged = |fault: Fault| FailedAttempt::at_endpoint(i64::MAX, 30_000, &fault);
+        assert!(logged(Fault::transient("http_500", "ошибка".repeat(99))).line().len() * 24 < 8_000);
+        assert_eq!(logged(Fault::transient("tls", "refused; check tls.certFrom").tripping()).error, "refused");
+        assert!(!logged(Fault::transient("transform", "canary")).error.contains("canary"));
     }
 
     #[test]

@@ -151,6 +151,16 @@ impl Fault {
         !matches!(self.signal, Signal::None | Signal::Rejected(_))
     }
 
+    /// Whether the receiver has caused it, and neither the message nor this worker.
+    pub fn is_of_receiver(&self) -> bool {
+        self.class != Class::NotConnected && (self.signal != Signal::None || self.code.starts_with("http_"))
+    }
+
+    /// Whether the network or a proxy gave no way to the host of an HTTP receiver.
+    pub fn is_unreachable(&self) -> bool {
+        matches!(&*self.code, "resolve" | "connect" | "connect_timeout" | "proxy")
+    }
+
     /// The same fault with the pause that the server asked for.
     #[must_use]
     pub fn after(mut self, pause: Duration) -> Self {

@@ -12,6 +12,7 @@
 
 pub mod attempts;
 pub mod cloud_events;
+pub mod ending;
 pub mod fault;
 pub mod headers;
 pub mod host_list;

@@ -77,7 +77,7 @@ pub const EXPANDED: &str = "expanded: the rows for its destinations have its id 
 /// How [`EXPANDED`] begins, for statements.
 pub const EXPANDED_PREFIX: &str = "expanded:";
 
-/// The `destination` of a row that a route has dropped. It is not a valid name of a Destination.
+/// The `destination` of a row that a route has dropped, or that has no subscriber. It is not a valid name of a Destination.
 pub const DROPPED: &str = "(dropped)";
 
 /// Why a row is dead: the word before the colon in `last_error` (contract 3.3).
@@ -119,13 +119,15 @@ pub enum DeadCode {
     Expired,
     /// It has no tenant, so its endpoints are unknown.
     NoTenant,
-    /// Its endpoint was disabled while it waited.
+    /// Its endpoint is disabled.
     EndpointDisabled,
+    /// More endpoints of its tenant subscribe to it than a message can have copies.
+    TooManyEndpoints,
 }
 
 impl DeadCode {
     /// Every code, in the order of the contract.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Attempts,
         Self::NoRoute,
         Self::Condition,
@@ -145,6 +147,7 @@ impl DeadCode {
         Self::Expired,
         Self::NoTenant,
         Self::EndpointDisabled,
+        Self::TooManyEndpoints,
     ];
 
     /// The code as it stands in `last_error`.
@@ -169,7 +172,13 @@ impl DeadCode {
             Self::Expired => "expired",
             Self::NoTenant => "no_tenant",
             Self::EndpointDisabled => "endpoint_disabled",
+            Self::TooManyEndpoints => "too_many_endpoints",
         }
+    }
+
+    /// The code of a stored error, if it is a known one.
+    pub fn of(error: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|code| code.begins(error))
     }
 
     /// Whether a stored error has this code.

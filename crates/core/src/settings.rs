@@ -311,6 +311,8 @@ pub struct EndpointsFrom {
     pub allow_http: bool,
     /// An endpoint is disabled when its attempts have all failed for this long.
     pub disable_after: std::time::Duration,
+    /// For this long after `disabled_at`, an endpoint gets its copies as dead letters.
+    pub keep_missed_for: std::time::Duration,
     /// The topic of the message that announces a disabling.
     pub disabled_topic: Option<String>,
     /// Failed attempts until a copy is a dead letter, unless its row says otherwise.

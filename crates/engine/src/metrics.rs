@@ -36,7 +36,7 @@ metrics! {
     QUEUEBOX = "queuebox" "gauge" ["version"] "Always 1. The label contains the version";
     INFO = "queuebox_info" "gauge" ["version"] "Always 1. The label contains the version";
     UPTIME = "queuebox_uptime_seconds" "gauge" [] "Uptime of the process";
-    OUTBOX_MESSAGES = "queuebox_outbox_messages_total" "counter" ["status"] "Outcomes of deliveries: sent, failed (QueueBox retries), dead, expired, expanded (fan-out), dropped (by a route)";
+    OUTBOX_MESSAGES = "queuebox_outbox_messages_total" "counter" ["status"] "Outcomes of deliveries: sent, failed (QueueBox retries), dead, expired, expanded (fan-out), dropped (by a route, or without a subscriber)";
     OUTBOX_PENDING = "queuebox_outbox_messages_pending" "gauge" [] "Messages that wait for delivery";
     OUTBOX_HELD = "queuebox_outbox_messages_held" "gauge" [] "Pending messages that wait for a dead letter of their key";
     OUTBOX_DEAD = "queuebox_outbox_messages_dead" "gauge" [] "Dead letters, without cancelled and expired messages";
@@ -51,7 +51,7 @@ metrics! {
     POLL = "queuebox_outbox_poll_duration_seconds" "histogram" [] "Duration of one database poll";
     PROCESSING = "queuebox_outbox_processing_duration_seconds" "histogram" [] "Time from reading a message to its outcome";
     PUBLISH = "queuebox_outbox_publish_duration_seconds" "histogram" ["destination_type"] "Duration of one delivery attempt";
-    DESTINATION_MESSAGES = "queuebox_outbox_destination_messages_total" "counter" ["destination", "outcome"] "Delivery attempts by destination: success, failure";
+    DESTINATION_MESSAGES = "queuebox_outbox_destination_messages_total" "counter" ["destination", "outcome"] "Delivery attempts by destination: success, failure, endpoint_failure (caused by a customer's endpoint)";
     QUEUE_DEPTH = "queuebox_outbox_queue_depth" "gauge" ["destination"] "Messages in memory that wait for their delivery";
     LATENCY = "queuebox_delivery_latency_seconds" "histogram" ["destination"] "Time from inserting a message to its delivery";
     DESTINATION_UP = "queuebox_destination_up" "gauge" ["destination"] "0 = for this worker it is unavailable, failing, throttled, blocked by its breaker or without its secret. Otherwise 1";
@@ -60,7 +60,7 @@ metrics! {
     WINDOW = "queuebox_destination_window" "gauge" ["destination"] "Deliveries that this worker may have in flight now";
     SLOWED = "queuebox_destination_slowed" "gauge" ["destination", "reason"] "1 = it gets less than its limits allow: http_429, http_503, timeout, slow_responses";
     GROUPS_HELD = "queuebox_destination_groups_held" "gauge" ["destination"] "Groups of fairness.groupBy that wait for their breaker or for Retry-After";
-    ENDPOINT_EVENTS = "queuebox_endpoint_events_total" "counter" ["destination", "event"] "With endpointsFrom: no_subscriber (a message matched no endpoint), disabled (an endpoint was disabled)";
+    ENDPOINT_EVENTS = "queuebox_endpoint_events_total" "counter" ["destination", "event"] "With endpointsFrom: matched (a message found a subscriber), no_subscriber (it found none), disabled (an endpoint was disabled)";
     FOR_FAILING_ENDPOINTS = "queuebox_outbox_messages_for_failing_endpoints" "gauge" [] "Waiting messages whose endpoint fails. They do not count for the age of the oldest due message";
     HTTP_RESPONSES = "queuebox_http_publish_responses_total" "counter" ["status_class"] "Responses of HTTP destinations: 1xx to 5xx, other";
     TRANSFORM_FAILURES = "queuebox_transform_failures_total" "counter" ["strategy"] "Failed transforms of routes and destinations";

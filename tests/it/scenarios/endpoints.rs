@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, World, on_every_database, on_sqlserver, text};
 
-const SECRET: &str = "whsec_c2lnbmluZy1rZXk=";
-const OPEN: &str = "SELECT count(*) AS n FROM outbox WHERE state IN ('pending', 'processing')";
+pub(super) const SECRET: &str = "whsec_c2lnbmluZy1rZXk=";
+pub(super) const OPEN: &str = "SELECT count(*) AS n FROM outbox WHERE state IN ('pending', 'processing')";
 
 /// `receiver` gets the messages about disabled endpoints, and `customers` all others.
-async fn with_endpoints(world: World) -> World {
+pub(super) async fn with_endpoints(world: World) -> World {
     let from = json!({ "table": "hooks", "tenant": "{{ headers.tenant }}", "allowHttp": true, "allowPrivateAddresses": true,
                        "disabledTopic": "disabled", "maxAttempts": 1_000 });
     let world = world.destination("customers", json!({ "http": { "endpointsFrom": from, "timeout": "30s" } }));
@@ -20,7 +20,7 @@ async fn with_endpoints(world: World) -> World {
     world
 }
 
-async fn with_printed_table(world: World) -> World {
+pub(super) async fn with_printed_table(world: World) -> World {
     let world = with_endpoints(world).await;
     let script = world.printed(&["generate", "endpoints"]).await;
     // The driver of SQL Server in these tests takes an apostrophe in a comment for the start of a text.
@@ -31,7 +31,7 @@ async fn with_printed_table(world: World) -> World {
     world
 }
 
-async fn add(world: &World, id: &str, tenant: &str) {
+pub(super) async fn add(world: &World, id: &str, tenant: &str) {
     let url = world.receiver.url_for(&format!("/canary-{id}"));
     world
         .db
@@ -41,16 +41,16 @@ async fn add(world: &World, id: &str, tenant: &str) {
         .await;
 }
 
-fn message(tenant: &str, n: i64) -> OutboxRow {
+pub(super) fn message(tenant: &str, n: i64) -> OutboxRow {
     OutboxRow::new("order.paid", n).key(&format!("k{}", n % 7)).headers(json!({ "tenant": tenant, "x-internal": "1" }))
 }
 
-fn numbers_at(world: &World, id: &str) -> Vec<i64> {
+pub(super) fn numbers_at(world: &World, id: &str) -> Vec<i64> {
     let own = world.receiver.requests().into_iter().filter(|it| it.path() == format!("/canary-{id}"));
     own.map(|it| it.json()["n"].as_i64().unwrap()).collect()
 }
 
-async fn wait_count(world: &World, rows: &str, count: i64) {
+pub(super) async fn wait_count(world: &World, rows: &str, count: i64) {
     world.db.wait_row(&format!("SELECT count(*) AS n FROM {rows}"), |row| row["n"] == count).await;
 }
 
@@ -183,16 +183,17 @@ async fn an_endpoint_fails_alone_is_disabled_and_comes_back(kind: Kind) {
 
 async fn a_view_that_cannot_be_written_gets_one_notice(kind: Kind) {
     let from = json!({ "table": "all_hooks", "disableAfter": "1s" });
-    let world = with_printed_table(World::on(kind).await)
-        .await
-        .destination("customers", json!({ "http": { "endpointsFrom": from } }));
+    let world = with_printed_table(World::on(kind).await).await.destination(
+        "customers",
+        json!({ "http": { "endpointsFrom": from }, "backoff": { "initial": "300ms", "max": "300ms" } }),
+    );
     let (is_ok, _, log) = world.command(&["run"]).await;
     assert!(!is_ok && log.contains("queuebox generate endpoints"), "{log}");
     world.db.execute("CREATE VIEW all_hooks AS SELECT DISTINCT * FROM hooks").await;
     add(&world, "down", "a").await;
     world.receiver.answer_with(|it| Answer::status(if it.path() == "/events" { 200 } else { 500 }));
     let worker = world.start().await;
-    world.db.insert(message("a", 1)).await;
+    world.db.insert_all([message("a", 1), message("a", 2)]).await;
     wait_count(&world, "queuebox_endpoint WHERE announced = 1 AND disable_reason = 'failing'", 1).await;
     worker.process.wait_output("cannot set disabled_at", PATIENCE).await;
     world.receiver.wait_for(world.receiver.count() + 3, PATIENCE).await;

@@ -58,6 +58,12 @@ mod database_layouts;
 #[cfg(feature = "all")]
 mod doctor;
 #[cfg(feature = "all")]
+mod endings;
+#[cfg(feature = "all")]
+mod endpoint_recovery;
+#[cfg(feature = "all")]
+mod endpoint_tables;
+#[cfg(feature = "all")]
 mod first_hour;
 #[cfg(feature = "all")]
 mod forwarded_attempts;

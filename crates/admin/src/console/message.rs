@@ -14,7 +14,6 @@ use queuebox_core::{
     message::{Format, State as MessageState},
     ports::{
         Scope,
-        endpoints::endpoint_of,
         history::{HistoryRow, Search},
     },
 };
@@ -24,7 +23,7 @@ use super::{
     Console,
     access::Visitor,
     format::{clock, short, when},
-    page::{Page, Problem, Section, is_expanded, message_path, name, reason, state_badge, table_name},
+    page::{Page, Problem, Section, message_path, name, reason, state_badge, table_name},
 };
 use crate::{
     causes::{self, Cause},
@@ -133,7 +132,7 @@ fn facts(table: Scope, row: &HistoryRow, trace_parent: Option<&str>) -> Markup {
         dl.facts {
             div { dt { "Id" } dd { code data-copy { (row.id) } } }
             @if let Some(value) = &row.key { div { dt { (key) } dd { code data-copy { (value) } } } }
-            @if let Some(value) = endpoint_of(row.destination.as_deref()) { div { dt { "Endpoint" } dd { code data-copy { (value) } } } }
+            @if let Some(value) = row.endpoint() { div { dt { "Endpoint" } dd { code data-copy { (value) } } } }
             @if let Some(value) = &row.idempotency_key { div { dt { "Idempotency key" } dd { code data-copy { (value) } } } }
             @if let Some(value) = &row.event_type { div { dt { "Event type" } dd { (value) } } }
             @if let Some(value) = trace_parent.and_then(|parent| parent.split('-').nth(1)) { div { dt { "Trace id" } dd { code data-copy { (value) } } } }
@@ -159,7 +158,7 @@ fn received_step(entry: &Entry, shown: Uuid) -> Markup {
 
 fn outbox_steps(console: &Console, entry: &Entry, shown: Uuid, causes: &[Cause]) -> Markup {
     let row = &entry.entry.row;
-    let is_expanded = !entry.children.is_empty() || is_expanded(row);
+    let is_expanded = !entry.children.is_empty() || row.is_copied();
     html! {
         li.done {
             div.step { (named(Scope::Outbox, row, shown, &html! { "In the outbox as " strong { (row.topic.as_deref().unwrap_or_default()) } })) }
@@ -209,7 +208,7 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause]) 
                 },
                 _ => p.muted { "Given up after " (super::format::count(row.attempt.unsigned_abs().into(), "attempt")) @if let Some(at) = row.finished_at_us { ", " (when(at)) } ". It is not tried again by itself." },
             }
-            @if let (Some(error), true) = (&row.last_error, row.state != MessageState::Sent || row.is_erased()) { p.why { (reason(error)) } }
+            @if let (Some(error), true) = (&row.last_error, row.state != MessageState::Sent || row.is_erased() || row.is_dropped()) { p.why { (reason(error)) } }
         }
     }
 }

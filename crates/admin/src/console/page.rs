@@ -6,7 +6,8 @@ use axum::{
 };
 use maud::{Markup, html};
 use queuebox_core::{
-    message::{DeadCode, EXPANDED_PREFIX, State},
+    ending::Ending,
+    message::{DeadCode, State},
     ports::{Scope, history::HistoryRow},
     redact::redact,
 };
@@ -159,25 +160,19 @@ impl IntoResponse for Problem {
 
 /// The state of a message in a word.
 pub(super) fn state_badge(row: &HistoryRow) -> Markup {
-    match row.state {
-        _ if row.is_erased() => badge(Tone::Quiet, "Erased"),
-        _ if crate::replay::is_retrying(row) => badge(Tone::Warning, "Retrying"),
-        State::Pending if super::edit::is_scheduled(row) => badge(Tone::Busy, "Scheduled"),
-        State::Pending => badge(Tone::Busy, "Waiting"),
-        State::Processing => badge(Tone::Busy, "In progress"),
-        // Its children are what is delivered.
-        State::Sent if is_expanded(row) => badge(Tone::Quiet, "Routed"),
-        State::Sent if row.destination.as_deref() == Some(queuebox_core::message::DROPPED) => {
-            badge(Tone::Quiet, "Dropped")
-        }
-        State::Sent => badge(Tone::Good, "Delivered"),
-        State::Processed => badge(Tone::Good, "Processed"),
-        State::Dead => badge(Tone::Bad, "Dead letter"),
+    match row.ending() {
+        None if crate::replay::is_retrying(row) => badge(Tone::Warning, "Retrying"),
+        None if row.state == State::Processing => badge(Tone::Busy, "In progress"),
+        None if super::edit::is_scheduled(row) => badge(Tone::Busy, "Scheduled"),
+        None => badge(Tone::Busy, "Waiting"),
+        Some(Ending::Erased) => badge(Tone::Quiet, "Erased"),
+        Some(Ending::Copied) => badge(Tone::Quiet, "Routed"),
+        Some(Ending::Dropped) => badge(Tone::Quiet, "Dropped"),
+        Some(Ending::NoSubscriber) => badge(Tone::Quiet, "No subscriber"),
+        Some(Ending::Delivered) => badge(Tone::Good, "Delivered"),
+        Some(Ending::Processed) => badge(Tone::Good, "Processed"),
+        Some(Ending::Dead(_)) => badge(Tone::Bad, "Dead letter"),
     }
-}
-
-pub(super) fn is_expanded(row: &HistoryRow) -> bool {
-    row.last_error.as_deref().is_some_and(|error| error.starts_with(EXPANDED_PREFIX))
 }
 
 /// An error for people: what happened first, then the code that filters take.

@@ -83,7 +83,7 @@ impl Rates {
 
 fn total(destination: &str, metrics: &Metrics) -> Published {
     let total = |outcome| metrics.destination_messages.with_label_values(&[destination, outcome]).get();
-    Published { delivered: total("success"), failed: total("failure") }
+    Published { delivered: total("success"), failed: total("failure") + total("endpoint_failure") }
 }
 
 /// What the last minute saw.

@@ -23,7 +23,7 @@ use super::{
     access::Visitor,
     format::{count, number},
     guard::check_form,
-    page::{Page, Problem, Section, is_expanded, message_path, messages},
+    page::{Page, Problem, Section, message_path, messages},
 };
 use crate::{
     admin, causes,
@@ -141,6 +141,12 @@ pub(super) async fn preview(
                 (count(outcome.left_rejected, "message")) " more have a body that was never accepted. They would go out as they were received: "
                 a href={ "?" (super::query(&pairs)) "&includeRejected=true" } { "include them" } "."
             }
+        }
+        @if outcome.skipped > 0 {
+            p.note { "This skips " (count(outcome.skipped, "cancelled or expired message")) ". To send those, choose their group among the dead letters." }
+        }
+        @if outcome.without_route > 0 {
+            p.note { "This skips " (count(outcome.without_route, "message")) " whose route does not lead to this destination." }
         }
         (narrow(&asked, &pairs))
         @if !rows.is_empty() {
@@ -280,7 +286,7 @@ pub(super) fn of_message(visitor: &Visitor, table: Scope, row: &HistoryRow) -> M
                 a.button href={ (message_path(table, row.id)) "/correct" } { "Correct…" }
                 a.button href=(link("discard")) { "Discard…" }
             },
-            MessageState::Sent | MessageState::Processed if is_expanded(row) || row.is_erased() => {},
+            MessageState::Sent | MessageState::Processed if row.is_copied() || row.is_erased() => {},
             MessageState::Sent | MessageState::Processed => div.actions { a.button href=(link("replay")) { "Send again…" } },
             MessageState::Pending | MessageState::Processing => {},
         }

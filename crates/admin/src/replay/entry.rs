@@ -6,6 +6,7 @@ use queuebox_api::checked::Route;
 use queuebox_core::{
     Fault, Uuid,
     attempts::{FailedAttempt, FailedAttempts},
+    ending::Ending,
     message::{Consumption, DeadCode, Format, State},
     ports::{
         MessageHistory, Scope,
@@ -20,11 +21,7 @@ use serde::{
 };
 use serde_json::{Value, value::RawValue};
 
-use super::{
-    BATCH, Cursor, Request, RequestError,
-    matching::{Matcher, code_of},
-    walk::is_expanded,
-};
+use super::{BATCH, Cursor, Request, RequestError, matching::Matcher, walk::add_copies};
 
 /// Default number of rows of a page.
 const PAGE_DEFAULT: u64 = 100;
@@ -108,7 +105,8 @@ pub async fn list(
     request: &Request,
 ) -> Result<Page, RequestError> {
     let matcher = Matcher { filter: &request.filter, routes };
-    let filter = matcher.in_database(request.states());
+    let mut filter = matcher.in_database(request.states());
+    add_copies(history, table, &mut filter.ids).await?;
     let limit = request.limit.unwrap_or(PAGE_DEFAULT).clamp(1, BATCH.into());
     // One more row than requested shows whether there is a next page.
     let read = if matcher.is_wider_in_database() { BATCH } else { u32::try_from(limit + 1).unwrap_or(BATCH) };
@@ -121,7 +119,7 @@ pub async fn list(
         let mut rows = rows.into_iter();
         while let Some(row) = rows.next() {
             after = Some(row.cursor);
-            if matcher.matches(&row) {
+            if matcher.matches_list(&row) {
                 items.push(Item(row));
             }
             if items.len() as u64 >= limit && !(is_last && rows.len() == 0) {
@@ -143,7 +141,7 @@ pub async fn list(
 /// The database failed.
 pub async fn show(history: &dyn MessageHistory, table: Scope, id: Uuid) -> Result<Option<Entry>, RequestError> {
     let Some(entry) = history.entry(table, id).await? else { return Ok(None) };
-    let may_have_children = table == Scope::Outbox && (entry.row.parent_id.is_none() || is_expanded(&entry.row));
+    let may_have_children = table == Scope::Outbox && (entry.row.parent_id.is_none() || entry.row.is_copied());
     let children = if may_have_children { children(history, id).await? } else { Vec::new() };
     Ok(Some(Entry::of(entry, children.into_iter().map(Item).collect())))
 }
@@ -153,7 +151,7 @@ pub async fn show(history: &dyn MessageHistory, table: Scope, id: Uuid) -> Resul
 pub(super) async fn children(history: &dyn MessageHistory, parent: Uuid) -> Result<Vec<HistoryRow>, Fault> {
     let mut all = Vec::new();
     for child in direct_children(history, parent).await? {
-        let copies = if is_expanded(&child) { direct_children(history, child.id).await? } else { Vec::new() };
+        let copies = if child.is_copied() { direct_children(history, child.id).await? } else { Vec::new() };
         all.extend(if copies.is_empty() { vec![child] } else { copies });
     }
     Ok(all)
@@ -178,6 +176,8 @@ async fn direct_children(history: &dyn MessageHistory, parent: Uuid) -> Result<V
 struct View<'a> {
     id: Uuid,
     state: State,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ending: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     topic: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -224,6 +224,7 @@ impl<'a> View<'a> {
         Self {
             id: row.id,
             state: row.state,
+            ending: row.ending().map(Ending::as_str),
             topic: row.topic.as_deref(),
             key,
             destination: row.destination.as_deref(),
@@ -237,7 +238,7 @@ impl<'a> View<'a> {
             attempt: row.attempt,
             max_attempts: row.max_attempts,
             crashes: row.crashes,
-            code: code_of(row).filter(|_| row.state == State::Dead).map(DeadCode::as_str),
+            code: row.code().filter(|_| row.state == State::Dead).map(DeadCode::as_str),
             last_error: row.last_error.as_deref().map(redact),
             created_at: iso_8601(row.created_at_us),
             scheduled_at: iso_8601(row.scheduled_at_us),

@@ -49,7 +49,7 @@ impl Scan {
         let Export { history, relay, table, request, with_payloads } = &self.export;
         let (matcher, states) = (Matcher { filter: &request.filter, routes: &relay.routes }, request.states());
         while self.written < request.limit.unwrap_or(u64::MAX) {
-            let Some(row) = self.page.find(|row| matcher.matches(row)) else {
+            let Some(row) = self.page.find(|row| matcher.matches_list(row)) else {
                 let Some(rows) = self.pages.next(history.as_ref()).await? else { break };
                 self.page = rows.into_iter();
                 continue;

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::{
     Request, RequestError,
-    matching::{Matcher, code_of, destinations},
+    matching::{Matcher, destinations},
     reason::{fingerprint, reason},
 };
 
@@ -141,12 +141,12 @@ impl Counts {
         }
         let (group, keys) = self.groups.entry(alike).or_insert_with_key(|(to, reason)| {
             let (to, reason, at) = (to.clone(), fingerprint(reason), row.created_at_us);
-            let code = code_of(row);
+            let code = row.code();
             (Group { to, reason, code, example, rows: 0, keys: 0, oldest_us: at, newest_us: at }, HashSet::new())
         });
         group.rows += 1;
         group.oldest_us = row.created_at_us;
-        group.code = group.code.filter(|code| code_of(row) == Some(*code));
+        group.code = group.code.filter(|code| row.code() == Some(*code));
         keys.extend(row.key.as_deref().filter(|key| !key.is_empty()).map(|key| self.hasher.hash_one(key)));
         group.keys = keys.len() as u64;
     }

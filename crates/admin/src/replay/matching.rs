@@ -3,18 +3,16 @@
 
 use queuebox_api::checked::{Route, current_name};
 use queuebox_core::{
-    message::{DeadCode, State},
+    message::{DROPPED, State},
     pattern::Pattern,
-    ports::{
-        endpoints::endpoint_of,
-        history::{HistoryFilter, HistoryRow},
-    },
+    ports::history::{HistoryFilter, HistoryRow},
 };
 
 pub(super) use super::routing::destinations;
 use super::{
     Filter,
     reason::{fingerprint, reason_of},
+    routing::without_evaluation,
 };
 
 /// A filter, and the routes that its `destination` needs.
@@ -28,6 +26,11 @@ impl Matcher<'_> {
     /// The current name of the filter's destination.
     pub fn destination(&self) -> Option<&str> {
         self.filter.destination.as_deref().map(|name| current_name(self.routes, name))
+    }
+
+    /// The only destination to which a replay sends. Dropped messages go wherever their routes lead now.
+    pub fn target(&self) -> Option<&str> {
+        self.destination().filter(|name| *name != DROPPED)
     }
 
     /// The part that the database can check. Never narrower than the filter.
@@ -71,14 +74,20 @@ impl Matcher<'_> {
 
     /// Whether the filter selects this row. The database has already checked its state, times and ids.
     pub fn matches(&self, row: &HistoryRow) -> bool {
-        let wanted = self.destination();
-        self.matches_columns(row) && wanted.is_none_or(|name| destinations(row, self.routes).contains(&name))
+        let has = |name: &str| (name == DROPPED && row.is_dropped()) || destinations(row, self.routes).contains(&name);
+        self.matches_columns(row) && self.destination().is_none_or(has)
+    }
+
+    /// Whether a list shows this row. That includes the rows that a replay would send to the filter's destination.
+    pub fn matches_list(&self, row: &HistoryRow) -> bool {
+        let can_be_replayed = || row.ending().is_some() && !row.is_copied() && !row.is_erased();
+        self.matches(row) || (can_be_replayed() && self.matches_replay(row, without_evaluation(row, self.routes)))
     }
 
     /// Whether a replay selects this row. Unless it is a child, it goes where its route leads now, whatever its column says.
     /// A dead letter of one destination is not that of another, unless its route no longer leads to the first.
     pub fn matches_replay(&self, row: &HistoryRow, routed_to: &[String]) -> bool {
-        let Some(name) = self.destination().filter(|_| row.parent_id.is_none()) else {
+        let Some(name) = self.target().filter(|_| row.parent_id.is_none()) else {
             return self.matches(row);
         };
         let leads_to = |name: &str| routed_to.iter().any(|to| to == current_name(self.routes, name));
@@ -101,24 +110,14 @@ impl Matcher<'_> {
         let same = |wanted: &Option<String>, found: &Option<String>| wanted.is_none() || wanted == found;
         filter.topic.as_ref().is_none_or(topic)
             && (filter.topics.is_empty() || filter.topics.iter().any(topic))
-            && filter.endpoint.as_deref().is_none_or(|id| endpoint_of(row.destination.as_deref()) == Some(id))
+            && filter.endpoint.as_deref().is_none_or(|id| row.endpoint() == Some(id))
             && same(&filter.key, &row.key)
             && same(&filter.source, &row.source)
             && (filter.sources.is_empty() || row.source.as_ref().is_some_and(|source| filter.sources.contains(source)))
             && same(&filter.event_type, &row.event_type)
             && filter.consumption.is_none_or(|consumption| row.consumption == Some(consumption))
-            && filter.code.is_none_or(|code| code_of(row) == Some(code))
+            && filter.code.is_none_or(|code| row.code() == Some(code))
             && filter.error.as_deref().is_none_or(|error| reason_of(row) == error)
             && filter.reason.as_deref().is_none_or(|reason| fingerprint(&reason_of(row)) == reason)
     }
-}
-
-/// The code at the start of `last_error` (contract 3.3), if it is a known one.
-pub(super) fn code_of(row: &HistoryRow) -> Option<DeadCode> {
-    code_in_front(row.last_error.as_deref()?)
-}
-
-pub(super) fn code_in_front(error: &str) -> Option<DeadCode> {
-    let (word, _) = error.split_once(':')?;
-    DeadCode::ALL.into_iter().find(|code| code.as_str() == word)
 }

@@ -39,7 +39,7 @@ pub use self::{
     export::Export,
     groups::{GROUPS_MAX, Group, Groups, groups},
     request::{Filter, Request, Verb},
-    retrying::{Decided, Decision, decide},
+    retrying::{Decided, Decision, decide, try_endpoint_now},
     routing::candidates,
     walk::{Caller, DryRun, Outcome, Progress, cancel_matching, discard, replay},
 };

@@ -10,7 +10,7 @@ use queuebox_core::{
 };
 use serde_json::{Map, Value};
 
-use super::{Cursor, RequestError, matching::code_in_front, reason::reason};
+use super::{Cursor, RequestError, reason::reason};
 
 /// What to do with matching rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -206,7 +206,7 @@ impl Request {
             "error" => {
                 let error = text(value)?;
                 // The database finds rows by their code.
-                filter.code = filter.code.or_else(|| code_in_front(error));
+                filter.code = filter.code.or_else(|| DeadCode::of(error));
                 filter.error = Some(reason(&redact(error)));
             }
             "reason" => filter.reason = Some(group_reason(text(value)?)?),

@@ -22,7 +22,7 @@ use queuebox_engine::outbox::copies::{self, SentBefore};
 
 use super::{
     BATCH,
-    matching::{Matcher, code_of},
+    matching::Matcher,
     routing::{Rerouting, is_conditional, without_evaluation},
 };
 
@@ -71,7 +71,7 @@ impl<'a> Requeue<'a> {
         if !expansions.is_empty() {
             self.history.expand(&expansions).await?;
         }
-        let wanted = self.to.or(self.matcher.destination());
+        let wanted = self.to.or(self.matcher.target());
         let mut redirected: BTreeMap<String, Vec<Uuid>> = BTreeMap::new();
         // Each id that moves comes with that of its row, because they are counted as the dry run counts them.
         let (mut chosen, mut outdated) = (Vec::new(), Vec::new());
@@ -121,7 +121,7 @@ impl<'a> Requeue<'a> {
     fn expansion(&self, row: &HistoryRow, routed_to: &[String]) -> Option<Expansion> {
         let destinations = &self.redirect(routed_to)[..];
         let is_unrouted = match row.destination.as_deref() {
-            None => matches!(code_of(row), Some(DeadCode::NoRoute | DeadCode::Condition)),
+            None => matches!(row.code(), Some(DeadCode::NoRoute | DeadCode::Condition)),
             Some(to) => to == DROPPED,
         };
         let never_had_a_route = is_unrouted && row.attempt == 0;
@@ -129,7 +129,7 @@ impl<'a> Requeue<'a> {
         let kept = without_evaluation(row, self.matcher.routes);
         let is_kept_wrongly = is_conditional(row, self.matcher.routes) && !kept.is_empty() && kept != destinations;
         let is_redirected = is_kept_wrongly || destinations != routed_to;
-        let is_for_all = self.matcher.filter.destination.is_none();
+        let is_for_all = self.to.or(self.matcher.target()).is_none();
         if row.parent_id.is_some() || (destinations.len() < 2 && !is_redirected) || (never_had_a_route && is_for_all) {
             return None;
         }

@@ -1,10 +1,12 @@
 //! Makes a waiting message due, or gives it up. The database decides whether it still waits.
 
+use queuebox_api::checked::Relay;
 use queuebox_core::{
     Uuid,
     message::{DeadCode, State},
     ports::{
         MessageHistory, Scope,
+        endpoints::join_destination,
         history::{Edit, HistoryRow},
     },
     redact::redact,
@@ -84,4 +86,26 @@ pub async fn decide(
         outlast_reads().await;
     }
     if changed == 0 { Err(in_progress(id)) } else { Ok(Decided { changed }) }
+}
+
+/// Makes all retries of the endpoint with this id due.
+///
+/// # Errors
+/// The Relay has no endpoints, or the database failed.
+pub async fn try_endpoint_now(
+    history: &dyn MessageHistory,
+    relay: &Relay,
+    endpoint: &str,
+    caller: &Caller,
+) -> Result<Decided, RequestError> {
+    let destinations: Vec<_> = relay.destinations.iter().filter(|it| it.endpoints().is_some()).collect();
+    if destinations.is_empty() {
+        return Err(RequestError::Invalid("endpoint: no Destination of this Relay has endpointsFrom".to_owned()));
+    }
+    let mut changed = 0;
+    for destination in destinations {
+        changed += history.endpoints()?.retry_now(&join_destination(&destination.name, Some(endpoint)), None).await?;
+    }
+    tracing::info!(caller = redact(&caller.0), endpoint, rows = changed, "retries of the endpoint made due");
+    Ok(Decided { changed })
 }

@@ -7,7 +7,7 @@ use queuebox_api::checked::{Route, current_name};
 use queuebox_core::{
     Fault, Uuid,
     message::Format,
-    ports::{MessageHistory, Scope, endpoints::endpoint_of, history::HistoryRow},
+    ports::{MessageHistory, Scope, history::HistoryRow},
 };
 use queuebox_engine::outbox::condition::{Condition, Subject, first_match};
 
@@ -37,8 +37,7 @@ pub(crate) fn destinations<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> Vec<
 /// The copy for an endpoint goes nowhere else.
 pub(super) fn can_have_copy(row: &HistoryRow, routes: &[Route], destination: &String) -> bool {
     let mut topics = routes.iter().filter(|route| route.destinations.contains(destination)).flat_map(|it| &it.topics);
-    endpoint_of(row.destination.as_deref()).is_none()
-        && row.topic.as_deref().is_some_and(|topic| topics.any(|pattern| pattern.matches(topic)))
+    row.endpoint().is_none() && row.topic.as_deref().is_some_and(|topic| topics.any(|pattern| pattern.matches(topic)))
 }
 
 /// Where a worker sends a row that is not a child, if it need not evaluate a condition for that.

@@ -247,7 +247,7 @@ async fn a_replay_for_one_destination_leaves_the_others_alone() {
     ] {
         let memory = outbox([row]);
         let answer = run(&memory, Scope::Outbox, Verb::Replay, &routes, fields.clone()).await;
-        assert_eq!(answer, json!({"moved": u8::from(expected.contains(&Pending))}), "{fields}");
+        assert_eq!(answer["moved"], u8::from(expected.contains(&Pending)), "{fields}");
         assert_eq!(memory.states(), expected, "{fields}");
         for (_, entry) in memory.rows.lock().unwrap().iter() {
             assert_eq!(queuebox_engine::outbox::copies::message_id(entry.row.id, entry.row.parent_id), id(1));
@@ -441,4 +441,35 @@ async fn a_dead_letter_follows_its_route_to_another_destination() {
     assert_eq!(run(&memory, Scope::Outbox, Verb::Replay, &routes, json!({"destination": "new"})).await["moved"], 2);
     let rows = memory.rows.lock().unwrap();
     assert_eq!([0, 1].map(|at| rows[at].1.row.destination.as_deref()), [None, Some("new")]);
+}
+
+#[tokio::test]
+async fn cancelled_and_expired_messages_are_replayed_only_by_code_or_id() {
+    let dead =
+        |(n, error): (_, &str)| HistoryRow { last_error: Some(error.to_owned()), ..outbox_row(n, State::Dead, "a") };
+    let memory = outbox([(1, "cancelled: by me"), (2, "expired: late"), (3, "refused: no")].map(dead));
+    for (filter, expected) in [
+        (json!({"topic": "a"}), json!({"moved": 1, "skipped": 2})),
+        (json!({"code": "expired"}), json!({"moved": 1})),
+        (json!({"ids": [id(1)]}), json!({"moved": 1})),
+    ] {
+        assert_eq!(run(&memory, Scope::Outbox, Verb::Replay, &[], filter).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_replay_moves_or_counts_each_row_of_the_list() {
+    let sent = |(n, to): (_, &str)| HistoryRow { destination: Some(to.to_owned()), ..outbox_row(n, State::Sent, "a") };
+    let routes = routes(&[("a", &["new", "second"])]);
+    for (destination, listed, expected) in [
+        ("(dropped)", 1, json!({"moved": 1})),
+        ("old", 1, json!({"moved": 0, "withoutRoute": 1})),
+        ("new", 3, json!({"moved": 3})),
+    ] {
+        let memory = outbox([(1, "(dropped)"), (2, "old"), (3, "new")].map(sent));
+        let filter = json!({"state": "sent", "destination": destination});
+        let page = list(&memory, &routes, Scope::Outbox, &request(Scope::Outbox, Verb::List, &filter).unwrap()).await;
+        assert_eq!(page.unwrap().items.len(), listed, "{destination}");
+        assert_eq!(run(&memory, Scope::Outbox, Verb::Replay, &routes, filter).await, expected);
+    }
 }

@@ -8,7 +8,8 @@ use std::{
 use queuebox_api::checked::Route;
 use queuebox_core::{
     Fault, Uuid,
-    message::{DeadCode, EXPANDED_PREFIX, State},
+    ending::Ending,
+    message::{DeadCode, State},
     ports::{
         MessageHistory, Scope,
         history::{Direction, HistoryFilter, HistoryRow},
@@ -19,7 +20,7 @@ use queuebox_core::{
 use super::{
     BATCH, Request, RequestError, Verb,
     cancelling::{cancel_rows, copies_for, outlast_reads},
-    matching::{Matcher, code_of},
+    matching::Matcher,
     pages::Pages,
     requeue::Requeue,
     routing::{Rerouting, can_have_copy, without_evaluation},
@@ -57,8 +58,10 @@ pub struct Outcome {
     pub dry_run: Option<DryRun>,
     /// Inbox rows that matched but were not moved, since `includeRejected` was not set.
     pub left_rejected: u64,
-    /// Outbox rows that matched but were not moved, since no route for their topic names `to`.
+    /// Outbox rows that matched but were not moved, since no route leads them to `to` or to the filter's destination.
     pub without_route: u64,
+    /// Cancelled and expired messages that matched but were not moved, since neither their code nor their id was named.
+    pub skipped: u64,
 }
 
 impl Outcome {
@@ -77,6 +80,9 @@ impl Outcome {
         }
         if let Some(answer) = answer.as_object_mut().filter(|_| self.without_route > 0) {
             answer.insert("withoutRoute".to_owned(), self.without_route.into());
+        }
+        if let Some(answer) = answer.as_object_mut().filter(|_| self.skipped > 0) {
+            answer.insert("skipped".to_owned(), self.skipped.into());
         }
         answer
     }
@@ -145,6 +151,7 @@ struct Walk<'a> {
     states: Vec<State>,
     left_rejected: u64,
     without_route: u64,
+    skipped: u64,
 }
 
 impl<'a> Walk<'a> {
@@ -175,6 +182,7 @@ impl<'a> Walk<'a> {
             states,
             left_rejected: 0,
             without_route: 0,
+            skipped: 0,
         }
     }
 
@@ -188,7 +196,8 @@ impl<'a> Walk<'a> {
             return Err(RequestError::Invalid(format!("to: no route names the destination {to:?}")));
         }
         let mut journal = Journal { what: self.words(), caller, filter: self.given(), done: 0 };
-        let mut outcome = Outcome { verb: self.verb, done: 0, dry_run: None, left_rejected: 0, without_route: 0 };
+        let mut outcome =
+            Outcome { verb: self.verb, done: 0, dry_run: None, left_rejected: 0, without_route: 0, skipped: 0 };
         if !self.states.is_empty() {
             let result = if self.request.dry_run {
                 self.count(progress).await.map(|found| outcome.dry_run = Some(found))
@@ -200,6 +209,7 @@ impl<'a> Walk<'a> {
         outcome.done = journal.done;
         outcome.left_rejected = self.left_rejected;
         outcome.without_route = self.without_route;
+        outcome.skipped = self.skipped;
         Ok(outcome)
     }
 
@@ -272,7 +282,7 @@ impl<'a> Walk<'a> {
                 if found.matched >= limit {
                     break 'pages;
                 }
-                if self.verb == Verb::Replay && is_expanded(&row) {
+                if self.verb == Verb::Replay && row.is_copied() {
                     continue;
                 }
                 found.matched += 1;
@@ -291,10 +301,7 @@ impl<'a> Walk<'a> {
     async fn pages(&self) -> Result<Pages, Fault> {
         let mut filter = self.matcher.in_database(self.states.clone());
         filter.includes_locked = self.verb == Verb::Cancel;
-        if self.table == Scope::Outbox && !filter.ids.is_empty() {
-            let children = self.children(&filter.ids).await?;
-            filter.ids.extend(children);
-        }
+        add_copies(self.history, self.table, &mut filter.ids).await?;
         Ok(Pages::new(self.table, filter, self.verb == Verb::Replay))
     }
 
@@ -314,12 +321,14 @@ impl<'a> Walk<'a> {
         rows.retain(|row| {
             let matches = match self.verb {
                 Verb::Replay if self.request.to.is_none() => {
-                    self.matcher.matches_replay(row, self.rerouting.routed_to(row))
+                    let matches = self.matcher.matches_replay(row, self.rerouting.routed_to(row));
+                    self.without_route += u64::from(!matches && !row.is_copied() && self.matcher.matches(row));
+                    matches
                 }
                 Verb::Cancel => self.matcher.matches_waiting(row, self.rerouting.routed_to(row)),
                 _ => self.matcher.matches(row),
             };
-            matches && !self.stays_rejected(row) && !self.lacks_route(row)
+            matches && !self.stays_rejected(row) && !self.stays_unwanted(row) && !self.lacks_route(row)
         });
         Ok(Some(rows))
     }
@@ -330,9 +339,18 @@ impl<'a> Walk<'a> {
         let rejected = self.table == Scope::Inbox
             && self.verb == Verb::Replay
             && row.state == State::Dead
-            && matches!(code_of(row), Some(DeadCode::NotJson | DeadCode::Rejected));
+            && matches!(row.code(), Some(DeadCode::NotJson | DeadCode::Rejected));
         let stays = rejected && !self.request.include_rejected;
         self.left_rejected += u64::from(stays);
+        stays
+    }
+
+    /// Whether the message was stopped on purpose, and the replay names neither its code nor its id.
+    fn stays_unwanted(&mut self, row: &HistoryRow) -> bool {
+        let is_named = self.request.filter.code.is_some() || !self.request.filter.ids.is_empty();
+        let is_unwanted = matches!(row.ending(), Some(Ending::Dead(Some(DeadCode::Cancelled | DeadCode::Expired))));
+        let stays = self.verb == Verb::Replay && is_unwanted && !is_named;
+        self.skipped += u64::from(stays);
         stays
     }
 
@@ -342,34 +360,31 @@ impl<'a> Walk<'a> {
         self.without_route += u64::from(lacks);
         lacks
     }
-
-    /// Children of the parents among `ids` (rule 6). A parent may be deleted before its children are.
-    async fn children(&self, ids: &[Uuid]) -> Result<Vec<Uuid>, Fault> {
-        let mut perhaps: HashSet<Uuid> = ids.iter().copied().collect();
-        for some in ids.chunks(BATCH as usize) {
-            let filter = HistoryFilter { ids: some.to_vec(), ..HistoryFilter::default() };
-            for row in self.history.page(self.table, &filter, Direction::OldestFirst, None, BATCH).await? {
-                if !may_be_parent(&row) {
-                    perhaps.remove(&row.id);
-                }
-            }
-        }
-        let mut children = Vec::new();
-        for id in perhaps {
-            children.extend(super::entry::children(self.history, id).await?.into_iter().map(|row| row.id));
-        }
-        Ok(children)
-    }
 }
 
-/// A parent keeps its mark when its children are deleted.
-pub(super) fn is_expanded(row: &HistoryRow) -> bool {
-    row.state == State::Sent && row.last_error.as_deref().is_some_and(|error| error.starts_with(EXPANDED_PREFIX))
+/// Adds the copies of the messages among `ids` (rule 6). A parent may be deleted before its children are.
+pub(super) async fn add_copies(history: &dyn MessageHistory, table: Scope, ids: &mut Vec<Uuid>) -> Result<(), Fault> {
+    if table == Scope::Inbox {
+        return Ok(());
+    }
+    let mut perhaps: HashSet<Uuid> = ids.iter().copied().collect();
+    for some in ids.chunks(BATCH as usize) {
+        let filter = HistoryFilter { ids: some.to_vec(), ..HistoryFilter::default() };
+        for row in history.page(table, &filter, Direction::OldestFirst, None, BATCH).await? {
+            if !may_be_parent(&row) {
+                perhaps.remove(&row.id);
+            }
+        }
+    }
+    for id in perhaps {
+        ids.extend(super::entry::children(history, id).await?.into_iter().map(|row| row.id));
+    }
+    Ok(())
 }
 
 /// Expansion makes a parent `sent`. Only a child for a destination with endpoints can have children.
 fn may_be_parent(row: &HistoryRow) -> bool {
-    is_expanded(row) || (row.state == State::Sent && row.destination.is_none() && row.parent_id.is_none())
+    row.is_copied() || (row.state == State::Sent && row.destination.is_none() && row.parent_id.is_none())
 }
 
 /// Logs at the end what was done and for whom, also if the request failed or was cancelled (rule 5).

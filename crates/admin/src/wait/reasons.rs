@@ -26,11 +26,19 @@ fn messages(count: u64) -> String {
     format!("{count} message{}", if count == 1 { "" } else { "s" })
 }
 
-pub(super) fn delivered(skipped: u64) -> String {
-    match skipped {
-        0 => "All messages are delivered.".to_owned(),
-        _ => format!("All messages are delivered, except for {} scheduled for later.", messages(skipped)),
-    }
+/// `dropped` is `None` if those messages could not be counted.
+pub(super) fn delivered(skipped: u64, dropped: Option<u64>) -> String {
+    let except =
+        if skipped == 0 { String::new() } else { format!(", except for {} scheduled for later", messages(skipped)) };
+    let dropped = match dropped {
+        Some(0) => return format!("All messages are delivered{except}."),
+        Some(count) => messages(count),
+        None => "not counted".to_owned(),
+    };
+    format!(
+        "No message waits{except}. Dropped by a route or without a subscriber: {dropped}. \
+         See `queuebox dead-letters list --state sent --destination '(dropped)'`."
+    )
 }
 
 pub(super) async fn dead_letters(history: &dyn MessageHistory, dead: &[Group]) -> String {

@@ -21,6 +21,7 @@ const MAX_ATTEMPTS: i32 = 24;
 const FIRST_DELAY: Duration = Duration::from_secs(5);
 const LONGEST_DELAY: Duration = Duration::from_secs(6 * 3_600);
 const DISABLE_AFTER: Duration = Duration::from_secs(5 * 86_400);
+const KEEP_MISSED_FOR: Duration = Duration::from_secs(7 * 86_400);
 /// Many receivers share these places, and some of them hang.
 pub(super) const MAX_IN_FLIGHT: u32 = 256;
 
@@ -57,6 +58,7 @@ pub(crate) fn check(case: &Case<'_>, http: &HttpDestinationSpec) -> Option<Endpo
         allow_private_addresses,
         allow_http: spec.allow_http.unwrap_or(false),
         disable_after: spec.disable_after.map_or(DISABLE_AFTER, |it| it.0),
+        keep_missed_for: spec.keep_missed_for.map_or(KEEP_MISSED_FOR, |it| it.0),
         disabled_topic: spec.disabled_topic.clone(),
         max_attempts: MAX_ATTEMPTS,
     })

@@ -102,6 +102,10 @@ pub enum CauseKind {
     GroupsHeld,
     /// Messages wait for customers' endpoints that fail.
     EndpointsFailing,
+    /// Messages wait because the endpoints of their tenant cannot be read.
+    EndpointsUnreadable,
+    /// No recent message of a Destination has matched an endpoint.
+    NoSubscribers,
     /// The last attempts at a Destination failed.
     DestinationFailing,
     /// A Destination has not responded to deliveries in progress.

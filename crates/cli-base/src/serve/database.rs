@@ -15,7 +15,7 @@ use queuebox_core::{
     message::Consumption,
     ports::{
         Store,
-        endpoints::By,
+        endpoints::{By, UNUSABLE_TABLE},
         schema::{Hazard, SchemaReport},
     },
     retry::Backoff,
@@ -145,7 +145,9 @@ pub(super) async fn try_open(
         if let Some(lack) = lacking_column(relay, store.as_ref()) {
             return Err(Fault::misconfigured("schema", lack));
         }
-        check_endpoints(relay, store.as_ref()).await?;
+        for problem in check_endpoints(relay, store.as_ref()).await? {
+            tracing::warn!("{problem}");
+        }
         if forwards(relay) {
             store.forwarding_problems().iter().for_each(|problem| tracing::warn!("{problem}"));
         }
@@ -188,11 +190,12 @@ pub fn lacking_column(relay: &Relay, store: &dyn Store) -> Option<String> {
     Some(format!("Destination {} has maxAge; {}", destination.name, store.lack("outbox", "first_due_at")?))
 }
 
-/// Reads the tables that `endpointsFrom` needs.
+/// Reads the tables that `endpointsFrom` needs. Returns the problems for which only the messages of one Destination wait.
 ///
 /// # Errors
 /// A table, a column or a right is missing, or the database failed.
-pub async fn check_endpoints(relay: &Relay, store: &dyn Store) -> Result<(), Fault> {
+pub async fn check_endpoints(relay: &Relay, store: &dyn Store) -> Result<Vec<String>, Fault> {
+    let mut problems = Vec::new();
     for (name, from) in relay.destinations.iter().filter_map(|it| Some((&it.name, it.endpoints()?))) {
         let explained = |table: &str, fault: Fault| Fault {
             detail: format!(
@@ -201,10 +204,17 @@ pub async fn check_endpoints(relay: &Relay, store: &dyn Store) -> Result<(), Fau
             ..fault
         };
         let tables = store.endpoints()?;
-        tables.find(&from.table, By::Tenant, &[]).await.map_err(|fault| explained(&from.table, fault))?;
+        let read = async { tables.find(&tables.describe(&from.table).await?, By::Tenant, &[]).await };
+        match read.await {
+            Ok(_) => {}
+            Err(fault) if fault.code == UNUSABLE_TABLE => {
+                problems.push(format!("Destination {name} cannot use {}, so its messages wait: {fault}", from.table))
+            }
+            Err(fault) => return Err(explained(&from.table, fault)),
+        }
         tables.forget_failing(&[]).await.map_err(|fault| explained("queuebox_endpoint", fault))?;
     }
-    Ok(())
+    Ok(problems)
 }
 
 /// The store names the fields of a login. With a URL, all of them are in one field, and `awsIam` has no password.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::{ArgGroup, Args};
-use queuebox_admin::replay::{self, Correction, Decision, RequestError};
+use queuebox_admin::replay::{self, Correction, Decided, Decision, RequestError};
 use queuebox_core::Uuid;
 
 use super::{TableName, count, open};
@@ -59,7 +59,30 @@ pub struct Cancel {
     output: Output,
 }
 
-/// `queuebox dead-letters try-now` and `give-up`.
+/// `queuebox dead-letters try-now`.
+#[derive(Debug, Args)]
+pub struct TryNow {
+    #[command(flatten)]
+    given: Given,
+
+    /// The table.
+    #[arg(long, value_enum, default_value_t)]
+    table: TableName,
+
+    /// ID of the message.
+    #[arg(required_unless_present = "endpoint")]
+    id: Option<Uuid>,
+
+    /// All retries of this endpoint of endpointsFrom, instead of one message.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["id", "table"])]
+    endpoint: Option<String>,
+
+    /// Output format.
+    #[arg(long, value_enum, default_value_t)]
+    output: Output,
+}
+
+/// `queuebox dead-letters give-up`.
 #[derive(Debug, Args)]
 pub struct Retrying {
     #[command(flatten)]
@@ -77,14 +100,26 @@ pub struct Retrying {
     output: Output,
 }
 
-pub(super) async fn decide(options: &Retrying, decision: Decision) -> anyhow::Result<()> {
+pub(super) async fn try_now(options: &TryNow) -> anyhow::Result<()> {
+    let (relay, store) = open(&options.given).await?;
+    let done = match (&options.endpoint, options.id.unwrap_or_default()) {
+        (Some(endpoint), _) => replay::try_endpoint_now(store.as_ref(), &relay, endpoint, &caller()).await?,
+        (None, id) => replay::decide(store.as_ref(), options.table.scope(), id, Decision::TryNow, &caller()).await?,
+    };
+    print_decided(done, "due now", options.output)
+}
+
+pub(super) async fn give_up(options: &Retrying) -> anyhow::Result<()> {
     let (_, store) = open(&options.given).await?;
-    let caller = caller();
-    let done = replay::decide(store.as_ref(), options.table.scope(), options.id, decision, &caller).await?;
-    if options.output == Output::Json {
+    let done = replay::decide(store.as_ref(), options.table.scope(), options.id, Decision::GiveUp, &caller()).await?;
+    print_decided(done, "given up", options.output)
+}
+
+fn print_decided(done: Decided, what: &str, output: Output) -> anyhow::Result<()> {
+    if output == Output::Json {
         return print_json(&done);
     }
-    outln!("{} {}.", count(done.changed, "message"), if decision == Decision::TryNow { "due now" } else { "given up" });
+    outln!("{} {what}.", count(done.changed, "message"));
     Ok(())
 }
 

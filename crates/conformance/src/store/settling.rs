@@ -2,6 +2,7 @@
 
 use queuebox_core::{
     LaneSet, Uuid,
+    ending::NO_SUBSCRIBER,
     message::State,
     ports::{
         Scope,
@@ -117,7 +118,7 @@ pub async fn a_thousand_settles_in_one_call<H: StoreHarness>() {
         0 => Outcome::Sent,
         1 => Outcome::Retry { delay_us: 60_000_000 + n as i64, error: format!("error {n}") },
         2 => Outcome::Dead { error: format!("refused: {n}"), counted: n % 8 == 2 },
-        _ => Outcome::Sent,
+        _ => Outcome::NoSubscriber,
     };
     let settles: Vec<_> = rows.iter().enumerate().map(|(n, row)| settle(row, outcome(n))).collect();
     assert!(w.settle(&fence, &settles).await.is_empty());
@@ -131,6 +132,9 @@ pub async fn a_thousand_settles_in_one_call<H: StoreHarness>() {
             Outcome::Dead { error, counted } => {
                 assert_eq!((row.state, row.last_error), (State::Dead, Some(error)), "{n}");
                 assert_eq!(row.attempt, i32::from(counted), "{n}");
+            }
+            Outcome::NoSubscriber => {
+                assert_eq!((row.state, row.last_error.as_deref()), (State::Sent, Some(NO_SUBSCRIBER)))
             }
             Outcome::Release | Outcome::Postpone { .. } => unreachable!(),
         }

@@ -89,6 +89,11 @@ pub trait Destination: Send + Sync + 'static {
         Err(Fault::refused("endpoint", "this destination has no endpoints"))
     }
 
+    /// Whether the host of an endpoint's URL can be reached. It sends no request. `None` if the URL is not allowed.
+    async fn reaches(&self, _url: &str) -> Option<bool> {
+        None
+    }
+
     /// Lets the next publish open a new connection, so that a changed address is noticed.
     fn drop_idle_connections(&self) {}
 

@@ -2,6 +2,8 @@
 //!
 //! The copy of a message for an endpoint has `NAME/ID` as its `destination`. So each endpoint has its own queue of a key.
 
+use std::{borrow::Cow, time::Duration};
+
 use async_trait::async_trait;
 use uuid::Uuid;
 
@@ -38,9 +40,60 @@ pub struct Endpoint {
     pub previous_secret: Option<String>,
     /// What it subscribes to.
     pub topics: Topics,
-    /// Whether `disabled_at` is set.
-    pub is_disabled: bool,
+    /// The time since `disabled_at`, if that is set.
+    pub disabled_for: Option<Duration>,
 }
+
+impl Endpoint {
+    /// Whether `disabled_at` is set.
+    pub fn is_disabled(&self) -> bool {
+        self.disabled_for.is_some()
+    }
+}
+
+/// What the column `id` or `tenant` holds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum KeyType {
+    /// Texts or numbers, which are compared byte by byte as the database prints them.
+    #[default]
+    Text,
+    /// The database's type for UUIDs.
+    Uuid,
+    /// The 16 bytes of a UUID.
+    BinaryUuid,
+}
+
+impl KeyType {
+    /// The spelling that all equal values share. `None` if the column cannot hold this value.
+    pub fn normalize(self, value: &str) -> Option<Cow<'_, str>> {
+        if self == Self::Text { Some(value.into()) } else { Some(Uuid::try_parse(value).ok()?.to_string().into()) }
+    }
+}
+
+/// The application's table, as [`Endpoints::describe`] has found it.
+#[derive(Debug, Clone, Default)]
+pub struct EndpointTable {
+    /// Its name in the manifest.
+    pub name: String,
+    /// The type of `id`.
+    pub id: KeyType,
+    /// The type of `tenant`.
+    pub tenant: KeyType,
+    /// Whether `topics` is an SQL array.
+    pub has_array_of_topics: bool,
+    /// Whether `disabled_at` has a type for times without a zone.
+    pub has_plain_time: bool,
+}
+
+impl EndpointTable {
+    /// The type of a column by which endpoints are looked up.
+    pub fn key_type(&self, by: By) -> KeyType {
+        if by == By::Id { self.id } else { self.tenant }
+    }
+}
+
+/// The code of the fault for a table that exists, but whose rows would be misread or missed.
+pub const UNUSABLE_TABLE: &str = "endpoint_table";
 
 /// The column `topics`.
 #[derive(Debug, Clone)]
@@ -49,16 +102,31 @@ pub enum Topics {
     All,
     /// Any of these patterns.
     Matching(Vec<Pattern>),
-    /// A pattern is invalid, for this reason.
+    /// The value cannot be read, for this reason.
     Invalid(String),
 }
 
 impl Topics {
-    /// Reads patterns that are separated by commas.
+    /// Reads a JSON array of patterns, or patterns that are separated by commas.
     pub fn parse(column: Option<&str>) -> Self {
-        let Some(column) = column else { return Self::All };
-        let patterns = column.split(',').map(str::trim).filter(|text| !text.is_empty()).map(Pattern::parse);
-        patterns.collect::<Result<_, _>>().map_or_else(|error| Self::Invalid(error.to_string()), Self::Matching)
+        let Some(column) = column.map(str::trim) else { return Self::All };
+        // Other JSON, YAML and the lists of other languages would be patterns that silently match nothing.
+        let is_structured = column.starts_with(['[', '{'])
+            || column.starts_with("---")
+            || column.contains('"')
+            || matches!(column, "null" | "true" | "false");
+        if !is_structured {
+            return Self::of(column.split(','));
+        }
+        match serde_json::from_str::<Vec<String>>(column) {
+            Ok(texts) => Self::of(texts.iter().map(String::as_str)),
+            Err(_) => Self::Invalid("must be an array of strings, or patterns separated by commas".to_owned()),
+        }
+    }
+
+    fn of<'a>(texts: impl Iterator<Item = &'a str>) -> Self {
+        let patterns: Result<_, _> = texts.map(str::trim).filter(|text| !text.is_empty()).map(Pattern::parse).collect();
+        patterns.map_or_else(|error| Self::Invalid(format!("have an invalid pattern: {error}")), Self::Matching)
     }
 
     /// Whether the endpoint gets a copy. With an invalid pattern it does, so that the copy can wait for a correction.
@@ -103,15 +171,33 @@ pub struct FailingEndpoint {
     pub is_announced: bool,
 }
 
+/// How much of the time of a [`FailingEndpoint`] counts for `disableAfter`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct FailureTime {
+    /// The first message that has failed.
+    pub first_message: Option<Uuid>,
+    /// The age of the record at the last failure that counted. `None` while one message may be to blame.
+    pub counted_until_us: Option<i64>,
+    /// The time that has counted up to then.
+    pub counted_us: i64,
+}
+
 /// Both tables. Each call can be repeated, also by another worker at the same time. Lists have at most [`LIST_MAX`] values.
 #[async_trait]
 pub trait Endpoints: Send + Sync {
-    /// The rows of `table` with one of these values. A collation may add others, so the caller compares again.
+    /// Finds the types of a table or view. Fails with the code [`UNUSABLE_TABLE`] and the cure if a type is unsupported, or
+    /// row-level security may hide rows.
+    async fn describe(&self, table: &str) -> Result<EndpointTable, Fault>;
+
+    /// The URLs and topics of up to [`LIST_MAX`] enabled endpoints, chosen at random.
+    async fn sample(&self, table: &EndpointTable) -> Result<Vec<(String, Topics)>, Fault>;
+
+    /// The rows of `table` with one of these normalized values. A collation may add others, so the caller compares again.
     /// A value that the column cannot hold may fail the call with [`Class::Refused`](crate::Class::Refused).
-    async fn find(&self, table: &str, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault>;
+    async fn find(&self, table: &EndpointTable, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault>;
 
     /// Sets `disabled_at`, unless it is set or the URL has changed.
-    async fn disable(&self, table: &str, endpoint: &Endpoint) -> Result<(), Fault>;
+    async fn disable(&self, table: &EndpointTable, endpoint: &Endpoint) -> Result<(), Fault>;
 
     /// The records of these destinations.
     async fn failing_among(&self, destinations: &[&str]) -> Result<Vec<FailingEndpoint>, Fault>;
@@ -128,9 +214,38 @@ pub trait Endpoints: Send + Sync {
     /// Deletes records, except those with a disabling that is decided and not announced.
     async fn forget_failing(&self, destinations: &[&str]) -> Result<(), Fault>;
 
+    /// The times of the records of these destinations, by `notice_id`. Fails with
+    /// [`Class::Misconfigured`](crate::Class::Misconfigured) and the cure if the table lacks the columns of migration 19.
+    async fn failure_times(&self, destinations: &[&str]) -> Result<Vec<(Uuid, FailureTime)>, Fault>;
+
+    /// Writes the time of a record.
+    async fn set_failure_time(&self, failing: &FailingEndpoint, time: FailureTime) -> Result<(), Fault>;
+
+    /// Makes the retries for `NAME/ID` due, and returns their number. Those after `until_us`, in microseconds since 1970, stay.
+    async fn retry_now(&self, destination: &str, until_us: Option<i64>) -> Result<u64, Fault>;
+
     /// Inserts a message, unless the outbox has its id.
     async fn announce(&self, message: NewMessage<'_>) -> Result<(), Fault>;
 }
 
 /// The most values of one call. SQL Server takes 2,100 parameters.
 pub const LIST_MAX: usize = 1_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn topics_are_understood_or_invalid() {
+        for column in ["a.b, c.*", r#" ["a.b", "c.*"]"#] {
+            let topics = Topics::parse(Some(column));
+            assert_eq!(["a.b", "c.d", "e"].map(|topic| topics.may_include(topic)), [true, true, false]);
+        }
+        for column in ["", "[]", "*"] {
+            assert!(!Topics::parse(Some(column)).may_include("a.b"), "{column}");
+        }
+        for column in ["{a,b}", r#"{"a": true}"#, "[1]", "['a']", "null", "---\n- a", r#"a:1:{i:0;s:1:"a";}"#] {
+            assert!(matches!(Topics::parse(Some(column)), Topics::Invalid(_)), "{column}");
+        }
+    }
+}

@@ -19,6 +19,8 @@ pub const FRESH_FOR: Duration = Duration::from_secs(2);
 pub enum Outcome {
     /// The destination took responsibility: `sent` (or deleted, with `onSent: Delete`), `crashes` 0.
     Sent,
+    /// Like [`Outcome::Sent`], but `last_error` becomes [`NO_SUBSCRIBER`](crate::ending::NO_SUBSCRIBER).
+    NoSubscriber,
     /// Failed, attempts left: `pending`, `attempt` + 1, `scheduled_at` = now + `delay_us`, `crashes` 0.
     Retry {
         /// Microseconds from now.
@@ -60,14 +62,14 @@ pub struct Settle {
 }
 
 impl Settle {
-    /// Whether it was delivered.
+    /// Whether its row becomes `sent`.
     pub fn is_sent(&self) -> bool {
-        self.outcome == Outcome::Sent
+        matches!(self.outcome, Outcome::Sent | Outcome::NoSubscriber)
     }
 
     /// Whether it was delivered, and nothing else is to be recorded. Stores have a faster statement for that.
     pub fn is_only_sent(&self) -> bool {
-        self.is_sent() && self.failed_attempt.is_none()
+        self.outcome == Outcome::Sent && self.failed_attempt.is_none()
     }
 }
 

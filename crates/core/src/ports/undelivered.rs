@@ -13,12 +13,14 @@ pub struct UndeliveredFilter {
     pub created_after_us: Option<i64>,
     /// Rows up to this [place](Undelivered::last).
     pub up_to: Option<i64>,
+    /// Outbox: counts the messages that were dropped or had no subscriber instead. That reads all `sent` rows.
+    pub only_dropped: bool,
 }
 
 /// Rows that are alike.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Undelivered {
-    /// `pending`, `processing` or `dead`.
+    /// `pending`, `processing` or `dead`. Dropped messages are `sent`.
     pub state: State,
     /// Their topic. Inbox rows of earlier releases have none.
     pub topic: Option<String>,

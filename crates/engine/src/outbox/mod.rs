@@ -16,5 +16,6 @@ mod scheduler;
 mod survey;
 mod trail;
 
+pub use endpoints::LookupState;
 pub(crate) use scheduler::DueRow;
 pub use scheduler::{DestinationState, FlowState, GroupState, SharedLimit, Slowdown, Startable};

@@ -112,8 +112,9 @@ impl Publisher {
         // A transform may be slow, so the endpoint is looked up after it.
         let delivery = self.delivery(row.clone(), route).await?;
         let (endpoint, began) = (directory.endpoint_for(&row).await?, Instant::now());
-        let mut outcome = self.destination.port.publish_to(&endpoint, delivery).await;
-        directory.record(&endpoint, &mut outcome);
+        let outcome = self.destination.port.publish_to(&endpoint, delivery).await;
+        let mut outcome = directory.blame(&endpoint, outcome).await;
+        directory.record(&endpoint, row.id, &mut outcome);
         self.counted(outcome, began)
     }
 

@@ -1,7 +1,7 @@
 //! Counts the messages that [wait for a dead letter](crate::outbox::holds) or for a failing endpoint, in all lanes.
 //!
 //! Only the routes say which dead letters hold their keys, so no statement can count them. The pending rows are scanned instead,
-//! without payloads, and only while there are dead letters or failing endpoints.
+//! without payloads, and only while there are dead letters, failing endpoints or late messages.
 //! A long scan is followed by a long rest.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
@@ -28,6 +28,8 @@ const PAGE: u32 = 1_000;
 /// A count of few rows is used for this many times what it took. One of many rows rests as the [`budget`] says.
 const REST: u32 = 20;
 const REST_MAX: Duration = Duration::from_secs(60);
+/// An endpoint that refuses only some messages has no record. Its retries are looked for once a message is this late.
+const LATE_US: i64 = 30_000_000;
 /// Keys that users are told.
 const NAMED: usize = 3;
 
@@ -81,7 +83,8 @@ impl HeldCounter {
     pub async fn count(&mut self, fence: Option<Fence>, backlog: OutboxBacklog) -> HeldKeys {
         let began = Instant::now();
         let may_hold = backlog.dead > 0 && self.relay.holds_keys();
-        if backlog.pending == 0 || !(may_hold || self.has_failing_endpoints().await) {
+        let is_late = backlog.oldest_due_age_us > LATE_US && self.relay.has_endpoints();
+        if backlog.pending == 0 || !(may_hold || is_late || self.has_failing_endpoints().await) {
             self.last = HeldKeys::default();
         } else if let Some(fence) = fence.filter(|_| began >= self.next)
             && let Ok(held) = self.scan(&fence).await
@@ -113,6 +116,7 @@ impl HeldCounter {
         let lanes = LaneSet::first(self.store.lane_count());
         let mut after = Position { sequence: i64::MIN, id: Uuid::nil() };
         let (mut held, mut dead_letters) = (HeldKeys::default(), HashSet::new());
+        let mut retrying_queues = HashSet::new();
         for _ in 0..COUNT_BOUND / u64::from(PAGE) {
             let read = Read { lanes, scan: Some(Scan { lanes, after, limit: PAGE }), ..Read::default() };
             let page = self.store.poll(fence, &[], Some(&read)).await?;
@@ -120,7 +124,13 @@ impl HeldCounter {
             let holds = Holds::of(&*self.store, &mut self.routes, keyed).await?;
             let failing = self.failing_endpoints(&page.scanned).await?;
             for row in &page.scanned {
-                if row.destination.as_ref().is_some_and(|name| failing.contains(name)) {
+                let queue = || row.destination.clone().zip(row.key.clone());
+                if row.version.attempt > 0 && endpoint_of(row.destination.as_deref()).is_some() {
+                    retrying_queues.extend(queue());
+                }
+                if row.destination.as_ref().is_some_and(|name| failing.contains(name))
+                    || (!retrying_queues.is_empty() && queue().is_some_and(|it| retrying_queues.contains(&it)))
+                {
                     held.for_failing_endpoints += 1;
                     continue;
                 }

@@ -52,7 +52,7 @@ use crate::{
     metrics::Metrics,
     outbox::{
         dispatcher::{self, Dispatcher, DispatcherState},
-        endpoints::Directories,
+        endpoints::{Directories, WithNetwork},
     },
     rejected_webhooks::{RejectedWebhooks, Rejections},
     retention::{CleanupProblem, Retention, TableRetention},
@@ -271,6 +271,8 @@ impl Worker {
 
         let tail = Tail::default();
         let directories = Arc::new(Directories::new(&config.relay, &store, &metrics));
+        let check = WithNetwork(health.check.unwrap_or_else(|| config.relay.clone()), directories.clone());
+        let health = HealthOptions { check: Some(Arc::new(check)), ..health };
         let wiring = Wiring {
             directories: directories.clone(),
             relay: config.relay.clone(),

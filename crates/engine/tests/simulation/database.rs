@@ -12,6 +12,7 @@ use std::{
 use bytes::Bytes;
 use queuebox_core::{
     Fault, LaneSet, Uuid,
+    ending::NO_SUBSCRIBER,
     message::{OutboxRow, Payload, Position, RowVersion, State},
     ports::{
         Fence,
@@ -274,6 +275,9 @@ impl Database {
                 row.state = State::Dead;
                 row.attempt = attempt + i32::from(*counted);
                 row.error = Some(error.clone());
+            }
+            Outcome::NoSubscriber => {
+                (row.state, row.crashes, row.error) = (State::Sent, 0, Some(NO_SUBSCRIBER.to_owned()))
             }
             Outcome::Release => row.state = State::Pending,
         }

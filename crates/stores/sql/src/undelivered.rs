@@ -32,6 +32,11 @@ SELECT {word {state}} AS state, {readable i.{i.topic}} AS topic, {readable i.{i.
        {as_time i.{i.created_at}} AS place, {as_text i.{i.id}} AS id
   FROM {inbox} i WHERE i.{i.state} = {word {state}}";
 
+/// The `sent` rows that [went nowhere](queuebox_core::ports::history::HistoryRow::is_dropped).
+const IS_DROPPED: &str = "
+   AND (o.{o.destination} = {word (dropped)} AND COALESCE(o.{o.last_error}, '') NOT LIKE 'expanded:%'
+        OR o.{o.parent_id} IS NOT NULL AND o.{o.last_error} LIKE 'no_subscriber:%')";
+
 const END: &str = "\n) u GROUP BY u.state, u.topic, u.target, u.is_scheduled";
 
 /// Implements [`MessageHistory::undelivered`](queuebox_core::ports::MessageHistory::undelivered).
@@ -65,9 +70,14 @@ pub async fn count<P: Portable>(
         ),
     };
     let mut statement = Statement::default();
-    for (before, state) in [(BEGIN, State::Pending), ("\n UNION ALL", State::Processing), ("\n UNION ALL", State::Dead)]
-    {
+    let states: &[State] =
+        if filter.only_dropped { &[State::Sent] } else { &[State::Pending, State::Processing, State::Dead] };
+    for &state in states {
+        let before = if state == states[0] { BEGIN } else { "\n UNION ALL" };
         statement.push::<P>(&format!("{before}{}", fill(rows, &[("state", state.as_str())])), []);
+        if state == State::Sent {
+            statement.push::<P>(IS_DROPPED, []);
+        }
         if state == State::Dead {
             let error = crate::history::column(table, "last_error");
             statement.push::<P>(&format!(" AND COALESCE({error}, '') NOT LIKE 'cancelled:%'"), []);

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use async_trait::async_trait;
 use queuebox_core::{
     Fault, LaneSet, Uuid,
+    ending::NO_SUBSCRIBER,
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
@@ -36,10 +37,10 @@ pub(crate) const UNCLAIMED: &str =
 
 pub(crate) const SENT: &str = "UPDATE {outbox} SET {o.state} = 'sent', {o.crashes} = 0, {unclaimed} WHERE rowid IN (SELECT r.rowid FROM {as_read}) RETURNING {o.id}";
 
-/// The fifth element of the array is the line of the attempt.
-pub(crate) const SENT_AND_RECORDED: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS line FROM {as_read}) UPDATE {outbox} AS o SET {o.state} = 'sent', {o.crashes} = 0,
+/// The fifth element of the array is the line of the attempt. A sixth one replaces `last_error`.
+pub(crate) const SENT_AND_RECORDED: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS line, j.value ->> 5 AS error FROM {as_read}) UPDATE {outbox} AS o SET {o.state} = 'sent', {o.crashes} = 0,
        {o.failed_attempts} = {with_attempt w.line | char(10)}, --if o.failed_attempts
-       {unclaimed} FROM w WHERE o.rowid = w.row RETURNING {o.id}";
+       {o.last_error} = coalesce(w.error, o.{o.last_error}), {unclaimed} FROM w WHERE o.rowid = w.row RETURNING {o.id}";
 
 pub(crate) const SENT_AND_DELETED: &str =
     "DELETE FROM {outbox} WHERE rowid IN (SELECT r.rowid FROM {as_read}) RETURNING {o.id}, {o.parent_id}";
@@ -148,6 +149,7 @@ impl Batches {
             let line = || json!(settle.failed_attempt.as_deref().unwrap_or_default());
             match &settle.outcome {
                 Outcome::Sent => batches.sent.push(row(vec![line()])),
+                Outcome::NoSubscriber => batches.sent.push(row(vec![line(), json!(NO_SUBSCRIBER)])),
                 Outcome::Release if !writes(settle) => {}
                 Outcome::Release => batches.release.push(row(vec![])),
                 Outcome::Retry { delay_us, error } | Outcome::Postpone { delay_us, error } => {

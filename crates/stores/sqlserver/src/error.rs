@@ -137,7 +137,7 @@ fn by_number(number: u32) -> (Class, &'static str) {
         2601 | 2627 => (Class::Refused, "unique_violation"),
         515 | 547 => (Class::Refused, "constraint"),
         511 | 1946 => (Class::Refused, "limit"),
-        220 | 241 | 242 | 245 | 2628 | 8114 | 8115 | 8152 | 8169 | 13609 => (Class::Refused, "value"),
+        220 | 241 | 242 | 244 | 245 | 248 | 2628 | 8114 | 8115 | 8152 | 8169 | 13609 => (Class::Refused, "value"),
         // A trigger raised: it may be taken away again, so the row is not refused for good. 3609: it also rolled back.
         BABELFISH => (Class::Transient, "server"),
         3609 | 50000.. => (Class::Transient, "raised"),

@@ -83,6 +83,8 @@ pub struct EndpointsFromSpec {
     /// Disables an endpoint whose attempts have all failed for this long. Default 5d.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub disable_after: Option<DurationText>,
+    /// For this long after its disabled_at, an endpoint gets its messages as dead letters, which you can replay. Default 7d.
+    pub keep_missed_for: Option<DurationText>,
     /// Topic of a message that is published when an endpoint is disabled. By default there is none.
     #[schemars(length(min = 1, max = 255))]
     pub disabled_topic: Option<String>,

@@ -16,6 +16,10 @@ use crate::{Secret, SecretError};
 /// Longest response to `CONNECT`.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
+/// Why a proxy that does not accept our login opens no tunnel.
+pub(crate) const LOGIN_REFUSED: &str =
+    "it responded HTTP 407 Proxy Authentication Required; check username and passwordFrom of http.proxy";
+
 /// `Destination.spec.http.proxy`.
 #[derive(Debug, Clone)]
 pub struct Proxy {
@@ -65,9 +69,7 @@ pub(super) async fn tunnel(stream: &mut TcpStream, server: &str, login: Option<H
     let status = response.get(9..12).filter(|_| response.starts_with(b"HTTP/1."));
     match status.and_then(|digits| StatusCode::from_bytes(digits).ok()) {
         Some(status) if status.is_success() => Ok(()),
-        Some(status @ StatusCode::PROXY_AUTHENTICATION_REQUIRED) => {
-            Err(format!("it responded HTTP {status}; check username and passwordFrom of http.proxy"))
-        }
+        Some(StatusCode::PROXY_AUTHENTICATION_REQUIRED) => Err(LOGIN_REFUSED.to_owned()),
         Some(status) => Err(format!("it responded HTTP {status}")),
         None => Err("its response is not HTTP".to_owned()),
     }

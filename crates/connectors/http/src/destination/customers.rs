@@ -11,7 +11,10 @@ use url::{Position, Url};
 use super::{HttpDestinationConfig, Signing, endpoint::Endpoint};
 use crate::{
     Secret,
-    client::{Client, ClientConfig, UrlError, lookups::BoundedLookups, tls::Tls},
+    client::{
+        Client, ClientConfig, SendError, UrlError, lookups::BoundedLookups, progress::Progress, proxy::LOGIN_REFUSED,
+        tls::Tls,
+    },
     signature,
 };
 
@@ -43,7 +46,7 @@ impl Customers {
     }
 
     /// Checks our own files and secrets, which all endpoints need.
-    pub(super) fn check_secrets(&self) -> Result<(), Fault> {
+    fn check_secrets(&self) -> Result<(), Fault> {
         self.config
             .proxy
             .as_ref()
@@ -52,6 +55,26 @@ impl Customers {
             .map_err(|error| super::secret_fault(&error))?;
         let has_files = self.config.tls.ca.is_some() || self.config.tls.cert.is_some();
         has_files.then(|| self.tls.config()).transpose().map(drop).map_err(|error| super::secret_fault(&error))
+    }
+
+    /// Checks what all endpoints need: our secrets, and a connection to our proxy.
+    pub(super) async fn probe(&self) -> Result<(), Fault> {
+        self.check_secrets()?;
+        let Some(proxy) = &self.config.proxy else { return Ok(()) };
+        // The client of an `http` URL connects to the proxy, and asks it for no tunnel.
+        let client = self.client(&proxy.url).map_err(|error| Fault::not_connected("proxy", error.to_string()))?;
+        let (progress, limit) = (Progress::new(), self.config.timeout);
+        let connected = tokio::time::timeout(limit, client.connect(&progress, false)).await;
+        connected.map_err(|_| super::timed_out(&progress, limit))?.map_err(|error| of_proxy(super::classify(&error)))
+    }
+
+    /// Implements [`Destination::reaches`](queuebox_core::ports::Destination::reaches).
+    pub(super) async fn reaches(&self, url: &str) -> Option<bool> {
+        match self.client(&self.parse(url).ok()?).ok()?.connect(&Progress::new(), false).await {
+            Ok(()) => Some(true),
+            Err(SendError::Private { .. }) => None,
+            Err(error) => Some(!super::classify(&error).is_unreachable()),
+        }
     }
 
     /// A bad row fails like an attempt, so that its messages are delivered once it is corrected.
@@ -76,7 +99,7 @@ impl Customers {
         let url = Url::parse(text).map_err(|_| "must be an absolute URL")?;
         match url.scheme() {
             _ if !url.username().is_empty() || url.password().is_some() => Err("must not contain credentials"),
-            "http" if !self.allows_http => Err("must use HTTPS, because endpointsFrom.allowHttp is not set"),
+            "http" if !self.allows_http => Err("must use HTTPS; endpointsFrom.allowHttp is not set"),
             "http" | "https" => Ok(url),
             _ => Err("must use HTTPS"),
         }
@@ -97,15 +120,31 @@ impl Customers {
         Ok(client)
     }
 
-    /// A failure to connect is a failed attempt of one endpoint, unless our own secrets have caused it.
-    pub(super) fn blame(&self, mut fault: Fault) -> Fault {
+    /// A failure to connect is a failed attempt of one endpoint, unless our own secrets or our proxy have caused it.
+    /// Customers read the errors of their attempts, so those name neither our proxy nor the addresses of internal names.
+    pub(super) async fn blame(&self, mut fault: Fault) -> Fault {
+        let has_proxy = self.config.proxy.is_some();
         if fault.class != Class::NotConnected || self.check_secrets().is_err() {
             return fault;
         }
-        if fault.code == "private_address" {
-            // Customers read the delivery log, and must not learn the addresses of internal names from it.
-            "the host of the endpoint has no public address, and endpointsFrom.allowPrivateAddresses is not set"
-                .clone_into(&mut fault.detail);
+        match &*fault.code {
+            // With a proxy, the worker resolves and connects to no other host.
+            "resolve" | "connect" | "connect_timeout" if has_proxy => return of_proxy(fault),
+            "proxy" if fault.detail.ends_with(LOGIN_REFUSED) => return fault,
+            "proxy" => {
+                let reason = fault.detail.rsplit(": ").next().unwrap_or_default();
+                fault.detail =
+                    format!("no connection to the host of the endpoint; the proxy opened no tunnel: {reason}");
+            }
+            "timeout" => match Box::pin(self.probe()).await {
+                Ok(()) => fault.code = "connect_timeout".into(),
+                Err(ours) => return ours,
+            },
+            "private_address" => {
+                "the host of the endpoint has no public address; endpointsFrom.allowPrivateAddresses is not set"
+                    .clone_into(&mut fault.detail);
+            }
+            _ => {}
         }
         let signal = if fault.code.ends_with("timeout") { Signal::TimedOut } else { Signal::Failed };
         Fault { class: Class::Transient, signal, ..fault }
@@ -114,6 +153,10 @@ impl Customers {
     pub(super) fn close(&self) {
         self.clients.lock().drain().for_each(|(_, client)| client.close());
     }
+}
+
+fn of_proxy(fault: Fault) -> Fault {
+    Fault { detail: format!("cannot reach http.proxy: {fault}"), ..fault }
 }
 
 fn key(column: &str, text: &str) -> Result<Secret, Fault> {

@@ -322,7 +322,7 @@ impl HttpDestination {
 
     async fn connect(&self, is_kept: bool) -> Result<(), Fault> {
         if let Endpoints::Customers(customers) = &self.endpoints {
-            return customers.check_secrets();
+            return customers.probe().await;
         }
         let (endpoint, progress) = (self.endpoints.current()?, Progress::new());
         let probing = async {
@@ -357,8 +357,15 @@ impl Destination for HttpDestination {
         let Endpoints::Customers(customers) = &self.endpoints else {
             return Err(Fault::refused("endpoint", "this destination has no endpoints"));
         };
-        let status = self.attempt(&customers.open(row)?, std::slice::from_ref(&delivery)).await;
-        status.map(|status| status.as_u16()).map_err(|fault| customers.blame(fault))
+        match self.attempt(&customers.open(row)?, std::slice::from_ref(&delivery)).await {
+            Ok(status) => Ok(status.as_u16()),
+            Err(fault) => Err(customers.blame(fault).await),
+        }
+    }
+
+    async fn reaches(&self, url: &str) -> Option<bool> {
+        let Endpoints::Customers(customers) = &self.endpoints else { return None };
+        customers.reaches(url).await
     }
 
     fn drop_idle_connections(&self) {

@@ -16,7 +16,10 @@ use queuebox_core::{
         endpoints::{Endpoint, Topics},
     },
 };
-use queuebox_http::{HttpDestination, HttpDestinationConfig, Resolve, destination::Target};
+use queuebox_http::{
+    HttpDestination, HttpDestinationConfig, Resolve,
+    destination::{Proxy, Target},
+};
 
 use crate::peer::{Receiver, answer, delivery};
 
@@ -47,7 +50,7 @@ fn customers(allows_http: bool, change: impl FnOnce(&mut HttpDestinationConfig))
 
 fn endpoint(url: &str) -> Endpoint {
     let (id, tenant, url, secret) = ("1".to_owned(), "a".to_owned(), url.to_owned(), SECRET.to_owned());
-    Endpoint { id, tenant, url, secret, previous_secret: None, topics: Topics::All, is_disabled: false }
+    Endpoint { id, tenant, url, secret, previous_secret: None, topics: Topics::All, disabled_for: None }
 }
 
 #[tokio::test]
@@ -115,5 +118,16 @@ async fn lookups_that_hang_are_bounded() {
             assert_eq!(destination.publish_to(&row, delivery()).await.unwrap_err().class, Class::Transient);
         }
         assert_eq!(resolver.0.load(SeqCst), lookups);
+    }
+}
+
+#[tokio::test]
+async fn a_refused_login_at_the_proxy_is_ours_and_customers_never_see_its_address() {
+    for (status, class) in [(407, Class::NotConnected), (502, Class::Transient)] {
+        let proxy = Receiver::start(vec![answer(status, &[], "")]).await;
+        let url = format!("http://{}", proxy.address).parse().unwrap();
+        let destination = customers(false, |config| config.proxy = Some(Proxy { url, login: None }));
+        let fault = destination.publish_to(&endpoint("https://public.test/"), delivery()).await.unwrap_err();
+        assert_eq!((fault.class, fault.detail.contains("127.")), (class, status == 407), "{fault}");
     }
 }

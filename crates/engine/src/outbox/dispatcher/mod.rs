@@ -330,7 +330,7 @@ impl Dispatcher {
     fn on_published(&mut self, published: Published, now: Instant) {
         for message in published.attempted().iter().filter_map(|id| self.scheduler.message(*id)) {
             if !matches!(published.result, Err(Failure::Dead(DeadCode::Cancelled | DeadCode::EndpointDisabled, _))) {
-                self.report_publish(message, published.result.is_ok(), now);
+                self.report_publish(message, published.result.as_ref().err(), now);
             }
             self.record_attempt(message, &published.result, now);
         }

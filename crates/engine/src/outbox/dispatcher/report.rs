@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Fault, Uuid,
+    Class, Fault, Uuid,
     message::DeadCode,
     ports::{
         endpoints::endpoint_of,
@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::Dispatcher;
 use crate::{
     outbox::{
+        LookupState,
         routing::{Routes, Way},
         scheduler::{DestinationState, Failure, Message, Refusal, Slowdown, Stage, Startable},
     },
@@ -29,6 +30,8 @@ const CHANGED_MAX: usize = 10_000;
 pub struct DispatcherState {
     /// State of each destination.
     pub destinations: Vec<DestinationState>,
+    /// State of the lookups of each destination with endpoints.
+    pub lookups: Vec<LookupState>,
     /// Lanes owned.
     pub lanes: u32,
     /// How much there is to do.
@@ -94,12 +97,20 @@ impl Dispatcher {
         self.show_state(now);
     }
 
-    pub(super) fn report_publish(&self, message: &Message, is_sent: bool, now: Instant) {
+    pub(super) fn report_publish(&self, message: &Message, failure: Option<&Failure>, now: Instant) {
         let (metrics, destination) = (&self.parts.metrics, self.name(message.destination));
-        let outcome = if is_sent { "success" } else { "failure" };
+        let outcome = match failure {
+            None => "success",
+            Some(Failure::Attempt(fault))
+                if fault.is_of_receiver() && self.publishers[message.destination].directory.is_some() =>
+            {
+                "endpoint_failure"
+            }
+            Some(_) => "failure",
+        };
         metrics.processing.observe((now - message.read_at).as_secs_f64());
         metrics.destination_messages.with_label_values(&[destination, outcome]).inc();
-        if is_sent {
+        if failure.is_none() {
             // Our clock may differ from the database's. That is good enough for a metric.
             let age_us = message.created_at_us.map_or(0, |created| jiff::Timestamp::now().as_microsecond() - created);
             metrics.latency.with_label_values(&[destination]).observe(age_us.max(0) as f64 / 1e6);
@@ -114,7 +125,10 @@ impl Dispatcher {
         match result {
             Ok(_) => attempts.delivered(to, row, now),
             // A customer's failure says nothing about this worker.
-            Err(Failure::Attempt(fault)) if self.publishers[to].directory.is_some() && fault.code != "transform" => {}
+            Err(Failure::Attempt(fault))
+                if self.publishers[to].directory.is_some()
+                    && fault.class != Class::NotConnected
+                    && fault.code != "transform" => {}
             Err(Failure::Attempt(fault)) => attempts.failed(to, row, fault, now),
             Err(Failure::Dead(code @ (DeadCode::Transform | DeadCode::Condition), _)) => {
                 attempts.failed(to, row, &Fault::refused(code.as_str(), ""), now);
@@ -144,6 +158,10 @@ impl Dispatcher {
                 self.parts.metrics.outbox_messages.with_label_values(&[DeadCode::Expired.as_str()]).inc();
                 self.tell_tail(message, Status::Dead, Some(error));
             }
+            Stage::Settle(Outcome::Dead { error, .. }) if DeadCode::EndpointDisabled.begins(error) => {
+                tracing::debug!(message_id = %id, destination, endpoint, "keeping the message for a disabled endpoint");
+                self.count(message, Status::Dead, Some(error));
+            }
             Stage::Settle(Outcome::Dead { error, .. }) => {
                 tracing::warn!(message_id = %id, destination, endpoint, "message is a dead letter: {error}");
                 self.count(message, Status::Dead, Some(error));
@@ -155,6 +173,10 @@ impl Dispatcher {
             }
             Stage::Settle(Outcome::Sent) if message.destination == self.publishers.len() => {
                 tracing::debug!(message_id = %id, "dropped by its route");
+                self.count(message, Status::Dropped, None);
+            }
+            Stage::Settle(Outcome::NoSubscriber) => {
+                tracing::debug!(message_id = %id, "no endpoint subscribes to the message");
                 self.count(message, Status::Dropped, None);
             }
             Stage::Route(Destinations::Each(children)) => {
@@ -236,6 +258,7 @@ impl Dispatcher {
         self.parts.state.send_replace(DispatcherState {
             has_outdated_routes: self.scheduler.is_held_by_outdated_routes(),
             destinations,
+            lookups: self.parts.directories.states(),
             lanes: scheduler.lanes().active().len(),
             startable,
             no_route_per_minute: *no_route - trail.earlier(),

@@ -1,4 +1,4 @@
-//! Disables endpoints that are gone, or have had no success for too long.
+//! Disables endpoints that are gone, or have kept failing, and ends the back-off of those that are repaired.
 //!
 //! The first failure of an endpoint adds a record to the database, and a success at any worker deletes it. A disabling is
 //! first written into that record. Its further steps can be repeated, so any worker finishes them after a crash:
@@ -6,8 +6,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use foldhash::{HashMap, HashSet};
 use queuebox_core::{
-    Class, Fault,
+    Class, Fault, Uuid,
     ports::{
         endpoints::{By, Endpoint, Endpoints, FailingEndpoint, LIST_MAX, join_destination, split_destination},
         insert::NewMessage,
@@ -16,7 +17,7 @@ use queuebox_core::{
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 
-use super::{CACHED_FOR, Directory};
+use super::{CACHED_FOR, Directory, failure_time::micros};
 use crate::ids::Ids;
 
 const SAVE_EVERY: Duration = Duration::from_millis(500);
@@ -28,9 +29,18 @@ const GONE: &str = "http_410";
 /// The attempts at one endpoint that are not saved yet.
 #[derive(Default)]
 pub struct Results {
-    has_succeeded: bool,
-    /// A failure after the last success, with the digest of its URL.
-    failure: Option<(Fault, String)>,
+    /// The endpoint as it was at its last success.
+    success: Option<Arc<Endpoint>>,
+    failures: Option<Failures>,
+}
+
+/// The failures after the last success.
+struct Failures {
+    /// The first one, or a 410.
+    fault: Fault,
+    url_digest: String,
+    /// The message that has failed, if it is only one and may be to blame.
+    only_message: Option<Uuid>,
 }
 
 fn url_digest(endpoint: &Endpoint) -> String {
@@ -43,19 +53,24 @@ fn id_of(record: &FailingEndpoint) -> &str {
 
 impl Directory {
     /// Takes note of an attempt. After a 410, its message is not tried again.
-    pub fn record(&self, endpoint: &Endpoint, result: &mut Result<u16, Fault>) {
+    pub fn record(&self, endpoint: &Arc<Endpoint>, message: Uuid, result: &mut Result<u16, Fault>) {
         let mut all = self.results.lock();
         let results = all.entry(join_destination(&self.name, Some(&endpoint.id))).or_default();
         match result {
-            Ok(_) => *results = Results { has_succeeded: true, failure: None },
-            // Our own secrets, or a message that cannot be sent, are no failure of the endpoint.
-            Err(fault)
-                if matches!(fault.class, Class::NotConnected | Class::Refused) && !fault.code.starts_with("http_") => {}
-            Err(fault) if fault.code == GONE => {
-                fault.class = Class::Refused;
-                results.failure = Some((fault.clone(), url_digest(endpoint)));
+            Ok(_) => *results = Results { success: Some(endpoint.clone()), failures: None },
+            Err(fault) if !fault.is_of_receiver() => {}
+            Err(fault) => {
+                if fault.code == GONE {
+                    (fault.class, results.failures) = (Class::Refused, None);
+                }
+                let first =
+                    || Failures { fault: fault.clone(), url_digest: url_digest(endpoint), only_message: Some(message) };
+                results
+                    .failures
+                    .get_or_insert_with(first)
+                    .only_message
+                    .take_if(|id| *id != message || fault.is_unreachable());
             }
-            Err(fault) => drop(results.failure.get_or_insert_with(|| (fault.clone(), url_digest(endpoint)))),
         }
     }
 
@@ -65,6 +80,10 @@ impl Directory {
         loop {
             sleep(SAVE_EVERY).await;
             self.cache.lock().retain(|_, (_, at)| at.elapsed() < CACHED_FOR);
+            if self.reports.lock().table_problem().is_some() {
+                // This ends the report once the table can be read, even if no message waits for it.
+                self.find(By::Id, Vec::new()).await.ok();
+            }
             let results = std::mem::take(&mut *self.results.lock());
             let mut done = self.save(&results, &ids).await;
             if done.is_err() {
@@ -83,9 +102,8 @@ impl Directory {
         let mut all = self.results.lock();
         for (destination, earlier) in unsaved {
             let later = all.entry(destination).or_default();
-            if !later.has_succeeded {
-                *later =
-                    Results { has_succeeded: earlier.has_succeeded, failure: later.failure.take().or(earlier.failure) };
+            if later.success.is_none() {
+                *later = Results { success: earlier.success, failures: later.failures.take().or(earlier.failures) };
             }
         }
     }
@@ -95,57 +113,95 @@ impl Directory {
         let with = |has: fn(&Results) -> bool| -> Vec<&str> {
             results.iter().filter(|(_, it)| has(it)).map(|(name, _)| name.as_str()).collect()
         };
-        for succeeded in with(|it| it.has_succeeded).chunks(LIST_MAX) {
-            tables.forget_failing(succeeded).await?;
-        }
-        for failed in with(|it| it.failure.is_some()).chunks(LIST_MAX) {
-            let known = tables.failing_among(failed).await?;
-            for (name, (fault, digest)) in
-                failed.iter().filter_map(|name| Some((*name, results.get(*name)?.failure.as_ref()?)))
-            {
-                match known.iter().find(|record| record.destination == name) {
-                    Some(record) if record.url_digest == *digest => continue,
-                    Some(_) => tables.forget_failing(&[name]).await?,
-                    None => {}
-                }
-                let record = FailingEndpoint {
-                    destination: name.to_owned(),
-                    url_digest: digest.clone(),
-                    first_error: fault.summary(),
-                    failing_for_us: 0,
-                    notice_id: ids.next(),
-                    disable_reason: None,
-                    is_announced: false,
-                };
-                tables.add_failing(&record).await?;
+        for succeeded in with(|it| it.success.is_some()).chunks(LIST_MAX) {
+            for record in tables.failing_among(succeeded).await? {
+                let endpoint = results.get(&record.destination).and_then(|it| it.success.as_deref());
+                self.end_record(&*tables, &record, endpoint.is_some_and(|it| url_digest(it) != record.url_digest))
+                    .await?;
             }
-            let mut records = tables.failing_among(failed).await?;
-            records.retain(|record| !record.is_announced);
-            self.act_on(&*tables, records, results).await?;
+        }
+        for failed in with(|it| it.failures.is_some()).chunks(LIST_MAX) {
+            self.save_failures(&*tables, failed, results, ids).await?;
         }
         Ok(())
+    }
+
+    async fn save_failures(
+        &self,
+        tables: &dyn Endpoints,
+        failed: &[&str],
+        results: &BTreeMap<String, Results>,
+        ids: &Ids,
+    ) -> Result<(), Fault> {
+        let failures_of = |name: &str| results.get(name)?.failures.as_ref();
+        let known = tables.failing_among(failed).await?;
+        for &name in failed {
+            let Some(failures) = failures_of(name) else { continue };
+            match known.iter().find(|record| record.destination == name) {
+                Some(record) if record.url_digest == failures.url_digest => continue,
+                Some(record) => self.end_record(tables, record, true).await?,
+                None => {}
+            }
+            let record = FailingEndpoint {
+                destination: name.to_owned(),
+                url_digest: failures.url_digest.clone(),
+                first_error: failures.fault.summary(),
+                failing_for_us: 0,
+                notice_id: ids.next(),
+                disable_reason: None,
+                is_announced: false,
+            };
+            tables.add_failing(&record).await?;
+        }
+        let mut records = tables.failing_among(failed).await?;
+        records.retain(|record| !record.is_announced);
+        // Only a new failure disables an endpoint, because one without messages may have recovered.
+        let (times, mut reasons) = (self.stored_times(tables, failed).await?, HashMap::default());
+        for record in &records {
+            let Some(failures) = failures_of(&record.destination).filter(|it| it.url_digest == record.url_digest)
+            else {
+                continue;
+            };
+            if failures.fault.code == GONE {
+                reasons.insert(record.notice_id, "gone");
+            } else if self.count_failure(tables, times.as_ref(), record, failures.only_message).await? {
+                reasons.insert(record.notice_id, "failing");
+            }
+        }
+        self.act_on(tables, records, &reasons).await
+    }
+
+    /// Deletes the record of an endpoint that works again or has a new URL, and makes its retries due.
+    ///
+    /// A success ends only the back-offs that this outage can have caused, which are about as long as it has lasted.
+    /// Otherwise each success would cost a bad message an attempt. It ends none after a rate limit.
+    async fn end_record(
+        &self,
+        tables: &dyn Endpoints,
+        record: &FailingEndpoint,
+        has_new_url: bool,
+    ) -> Result<(), Fault> {
+        if has_new_url {
+            tables.retry_now(&record.destination, None).await?;
+        } else if record.first_error != "HTTP 429" {
+            let back_off_us = record.failing_for_us.saturating_add(micros(self.destination().schedule.initial));
+            let until_us = self.store.now_us().await?.saturating_add(back_off_us.saturating_mul(2));
+            tables.retry_now(&record.destination, Some(until_us)).await?;
+        }
+        tables.forget_failing(&[&record.destination]).await
     }
 
     async fn review(&self) -> Result<(), Fault> {
-        let (tables, mut after) = (self.store.endpoints()?, Some(String::new()));
+        let (tables, mut after, mut current) = (self.store.endpoints()?, Some(String::new()), HashSet::default());
         while let Some(last) = after {
             let mut records = tables.failing_after(&last, LIST_MAX).await?;
             after = records.get(LIST_MAX - 1).map(|record| record.destination.clone());
-            records.retain(|record| split_destination(&record.destination).0 == self.name);
-            self.act_on(&*tables, records, &BTreeMap::new()).await?;
+            records.retain(|record| self.relay.current_name(&record.destination) == self.name);
+            current.extend(records.iter().map(|record| record.notice_id));
+            self.act_on(&*tables, records, &HashMap::default()).await?;
         }
+        self.unstored_times.lock().retain(|id, _| current.contains(id));
         Ok(())
-    }
-
-    /// Only a new failure disables an endpoint, because one without messages may have recovered.
-    fn reason_to_disable(&self, record: &FailingEndpoint, results: Option<&Results>) -> Option<&'static str> {
-        let (fault, _) = results?.failure.as_ref().filter(|(_, digest)| *digest == record.url_digest)?;
-        let failing_for = Duration::from_micros(record.failing_for_us.max(0).unsigned_abs());
-        if fault.code == GONE {
-            Some("gone")
-        } else {
-            (failing_for >= self.settings.disable_after).then_some("failing")
-        }
     }
 
     /// The endpoints are read after their records. So a worker that comes late finds one disabled, and announces nothing.
@@ -153,18 +209,19 @@ impl Directory {
         &self,
         tables: &dyn Endpoints,
         records: Vec<FailingEndpoint>,
-        results: &BTreeMap<String, Results>,
+        reasons_to_disable: &HashMap<Uuid, &str>,
     ) -> Result<(), Fault> {
         if records.is_empty() {
             return Ok(());
         }
-        let found = self.find(By::Id, &records.iter().map(id_of).collect::<Vec<_>>()).await?;
-        for mut record in records {
-            let endpoint = found.get(id_of(&record)).and_then(|rows| rows.first());
-            let mut failing = endpoint.filter(|it| !it.is_disabled && url_digest(it) == record.url_digest);
+        let found = self.find(By::Id, records.iter().map(id_of).collect()).await?;
+        for mut record in records.clone() {
+            let Ok(rows) = found[id_of(&record)].clone() else { continue };
+            let endpoint = rows.first();
+            let mut failing = endpoint.filter(|it| !it.is_disabled() && url_digest(it) == record.url_digest);
             if failing.is_some()
                 && record.disable_reason.is_none()
-                && let Some(reason) = self.reason_to_disable(&record, results.get(&record.destination))
+                && let Some(&reason) = reasons_to_disable.get(&record.notice_id)
             {
                 record.disable_reason = Some(reason.to_owned());
                 tables.update_failing(&record).await?;
@@ -177,7 +234,10 @@ impl Directory {
                 }
                 self.announce(tables, &mut record, endpoint.map(|it| it.tenant.as_str())).await?;
             }
-            if failing.is_none() {
+            let has_former_name = split_destination(&record.destination).0 != self.name;
+            if !rows.is_empty() && rows.iter().all(|it| url_digest(it) != record.url_digest) {
+                self.end_record(tables, &record, true).await?;
+            } else if failing.is_none() || has_former_name {
                 tables.forget_failing(&[&record.destination]).await?;
             }
         }
@@ -186,7 +246,7 @@ impl Directory {
 
     /// Returns false if the table cannot be written. Then the application must disable the endpoint.
     async fn disable(&self, tables: &dyn Endpoints, endpoint: &Endpoint) -> Result<bool, Fault> {
-        let written = tables.disable(&self.settings.table, endpoint).await;
+        let written = tables.disable(&self.table().await?, endpoint).await;
         let is_disabled = !self.ended(&[&endpoint.id]).await?.is_empty();
         if !is_disabled {
             let why = written.map_or_else(|fault| fault.detail, |()| "the update changed no row".to_owned());

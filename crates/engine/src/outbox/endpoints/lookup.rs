@@ -8,19 +8,20 @@ use std::{sync::Arc, time::Duration};
 use foldhash::HashMap;
 use parking_lot::Mutex;
 use queuebox_core::{
-    Class, Fault,
-    ports::endpoints::{By, Endpoint, LIST_MAX},
+    Fault,
+    ports::endpoints::{By, Endpoint, EndpointTable, LIST_MAX},
 };
 use tokio::{sync::oneshot, time::Instant};
 
 use super::Directory;
 
-/// A failed lookup is reported for this long. While a message waits for one, it is repeated sooner.
-const REPORTED_FOR: Duration = Duration::from_secs(15);
+/// The types and policies of the table are checked again after this time.
+const DESCRIBED_FOR: Duration = Duration::from_secs(1);
 
 /// The rows that have exactly one value, in the order of their ids.
 pub type Found = Arc<Vec<Arc<Endpoint>>>;
 
+type Results<'a> = HashMap<&'a str, Result<Found, Fault>>;
 type Question = (String, oneshot::Sender<Result<Found, Fault>>);
 
 #[derive(Default)]
@@ -53,45 +54,87 @@ impl Directory {
         }
     }
 
-    /// A value that the column cannot hold fails its statement, which is halved until that value is alone.
     async fn answer(&self, by: By, questions: Vec<Question>) {
-        let mut parts = vec![questions];
-        while let Some(mut questions) = parts.pop() {
-            let mut values: Vec<&str> = questions.iter().map(|(value, _)| value.as_str()).collect();
-            values.sort_unstable();
-            values.dedup();
-            let found = if values.len() <= LIST_MAX { Some(self.find(by, &values).await) } else { None };
-            let is_divided = |found: &Result<_, Fault>| {
-                values.len() > 1 && found.as_ref().is_err_and(|it| it.class == Class::Refused)
-            };
-            let Some(found) = found.filter(|found| !is_divided(found)) else {
-                parts.extend([questions.split_off(questions.len() / 2), questions]);
-                continue;
-            };
-            for (value, sender) in questions {
-                let _ = sender
-                    .send(found.as_ref().map(|it| it.get(&value).cloned().unwrap_or_default()).map_err(Fault::clone));
-            }
+        let (values, senders): (Vec<String>, Vec<_>) = questions.into_iter().unzip();
+        let results = self.find(by, values.iter().map(String::as_str).collect()).await;
+        for (value, sender) in values.iter().zip(senders) {
+            let _ = sender.send(results.as_ref().map_err(Fault::clone).and_then(|it| it[value.as_str()].clone()));
         }
     }
 
+    /// Returns a result for each value, or `NotConnected` if the table cannot be read at all.
+    pub(super) async fn find<'a>(&self, by: By, mut values: Vec<&'a str>) -> Result<Results<'a>, Fault> {
+        values.sort_unstable();
+        values.dedup();
+        let results = self.find_by_halves(by, &values).await.map_err(|fault| {
+            Fault::not_connected("endpoints", format!("cannot read the endpoints in {}: {fault}", self.settings.table))
+        });
+        self.reports.lock().table_was_read(results.as_ref().err());
+        results
+    }
+
+    /// A bad value or row fails its statement. While a statement without values works, the list is halved until the bad one
+    /// is alone.
+    async fn find_by_halves<'a>(&self, by: By, values: &[&'a str]) -> Result<Results<'a>, Fault> {
+        let (table, mut results) = (self.table().await?, Results::default());
+        let mut parts: Vec<_> = if values.is_empty() { vec![values] } else { values.chunks(LIST_MAX).collect() };
+        while let Some(part) = parts.pop() {
+            if self.read(&table, by, part, &mut results).await.is_ok() {
+                continue;
+            }
+            self.read(&table, by, &[], &mut results).await?;
+            // A single value gets a second try, because a lost connection may have failed the first.
+            if part.len() > 1 {
+                parts.extend(part.chunks(part.len().div_ceil(2)));
+            } else if let Err(fault) = self.read(&table, by, part, &mut results).await {
+                results.extend(part.first().map(|value| (*value, Err(fault))));
+            }
+        }
+        Ok(results)
+    }
+
     /// Runs one statement. The map compares values byte by byte, whatever the collation of their column is.
-    pub(super) async fn find(&self, by: By, values: &[&str]) -> Result<HashMap<String, Found>, Fault> {
-        let began = Instant::now();
-        let rows = self.store.endpoints()?.find(&self.settings.table, by, values).await;
-        let problem = rows.as_ref().err().filter(|fault| fault.class != Class::Refused);
-        *self.problem.lock() = problem.map(|fault| (self.unreadable(fault).detail, Instant::now()));
-        let mut rows = rows?;
+    async fn read<'a>(
+        &self,
+        table: &EndpointTable,
+        by: By,
+        values: &[&'a str],
+        results: &mut Results<'a>,
+    ) -> Result<(), Fault> {
+        let (began, key_type) = (Instant::now(), table.key_type(by));
+        let keys: Vec<_> = values.iter().map(|value| key_type.normalize(value)).collect();
+        let valid: Vec<&str> = keys.iter().filter_map(Option::as_deref).collect();
+        let mut rows = self.store.endpoints()?.find(table, by, &valid).await?;
         rows.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         let (mut found, mut cache) = (HashMap::<String, Found>::default(), self.cache.lock());
         for endpoint in rows.into_iter().map(Arc::new) {
             cache.insert(endpoint.id.clone(), (endpoint.clone(), began));
-            Arc::make_mut(found.entry(by.of(&endpoint).to_owned()).or_default()).push(endpoint);
+            let key = key_type.normalize(by.of(&endpoint)).unwrap_or_default().into_owned();
+            Arc::make_mut(found.entry(key).or_default()).push(endpoint);
         }
-        Ok(found)
+        for (value, key) in values.iter().zip(keys) {
+            let rows = key.map(|key| found.get(&*key).cloned().unwrap_or_default());
+            results.insert(value, rows.ok_or_else(|| Fault::refused("value", "it must be a UUID")));
+        }
+        Ok(())
     }
 
-    pub(super) fn problem(&self) -> Option<String> {
-        self.problem.lock().as_ref().filter(|(_, at)| at.elapsed() < REPORTED_FOR).map(|(why, _)| why.clone())
+    pub(super) async fn table(&self) -> Result<EndpointTable, Fault> {
+        let known = self.described.lock().clone().filter(|(_, at)| at.elapsed() < DESCRIBED_FOR);
+        if let Some((table, _)) = known {
+            return Ok(table);
+        }
+        let table = self.store.endpoints()?.describe(&self.settings.table).await?;
+        *self.described.lock() = Some((table.clone(), Instant::now()));
+        Ok(table)
+    }
+
+    /// Whether an endpoint belongs to the tenant of a message.
+    pub(super) fn belongs_to(&self, endpoint: &Endpoint, tenant: &str) -> bool {
+        if endpoint.tenant == tenant {
+            return true;
+        }
+        let key_type = self.described.lock().as_ref().map(|(table, _)| table.tenant).unwrap_or_default();
+        key_type.normalize(tenant).is_some_and(|tenant| key_type.normalize(&endpoint.tenant) == Some(tenant))
     }
 }

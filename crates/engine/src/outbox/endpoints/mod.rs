@@ -3,10 +3,14 @@
 //! > A message is copied by a lookup that began after the message was read. Each attempt compares the tenants again.
 //!
 //! The first rule gives a message to every endpoint that was committed before it. The second keeps a waiting copy from
-//! following its endpoint to another tenant. Messages share each [`lookup`], and [`failures`] disables endpoints.
+//! following its endpoint to another tenant. Messages share each [`lookup`], [`failures`] disables endpoints, and
+//! [`network`] keeps our own outages from counting against them.
 
+mod failure_time;
 mod failures;
 mod lookup;
+mod network;
+mod reports;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -17,28 +21,32 @@ use queuebox_core::{
     message::{DeadCode, OutboxRow},
     ports::{
         Store,
-        endpoints::{By, Endpoint, Topics, endpoint_of, join_destination},
+        endpoints::{By, Endpoint, EndpointTable, Topics, endpoint_of, join_destination},
     },
-    retry::Backoff,
     settings::EndpointsFrom,
     template::Template,
 };
 use tokio::time::Instant;
 
 use self::lookup::{Found, Lookup};
+pub use self::{network::WithNetwork, reports::LookupState};
 use super::{
     condition,
     publish::render_with,
     routing::Candidates,
     scheduler::{Decision, Failure},
 };
-use crate::{config::RelayConfig, metrics::Metrics};
+use crate::{
+    config::{DestinationConfig, RelayConfig},
+    metrics::Metrics,
+};
 
 /// An attempt may use an endpoint for this long after its lookup began. Users are promised two seconds.
 const CACHED_FOR: Duration = Duration::from_millis(1_500);
 /// The length of the column `destination`, and of a tenant.
 const CHARACTERS_MAX: usize = 255;
-const PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
+/// The copies of one message share a lane and are read past each other, so many more would delay other tenants.
+const SUBSCRIBERS_MAX: usize = 2_500;
 const NOT_FOUND: &str = "its endpoint was deleted, or belongs to another tenant now";
 const DISABLED: &str = "its endpoint is disabled; set disabled_at to NULL, then replay the message";
 const BAD_ID: &str =
@@ -47,6 +55,7 @@ const BAD_ID: &str =
 /// The endpoints of one Destination.
 pub struct Directory {
     name: String,
+    relay: Arc<RelayConfig>,
     settings: Arc<EndpointsFrom>,
     store: Arc<dyn Store>,
     metrics: Arc<Metrics>,
@@ -54,8 +63,10 @@ pub struct Directory {
     by_tenant: Lookup,
     /// Endpoints by their ids, each with the start of its lookup.
     cache: Mutex<HashMap<String, (Arc<Endpoint>, Instant)>>,
-    /// Why the last lookup failed, and when.
-    problem: Mutex<Option<(String, Instant)>>,
+    described: Mutex<Option<(EndpointTable, Instant)>>,
+    reports: Mutex<reports::Reports>,
+    network: network::Network,
+    unstored_times: Mutex<failure_time::FailureTimes>,
     results: Mutex<BTreeMap<String, failures::Results>>,
 }
 
@@ -65,26 +76,21 @@ pub struct Directories {
     by_name: BTreeMap<String, Arc<Directory>>,
 }
 
-/// The destinations of a message, each with the endpoints of its tenant if it has such. Messages share these lists.
-pub struct Recipients(Vec<(String, Option<Found>)>);
-
-fn subscribers<'a>(found: &'a Found, topic: &str) -> impl Iterator<Item = &'a Arc<Endpoint>> {
-    found.iter().filter(|endpoint| !endpoint.is_disabled && endpoint.topics.may_include(topic))
-}
+/// The destinations of a message, each with its subscribers if it has endpoints.
+pub struct Recipients(Vec<(String, Option<Vec<Arc<Endpoint>>>)>);
 
 impl Recipients {
     /// The `destination` of each copy. An id that this column cannot hold is left out, which makes a dead letter of the copy.
-    pub fn columns(&self, topic: &str) -> Vec<String> {
+    pub fn columns(&self) -> Vec<String> {
         let mut columns = Vec::new();
         for (name, found) in &self.0 {
             let fits = |id: &str| name.len() + id.encode_utf16().count() < CHARACTERS_MAX && id.trim() == id;
             let column = |it: &Arc<Endpoint>| join_destination(name, Some(if fits(&it.id) { &it.id } else { "" }));
             match found {
-                Some(found) => columns.extend(subscribers(found, topic).map(column)),
+                Some(found) => columns.extend(found.iter().map(column)),
                 None => columns.push(name.clone()),
             }
         }
-        // A view may have an endpoint once for each of its subscriptions.
         columns.dedup();
         columns
     }
@@ -95,17 +101,21 @@ impl Directories {
         let directories = relay.destinations.iter().filter_map(|(name, destination)| {
             let directory = Directory {
                 name: name.clone(),
+                relay: relay.clone(),
                 settings: destination.endpoints.clone()?,
                 store: store.clone(),
                 metrics: metrics.clone(),
                 by_id: Lookup::default(),
                 by_tenant: Lookup::default(),
                 cache: Mutex::default(),
-                problem: Mutex::default(),
+                described: Mutex::default(),
+                reports: Mutex::default(),
+                network: Default::default(),
+                unstored_times: Mutex::default(),
                 results: Mutex::default(),
             };
             // A counter that begins at zero lets `increase()` see its first event.
-            for event in ["no_subscriber", "disabled"] {
+            for event in ["matched", "no_subscriber", "disabled"] {
                 metrics.endpoint_events.with_label_values(&[name.as_str(), event]);
             }
             Some((name.clone(), Arc::new(directory)))
@@ -123,7 +133,11 @@ impl Directories {
 
     /// Why a table of endpoints cannot be read at present.
     pub fn problem(&self) -> Option<String> {
-        self.all().find_map(|directory| directory.problem())
+        self.all().find_map(|directory| directory.reports.lock().table_problem())
+    }
+
+    pub fn states(&self) -> Vec<LookupState> {
+        self.all().map(|directory| directory.reports.lock().state(&directory.name)).collect()
     }
 
     /// Decides where a row goes, by the conditions of its `routes` and the endpoints of its tenant.
@@ -144,12 +158,12 @@ impl Directories {
         let mut recipients = Vec::with_capacity(names.len());
         for name in names {
             let found = match self.get(name) {
-                Some(directory) => directory.of_tenant(row).await.map(Some),
+                Some(directory) => directory.subscribers(row).await.map(Some),
                 None => Ok(None),
             };
             match found {
-                Err(why) if names.len() == 1 => return Decision::Dead(DeadCode::NoTenant.because(&why)),
-                // Without a tenant, this destination gets one copy. That is decided again, and alone becomes a dead letter.
+                Err(decision) if names.len() == 1 || matches!(decision, Decision::Postponed) => return decision,
+                // Otherwise this destination gets one copy. That is decided again, and alone becomes a dead letter.
                 found => recipients.push((name.clone(), found.unwrap_or_default())),
             }
         }
@@ -158,6 +172,10 @@ impl Directories {
 }
 
 impl Directory {
+    fn destination(&self) -> &DestinationConfig {
+        &self.relay.destinations[&self.name]
+    }
+
     fn tenant_of(&self, row: &OutboxRow) -> Result<String, String> {
         let is_valid =
             |tenant: &String| (1..=CHARACTERS_MAX).contains(&tenant.chars().count()) && !tenant.contains('\0');
@@ -167,22 +185,44 @@ impl Directory {
         })
     }
 
-    /// All endpoints of a row's tenant, or why it has no tenant. Waits for as long as the table cannot be read.
-    async fn of_tenant(&self, row: &OutboxRow) -> Result<Found, String> {
-        let (tenant, mut pauses) = (self.tenant_of(row)?, PAUSES);
-        let found = loop {
-            match self.look_up(By::Tenant, &tenant).await {
-                Ok(found) => break found,
-                Err(fault) if fault.class == Class::Refused => {
-                    return Err(format!("cannot look up its tenant: {fault}"));
+    /// Looks up a value for a message, and reports a failure that concerns only that value.
+    async fn look_up_for(&self, row: &OutboxRow, by: By, value: &str) -> Result<Found, Fault> {
+        let found = self.look_up(by, value).await;
+        match &found {
+            Ok(_) => self.reports.lock().lookup_succeeded(row.id),
+            Err(fault) if matches!(fault.class, Class::Refused | Class::NotConnected) => {}
+            Err(fault) => {
+                if self.reports.lock().lookup_failed(row.id) {
+                    let (tenant, endpoint) = ((by == By::Tenant).then_some(value), (by == By::Id).then_some(value));
+                    tracing::warn!(destination = self.name, tenant, endpoint, "cannot read an endpoint: {fault}");
                 }
-                Err(_) => tokio::time::sleep(pauses.pause_without_jitter()).await,
             }
-        };
-        if subscribers(&found, &row.topic).next().is_none() {
-            self.count("no_subscriber");
         }
-        Ok(found)
+        found
+    }
+
+    /// The endpoints that get a copy of a row, or what happens to the row instead. One that was disabled recently is among
+    /// them. Its copy becomes a dead letter, which users can replay.
+    async fn subscribers(&self, row: &OutboxRow) -> Result<Vec<Arc<Endpoint>>, Decision> {
+        let no_tenant = |why: String| Decision::Dead(DeadCode::NoTenant.because(&why));
+        let tenant = self.tenant_of(row).map_err(no_tenant)?;
+        let found = self.look_up_for(row, By::Tenant, &tenant).await.map_err(|fault| match fault.class {
+            Class::Refused => no_tenant(format!("cannot look up its tenant: {fault}")),
+            _ => Decision::Postponed,
+        })?;
+        let current = found.iter().filter(|it| it.disabled_for.is_none_or(|time| time < self.settings.keep_missed_for));
+        let mut subscribers: Vec<_> = current.filter(|it| it.topics.may_include(&row.topic)).cloned().collect();
+        // A view may have an endpoint once for each of its subscriptions.
+        subscribers.dedup_by(|a, b| a.id == b.id);
+        if subscribers.len() > SUBSCRIBERS_MAX {
+            return Err(Decision::Dead(DeadCode::TooManyEndpoints.because(&format!(
+                "{} endpoints of its tenant subscribe to it, but the limit is {SUBSCRIBERS_MAX}; delete some, then replay it",
+                subscribers.len()
+            ))));
+        }
+        self.reports.lock().matched(row.id, !subscribers.is_empty());
+        self.count(if subscribers.is_empty() { "no_subscriber" } else { "matched" });
+        Ok(subscribers)
     }
 
     fn count(&self, event: &str) {
@@ -195,48 +235,46 @@ impl Directory {
         let id = endpoint_of(row.destination.as_deref()).filter(|id| !id.is_empty());
         let id = id.ok_or_else(|| Failure::Dead(DeadCode::Refused, BAD_ID.to_owned()))?;
         let cached = self.cache.lock().get(id).filter(|(_, at)| at.elapsed() < CACHED_FOR).map(|(it, _)| it.clone());
-        if let Ok(endpoint) = choose(cached.as_slice(), &tenant, &row.topic) {
+        let own = |rows: &[Arc<Endpoint>]| choose(rows.iter().filter(|it| self.belongs_to(it, &tenant)), &row.topic);
+        if let Ok(endpoint) = own(cached.as_slice()) {
             return Ok(endpoint);
         }
-        match self.look_up(By::Id, id).await {
-            Ok(found) => choose(&found, &tenant, &row.topic),
-            Err(fault) if fault.class == Class::Refused => Err(Failure::Attempt(fault)),
-            Err(fault) => Err(Failure::Attempt(self.unreadable(&fault))),
+        match self.look_up_for(row, By::Id, id).await {
+            Ok(found) => own(&found),
+            Err(fault) if matches!(fault.class, Class::Refused | Class::NotConnected) => Err(Failure::Attempt(fault)),
+            Err(fault) => {
+                Err(Failure::Attempt(Fault::transient("endpoint_row", format!("cannot read its endpoint: {fault}"))))
+            }
         }
     }
 
     /// The `last_error` for the waiting copies of those endpoints that are deleted or disabled, by their ids.
     pub async fn ended<'a>(&self, ids: &[&'a str]) -> Result<HashMap<&'a str, String>, Fault> {
-        let found = self.find(By::Id, ids).await?;
-        let error = |id: &str| match found.get(id) {
-            None => Some(DeadCode::Cancelled.because(NOT_FOUND)),
-            Some(rows) => rows.iter().all(|it| it.is_disabled).then(|| DeadCode::EndpointDisabled.because(DISABLED)),
+        let found = self.find(By::Id, ids.to_vec()).await?;
+        let error = |id: &str| match found[id].as_ref().ok()?.as_slice() {
+            [] => Some(DeadCode::Cancelled.because(NOT_FOUND)),
+            rows => rows.iter().all(|it| it.is_disabled()).then(|| DeadCode::EndpointDisabled.because(DISABLED)),
         };
         Ok(ids.iter().filter_map(|id| Some((*id, error(id)?))).collect())
     }
 
-    /// Checks that the table can be read.
+    /// Checks that the table can be read, and that the network has no outage.
     pub async fn probe(&self) -> Result<(), Fault> {
-        self.find(By::Id, &[]).await.map(drop).map_err(|fault| self.unreadable(&fault))
-    }
-
-    fn unreadable(&self, fault: &Fault) -> Fault {
-        Fault::not_connected("endpoints", format!("cannot read the endpoints in {}: {fault}", self.settings.table))
+        self.find(By::Id, Vec::new()).await?;
+        self.probe_network().await
     }
 }
 
-/// Decides which of the rows with a copy's id may get that copy.
-fn choose(rows: &[Arc<Endpoint>], tenant: &str, topic: &str) -> Result<Arc<Endpoint>, Failure> {
+/// Decides which of the rows with a copy's id and tenant may get that copy.
+fn choose<'a>(own: impl Iterator<Item = &'a Arc<Endpoint>>, topic: &str) -> Result<Arc<Endpoint>, Failure> {
     let dead = |code, why: &str| Err(Failure::Dead(code, why.to_owned()));
-    let own = rows.iter().filter(|row| row.tenant == tenant);
-    let Some(endpoint) = own.min_by_key(|row| (row.is_disabled, !row.topics.may_include(topic))) else {
+    let Some(endpoint) = own.min_by_key(|row| (row.is_disabled(), !row.topics.may_include(topic))) else {
         return dead(DeadCode::Cancelled, NOT_FOUND);
     };
     match &endpoint.topics {
-        _ if endpoint.is_disabled => dead(DeadCode::EndpointDisabled, DISABLED),
+        _ if endpoint.is_disabled() => dead(DeadCode::EndpointDisabled, DISABLED),
         Topics::Invalid(why) => Err(Failure::Attempt(
-            Fault::transient("endpoint_topics", format!("the topics of the endpoint have an invalid pattern: {why}"))
-                .tripping(),
+            Fault::transient("endpoint_topics", format!("the topics of the endpoint {why}")).tripping(),
         )),
         topics if topics.may_include(topic) => Ok(endpoint.clone()),
         _ => dead(DeadCode::Cancelled, "its endpoint no longer subscribes to its topic"),

@@ -88,8 +88,12 @@ pub fn size(row: &OutboxRow) -> u64 {
 /// What a started message waits for.
 pub enum Stage {
     Route(Destinations),
+    /// The row gets the destination of dropped messages, and then this outcome.
+    Drop(Outcome),
     Claim,
-    Publish { bytes: u64 },
+    Publish {
+        bytes: u64,
+    },
     Settle(Outcome),
 }
 

@@ -63,7 +63,7 @@ use self::{
     message::{QueueId, size},
     position::{after_sequence, before},
     queues::{Effect, Queues},
-    router::Router,
+    router::{Postponed, Router},
     search::Search,
     writes::{Repeat, WriteFailure, Writes},
 };
@@ -91,6 +91,7 @@ pub struct Scheduler {
     /// One for each destination. The search and the queues know the router by the index after the last of these.
     flows: Vec<Flow>,
     router: Router,
+    postponed: Postponed,
     writes: Writes,
     actions: VecDeque<Action>,
     rng: StdRng,
@@ -107,6 +108,7 @@ impl Scheduler {
             queues: Queues::new(config.clone()),
             flows: config.destinations.values().map(|config| Flow::new(config.clone(), now)).collect(),
             router: Router::new(config.clone(), rng.random()),
+            postponed: Postponed::default(),
             writes: Writes::new(&config.outbox),
             actions: VecDeque::new(),
             rng,
@@ -184,6 +186,11 @@ impl Scheduler {
         if self.router.decisions_are_due(now) {
             self.write_decisions(now);
         }
+        let router = self.queues.router();
+        let (router_at, is_behind) = (self.search.passed_until(router), self.search.has_skipped_rows(router));
+        if let Some(first) = self.postponed.release(router_at, is_behind, now) {
+            self.search.revisit_all(first);
+        }
         if may_start {
             self.start_messages(now);
         }
@@ -201,6 +208,7 @@ impl Scheduler {
         flows
             .chain(self.writes.timers())
             .chain(self.router.next_timer())
+            .chain(self.postponed.next_timer())
             .chain(self.queues.next_request_at())
             .filter(|at| *at > now)
             .min()
@@ -267,6 +275,7 @@ impl Scheduler {
                 }
                 Effect::Claim(id) => self.writes.add_claim(id),
                 Effect::Settle(id) => self.writes.add_outcome(id),
+                Effect::Revisit { row, .. } if self.postponed.contains(row) => {}
                 Effect::Revisit { reader, row } => self.search.revisit(reader, row),
                 Effect::Filled { room } => self.search.shorten_next_scan(room),
                 Effect::ComesDue { in_us } => self.search.expect_due(in_us, now),
@@ -280,7 +289,10 @@ impl Scheduler {
 /// Rows on their way through the router.
 impl Scheduler {
     fn route(&mut self, row: FoundRow, now: Instant) {
-        if self.router.is_deciding(row.position) || self.message(row.position.id).is_some() {
+        if self.router.is_deciding(row.position)
+            || self.postponed.contains(row.position)
+            || self.message(row.position.id).is_some()
+        {
             return;
         }
         if !self.queues.router_may_take(&row) {
@@ -301,7 +313,7 @@ impl Scheduler {
     fn write_stage(&mut self, row: FoundRow, stage: Option<Stage>, now: Instant) {
         let Some(stage) = stage else { return };
         match &stage {
-            Stage::Route(to) => self.writes.add_routing(row.position.id, to),
+            Stage::Route(_) | Stage::Drop(_) => self.writes.add_routing(row.position.id, &stage),
             _ => self.writes.add_outcome(row.position.id),
         }
         self.queues.start_in_router(row, stage, now);
@@ -321,6 +333,9 @@ impl Scheduler {
         while self.writes.has_room_for_copies() {
             let Some((row, decision)) = self.router.next_decision() else { return };
             self.queues.remove_batch(&mut self.flows, &QueueId::Single(row.position.id));
+            if matches!(decision, Decision::Postponed) {
+                self.postponed.add(row.position, now);
+            }
             let stage = self.router.stage_after(&row, decision, self.lanes.after_crash());
             self.write_stage(row, stage, now);
         }
@@ -547,7 +562,10 @@ impl Scheduler {
         for row in rows {
             let position = row.position;
             // New rows are decided in their order. Otherwise queues would be read in vain, up to an undecided row.
-            if scan.after > passed[router] && self.router.needs_first_decision(&row) {
+            if scan.after > passed[router]
+                && self.router.needs_first_decision(&row)
+                && !self.postponed.contains(position)
+            {
                 self.search.revisit(router, position);
                 continue;
             }
@@ -633,6 +651,7 @@ impl Scheduler {
     pub fn has_skipped_rows(&self) -> bool {
         (0..=self.queues.router()).any(|reader| self.search.has_skipped_rows(reader))
             || self.flows.iter().any(Flow::has_skipped_rows)
+            || self.postponed.next_timer().is_some()
     }
 
     /// When a scan is needed, whatever the poll interval is.
@@ -679,6 +698,8 @@ impl Scheduler {
             in_recovery: self.lanes.in_recovery(),
             has_outdated_routes: self.router.has_outdated_routes(),
         };
-        self.queues.inspect(&mut self.flows, rows, &hindrances, now)
+        let mut rows = self.queues.inspect(&mut self.flows, rows, &hindrances, now);
+        rows.iter_mut().for_each(|due| due.could_start &= !self.postponed.contains(due.row.position));
+        rows
     }
 }

@@ -1,6 +1,7 @@
 //! Customers' endpoints. The topic of a message is its tenant, and the URL of an endpoint says how it behaves.
 
 mod tables;
+mod weeks;
 mod worlds;
 
 use std::{
@@ -63,7 +64,7 @@ impl Customers {
             secret: String::new(),
             previous_secret: None,
             topics,
-            is_disabled: false,
+            disabled_for: None,
         };
         self.database.lock().endpoints.rows.insert(id, row);
     }
@@ -91,6 +92,7 @@ impl Customers {
                 allow_private_addresses: false,
                 allow_http: false,
                 disable_after,
+                keep_missed_for: disable_after * 7 / 5,
                 disabled_topic: Some("disabled".to_owned()),
                 max_attempts: 1_000,
             }));
@@ -110,7 +112,7 @@ impl Customers {
             tables.endpoints.earlier.iter().filter(|(_, until)| until.elapsed() <= 2 * SECOND).map(|(row, _)| row);
         let is_right = |row: &Endpoint| {
             (&row.id, &row.url, &row.secret, &row.tenant) == (&used.id, &used.url, &used.secret, &delivery.topic)
-                && !row.is_disabled
+                && !row.is_disabled()
                 && row.topics.may_include(&delivery.topic)
         };
         if !recent.chain(tables.endpoints.rows.get(&used.id)).any(is_right) || !delivery.headers.is_empty() {
@@ -137,7 +139,7 @@ impl Destination for Customers {
         self.judge(endpoint, &delivery);
         sleep(if endpoint.url == "hangs" { 10 * SECOND } else { SECOND / 50 }).await;
         let (code, signal) = match endpoint.url.as_str() {
-            "hangs" => ("timeout", Signal::TimedOut),
+            "hangs" => ("connect_timeout", Signal::TimedOut),
             "down" => ("connect", Signal::Failed),
             "gone" => ("http_410", Signal::Rejected(410)),
             "limited" => ("http_429", Signal::RateLimited),
@@ -241,4 +243,50 @@ async fn a_tenant_may_have_more_endpoints_than_a_statement_takes_copies() {
     (0..3).for_each(|_| drop(customers.send("a", None)));
     sleep(10 * SECOND).await;
     assert_eq!(customers.arrivals.lock().unwrap().len(), 6_300);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_with_too_many_endpoints_gets_a_dead_letter() {
+    let customers = Customers::new();
+    let _worker = start_calm(&customers, |_| {});
+    (0..=2_501).for_each(|id| customers.add(id, if id == 0 { "b" } else { "a" }, "well", None));
+    let [large, _] = ["a", "b"].map(|tenant| customers.send(tenant, Some(1)));
+    sleep(3 * SECOND).await;
+    assert!(
+        customers
+            .database
+            .lock()
+            .find(large.id)
+            .unwrap()
+            .error
+            .as_ref()
+            .unwrap()
+            .starts_with("too_many_endpoints: 2501")
+    );
+    assert_eq!(customers.arrivals.lock().unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backlog_of_an_unreadable_tenant_delays_no_other_tenant() {
+    let customers = Customers::new();
+    let worker = start_calm(&customers, |relay| (relay.outbox.bounds.routings, relay.outbox.bounds.scan) = (20, 50));
+    customers.add(1, "a", "well", None);
+    customers.add(2, "b", "well", None);
+    customers.database.lock().endpoints.unreadable_tenant = Some("a".to_owned());
+    (0..100).for_each(|n| drop(customers.send("a", Some(n % 7))));
+    // This one waits for its key, which must not keep the worker busy.
+    customers.send("b", Some(0));
+    for n in 1..=45 {
+        customers.send("b", Some(7));
+        sleep(2 * SECOND).await;
+        assert_eq!((customers.arrivals.lock().unwrap().len(), worker.state().outbox_stall.is_some()), (n, false));
+    }
+    let polls = customers.database.polls.load(std::sync::atomic::Ordering::SeqCst);
+    assert!(polls < 3_000 && worker.state().dispatcher.lookups[0].unreadable.is_some(), "{polls}");
+    customers.database.lock().endpoints.unreadable_tenant = None;
+    sleep(5 * SECOND).await;
+    assert_eq!(
+        (customers.arrivals.lock().unwrap().len(), worker.state().dispatcher.lookups[0].unreadable),
+        (146, None)
+    );
 }

@@ -1,12 +1,13 @@
 //! The application's table of endpoints, and the records of those that fail.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 use queuebox_core::{
     Fault, Uuid,
+    message::State,
     ports::{
-        endpoints::{By, Endpoint, Endpoints, FailingEndpoint},
+        endpoints::{By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, Topics},
         insert::NewMessage,
     },
 };
@@ -25,9 +26,22 @@ pub struct Tables {
     pub failing: BTreeMap<String, (FailingEndpoint, Instant)>,
     pub notices: BTreeMap<Uuid, serde_json::Value>,
     pub is_unreadable: bool,
+    /// Reading a row of this tenant fails the statement.
+    pub unreadable_tenant: Option<String>,
+    pub disabled_at: BTreeMap<String, Instant>,
+    /// The table of records is older than migration 19.
+    pub lacks_times: bool,
+    times: BTreeMap<Uuid, FailureTime>,
 }
 
 impl Tables {
+    fn read(&self, row: &Endpoint) -> Result<Endpoint, Fault> {
+        if self.unreadable_tenant.as_ref() == Some(&row.tenant) {
+            return Err(Fault::transient("server", "wrong key"));
+        }
+        Ok(Endpoint { disabled_for: row.disabled_for.map(|_| self.disabled_at[&row.id].elapsed()), ..row.clone() })
+    }
+
     /// Replaces a row, or deletes it.
     pub fn change(&mut self, id: &str, change: impl FnOnce(Endpoint) -> Option<Endpoint>) {
         let Some(old) = self.rows.remove(id) else { return };
@@ -50,22 +64,36 @@ fn aged((record, since): &(FailingEndpoint, Instant)) -> FailingEndpoint {
 
 #[async_trait]
 impl Endpoints for Connection<'_> {
+    async fn describe(&self, _: &str) -> Result<EndpointTable, Fault> {
+        self.run(|_| EndpointTable::default()).await
+    }
+
+    async fn sample(&self, _: &EndpointTable) -> Result<Vec<(String, Topics)>, Fault> {
+        let enabled = |it: &Endpoint| (!it.is_disabled()).then(|| (it.url.clone(), it.topics.clone()));
+        self.run(|tables| tables.rows.values().filter_map(enabled).collect()).await
+    }
+
     /// The collation of `tenant` ignores case.
-    async fn find(&self, _: &str, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault> {
+    async fn find(&self, _: &EndpointTable, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault> {
         let tenants: foldhash::HashSet<_> =
             values.iter().flat_map(|it| [it.to_lowercase(), it.to_uppercase()]).collect();
         self.run(|tables| match by {
             _ if tables.is_unreadable => Err(Fault::misconfigured("schema", "no such table")),
             _ if values.contains(&UNSTORABLE) => Err(Fault::refused("value", "invalid input")),
-            By::Id => Ok(values.iter().filter_map(|id| tables.rows.get(*id).cloned()).collect()),
-            By::Tenant => Ok(tables.rows.values().filter(|row| tenants.contains(&row.tenant)).cloned().collect()),
+            By::Id => values.iter().filter_map(|id| tables.rows.get(*id)).map(|row| tables.read(row)).collect(),
+            By::Tenant => {
+                tables.rows.values().filter(|row| tenants.contains(&row.tenant)).map(|row| tables.read(row)).collect()
+            }
         })
         .await?
     }
 
-    async fn disable(&self, _: &str, known: &Endpoint) -> Result<(), Fault> {
+    async fn disable(&self, _: &EndpointTable, known: &Endpoint) -> Result<(), Fault> {
         self.run(|tables| {
-            tables.change(&known.id, |it| Some(Endpoint { is_disabled: it.is_disabled || it.url == known.url, ..it }))
+            if tables.rows.get(&known.id).is_some_and(|it| !it.is_disabled() && it.url == known.url) {
+                tables.disabled_at.insert(known.id.clone(), Instant::now());
+                tables.change(&known.id, |it| Some(Endpoint { disabled_for: Some(Duration::ZERO), ..it }));
+            }
         })
         .await
     }
@@ -105,6 +133,33 @@ impl Endpoints for Connection<'_> {
             (it.disable_reason.is_some() && !it.is_announced) || !names.contains(&&*it.destination)
         };
         self.run(|tables| tables.failing.retain(|_, (record, _)| stays(record))).await
+    }
+
+    async fn failure_times(&self, _: &[&str]) -> Result<Vec<(Uuid, FailureTime)>, Fault> {
+        let times =
+            self.run(|tables| (!tables.lacks_times).then(|| tables.times.clone().into_iter().collect())).await?;
+        times.ok_or_else(|| Fault::misconfigured("schema", "no such column"))
+    }
+
+    async fn set_failure_time(&self, record: &FailingEndpoint, time: FailureTime) -> Result<(), Fault> {
+        self.run(|tables| tables.times.extend([(record.notice_id, time)])).await
+    }
+
+    async fn retry_now(&self, destination: &str, until_us: Option<i64>) -> Result<u64, Fault> {
+        self.0
+            .call(|database| {
+                let (mut tables, now) = (database.lock(), database.now());
+                let own = tables.rows.values().filter(|row| row.destination.as_deref() == Some(destination));
+                let retries =
+                    own.filter(|row| row.state == State::Pending && row.attempt > 0 && row.scheduled_at > now);
+                let ids: Vec<Uuid> = retries
+                    .filter(|row| until_us.is_none_or(|until| row.scheduled_at <= until))
+                    .map(|row| row.id)
+                    .collect();
+                ids.iter().for_each(|id| tables.find(*id).unwrap().scheduled_at = now);
+                Ok(ids.len() as u64)
+            })
+            .await
     }
 
     async fn announce(&self, message: NewMessage<'_>) -> Result<(), Fault> {

@@ -80,9 +80,13 @@ async fn run(seed: u64) -> (usize, usize) {
                 workers.remove(0).abort();
                 workers.push(start(&customers, seed, rng));
             }
+            14..17 => {
+                let unreadable = &mut customers.database.lock().endpoints.unreadable_tenant;
+                *unreadable = unreadable.is_none().then(|| tenant.to_owned());
+            }
             choice => {
                 let row = customers.send(
-                    if choice < 16 { UNSTORABLE } else { tenant },
+                    if choice < 19 { UNSTORABLE } else { tenant },
                     Some(rng.random_range(0..5)).filter(|key| *key > 0),
                 );
                 let tables = customers.database.lock();
@@ -96,6 +100,7 @@ async fn run(seed: u64) -> (usize, usize) {
         sleep(SECOND / 1_000 * [0, 3, 300][rng.random_range(0..3)]).await;
     }
     let (began, database) = (Instant::now(), &customers.database);
+    database.lock().endpoints.unreadable_tenant = None;
     let is_disabling = || database.lock().endpoints.failing.values().any(|(it, _)| it.disable_reason.is_some());
     while count(database, State::Pending) + count(database, State::Processing) > 0 || is_disabling() {
         assert!(
@@ -119,12 +124,12 @@ fn judge(customers: &Customers, mut owed: BTreeMap<String, Vec<Row>>, seed: u64)
     }
     for (id, endpoint) in &tables.endpoints.rows {
         let notices = tables.endpoints.notices.values().filter(|notice| notice["endpoint"] == **id).count();
-        assert_eq!(notices, usize::from(endpoint.is_disabled), "seed {seed}: notices for {id}");
+        assert_eq!(notices, usize::from(endpoint.is_disabled()), "seed {seed}: notices for {id}");
         match endpoint.url.as_str() {
-            "well" | "flaky" => assert!(!endpoint.is_disabled, "seed {seed}: {id} was disabled"),
+            "well" | "flaky" => assert!(!endpoint.is_disabled(), "seed {seed}: {id} was disabled"),
             // A worker may be killed before it has recorded the only 410.
             "gone" => drop(owed.remove(id)),
-            _ => assert!(owed.remove(id).is_none() || endpoint.is_disabled, "seed {seed}: {id} is still enabled"),
+            _ => assert!(owed.remove(id).is_none() || endpoint.is_disabled(), "seed {seed}: {id} is still enabled"),
         }
     }
     for (id, rows) in &owed {

@@ -7,6 +7,7 @@ use std::collections::{HashMap, HashSet};
 
 use queuebox_core::{
     Uuid,
+    ending::NO_SUBSCRIBER,
     message::{Position, RowVersion},
     ports::{
         Fence,
@@ -51,12 +52,12 @@ UPDATE JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT PATH '$[0]', id CHAR(36) CH
                                      kind VARCHAR(10) CHARACTER SET ascii PATH '$[2]', counted INT PATH '$[3]', delay_us BIGINT PATH '$[4]',
                                      error MEDIUMTEXT CHARACTER SET utf8mb4 PATH '$[5]', line TEXT CHARACTER SET ascii PATH '$[6]')) s
   {by_position}
-   SET o.{o.state} = CASE s.kind WHEN 'sent' THEN 'sent' WHEN 'dead' THEN 'dead' ELSE 'pending' END,
+   SET o.{o.state} = CASE s.kind WHEN 'sent' THEN 'sent' WHEN 'dropped' THEN 'sent' WHEN 'dead' THEN 'dead' ELSE 'pending' END,
        o.{o.first_due_at} = {first_due}, --if o.first_due_at
        o.{o.attempt} = o.{o.attempt} + s.counted,
        o.{o.scheduled_at} = CASE s.kind WHEN 'retry' THEN TIMESTAMPADD(MICROSECOND, s.delay_us, UTC_TIMESTAMP(6))
                                         ELSE o.{o.scheduled_at} END,
-       o.{o.last_error} = CASE WHEN s.kind IN ('retry', 'dead') THEN s.error ELSE o.{o.last_error} END,
+       o.{o.last_error} = CASE WHEN s.kind IN ('retry', 'dead', 'dropped') THEN s.error ELSE o.{o.last_error} END,
        o.{o.failed_attempts} = {with_attempt s.line | CHAR(10 USING ascii)}, --if o.failed_attempts
        o.{o.crashes} = CASE s.kind WHEN 'release' THEN o.{o.crashes} ELSE 0 END,
        o.{o.updated_at} = UTC_TIMESTAMP(6), o.{o.claimed_at} = NULL, o.{o.claim_token} = NULL, o.{o.lease_expires_at} = NULL";
@@ -81,9 +82,10 @@ pub(super) fn writes(settle: &Settle) -> bool {
 fn outcome(settle: &Settle) -> Value {
     let (kind, counted, delay_us, error) = match &settle.outcome {
         Outcome::Sent => ("sent", 0, 0, None),
-        Outcome::Retry { delay_us, error } => ("retry", 1, *delay_us, Some(error)),
-        Outcome::Postpone { delay_us, error } => ("retry", 0, *delay_us, Some(error)),
-        Outcome::Dead { error, counted } => ("dead", i32::from(*counted), 0, Some(error)),
+        Outcome::NoSubscriber => ("dropped", 0, 0, Some(NO_SUBSCRIBER)),
+        Outcome::Retry { delay_us, error } => ("retry", 1, *delay_us, Some(error.as_str())),
+        Outcome::Postpone { delay_us, error } => ("retry", 0, *delay_us, Some(error.as_str())),
+        Outcome::Dead { error, counted } => ("dead", i32::from(*counted), 0, Some(error.as_str())),
         Outcome::Release => ("release", 0, 0, None),
     };
     let line = settle.failed_attempt.as_deref().unwrap_or_default();
@@ -138,7 +140,8 @@ impl MysqlStore {
         }
         let sent: Vec<Uuid> = found().filter(|settle| deletes(settle)).map(|settle| settle.position.id).collect();
         self.delete_rows(tx, &sent).await?;
-        let ended = found().filter(|settle| matches!(settle.outcome, Outcome::Sent | Outcome::Dead { .. }));
+        let ended = found()
+            .filter(|settle| matches!(settle.outcome, Outcome::Sent | Outcome::NoSubscriber | Outcome::Dead { .. }));
         self.end_parents(tx, ended.filter_map(|settle| parents.get(&settle.position.id).copied().flatten())).await?;
         self.lock_fence(tx, fence).await?;
         Ok(parents.into_keys().collect())

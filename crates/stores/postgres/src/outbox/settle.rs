@@ -1,6 +1,9 @@
 //! The writing half of a poll: outcomes by statement part, each under the whole condition of its row (contract 5.1.5).
 
-use queuebox_core::ports::outbox::{Outcome, Settle};
+use queuebox_core::{
+    ending::NO_SUBSCRIBER,
+    ports::outbox::{Outcome, Settle},
+};
 
 use crate::{db::Args, values::Ticks};
 
@@ -31,7 +34,7 @@ failed AS (
            {o.attempt} = o.{o.attempt} + s.counted,
            {o.scheduled_at} = CASE s.kind WHEN 'retry' THEN clock_timestamp() + s.delay_us * interval '1 microsecond'
                                           ELSE o.{o.scheduled_at} END,
-           {o.last_error} = CASE WHEN s.kind IN ('release', 'sent') THEN o.{o.last_error} ELSE s.error END,
+           {o.last_error} = CASE WHEN s.error IS NULL THEN o.{o.last_error} ELSE s.error END,
            {o.first_due_at} = {first_due}, --if o.first_due_at
            {o.failed_attempts} = {with_attempt s.line | chr(10)}, --if o.failed_attempts
            {o.crashes} = CASE s.kind WHEN 'release' THEN o.{o.crashes} ELSE 0 END,
@@ -71,7 +74,7 @@ impl<'a> Settles<'a> {
         let mut split = Self::default();
         for settle in settles {
             match settle.outcome {
-                Outcome::Sent if deletes || settle.is_only_sent() => split.sent.push(settle),
+                Outcome::Sent | Outcome::NoSubscriber if deletes || settle.is_only_sent() => split.sent.push(settle),
                 Outcome::Release if !settle.version.claimed => {}
                 _ => split.failed.push(settle),
             }
@@ -96,6 +99,7 @@ impl<'a> Settles<'a> {
                 Outcome::Postpone { delay_us, error } => ("retry", 0, *delay_us, Some(error.as_str())),
                 Outcome::Dead { error, counted } => ("dead", i32::from(*counted), 0, Some(error.as_str())),
                 Outcome::Sent => ("sent", 0, 0, None),
+                Outcome::NoSubscriber => ("sent", 0, 0, Some(NO_SUBSCRIBER)),
                 Outcome::Release => ("release", 0, 0, None),
             };
             kinds.push(kind);

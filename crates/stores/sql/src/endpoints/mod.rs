@@ -3,23 +3,26 @@
 //! The application chooses the types of `id` and `tenant`. A lookup converts its values to those types, never the
 //! columns to text, so that it can use an index.
 
+mod describe;
+mod disabled_at;
+mod rows;
 mod script;
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault,
+    Class, Fault, Uuid,
     ports::{
-        endpoints::{By, Endpoint, Endpoints, FailingEndpoint, Topics},
+        endpoints::{By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, KeyType, LIST_MAX, Topics},
         insert::{Insert, NewMessage},
     },
 };
 use serde_json::json;
 
+use self::rows::{EndpointRows, FailingRows, FailureTimes, IdsFor, NoColumns};
 pub use self::script::script;
 use crate::{
     Quote,
-    portable::{Decoder, Portable, Statement, Value, select_ids},
-    rows::Cells,
+    portable::{self, Portable, Statement, Value, select_ids},
 };
 
 const FAILING: &str = "
@@ -37,6 +40,26 @@ UPDATE {endpoint} SET announced = {?}, disable_reason = {?}
 
 const FORGET: &str =
     "DELETE FROM {endpoint} WHERE scope = '{outbox_name}' AND (disable_reason IS NULL OR announced = 1) AND ";
+
+const TIMES: &str = "
+SELECT {readable notice_id}, {readable first_message}, counted_until_us, counted_us
+  FROM {endpoint} WHERE scope = '{outbox_name}' AND ";
+
+const SET_TIME: &str = "
+UPDATE {endpoint} SET counted_until_us = NULLIF({?}, -1), counted_us = {?}, first_message = {?}
+ WHERE scope = '{outbox_name}' AND destination = {?} AND notice_id = {?}";
+
+const ADD_TIMES: &str = "run \"queuebox migrate\", or add these columns to queuebox_endpoint: \
+                         first_message VARCHAR(36), counted_until_us BIGINT, counted_us BIGINT";
+
+const RETRIES: &str = "
+SELECT {o.id}, {readable {o.destination}} FROM {outbox} {unlocked}
+ WHERE {o.state} = {word pending} AND {o.attempt} > 0 AND {o.destination} = {?} AND ";
+
+/// The `CASE` leaves the planner no other index than that of the ids.
+const RETRY_NOW: &str = "
+UPDATE {outbox} SET {o.scheduled_at} = {now}, {o.updated_at} = {now}
+ WHERE CASE WHEN {o.state} = {word pending} AND {o.scheduled_at} > {now} THEN 1 END = 1 AND {o.id}";
 
 /// The database that a statement is written for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,6 +100,25 @@ impl Dialect {
             Self::Sqlite => format!("CAST({column} AS TEXT)"),
         }
     }
+
+    /// Reads `id` or `tenant` as text.
+    fn key(self, column: &str, key_type: KeyType) -> String {
+        if key_type == KeyType::BinaryUuid { self.text(&format!("HEX({column})")) } else { self.text(column) }
+    }
+
+    fn topics(self, table: &EndpointTable) -> String {
+        self.text(if table.has_array_of_topics { "to_json(topics)" } else { "topics" })
+    }
+
+    /// The columns for [`EndpointRows`].
+    fn columns(self, table: &EndpointTable) -> String {
+        let (id, tenant, topics) = (self.key("id", table.id), self.key("tenant", table.tenant), self.topics(table));
+        let texts = ["url", "secret", "previous_secret"].map(|column| self.text(column)).join(", ");
+        // SQL Server prints its older types with the name of the month.
+        let is_converted = self == Self::SqlServer && table.has_plain_time;
+        let disabled_at = self.text(if is_converted { "CONVERT(DATETIME2, disabled_at)" } else { "disabled_at" });
+        format!("{id}, {tenant}, {texts}, {topics}, {disabled_at}, {{as_time {{now}}}}")
+    }
 }
 
 /// The endpoints in the database of a store.
@@ -100,14 +142,23 @@ impl<P: Portable> EndpointTables<'_, P> {
         statement
     }
 
-    /// The same for a column of the application's table, whose type is unknown.
-    fn with_lookup(&self, mut statement: Statement, table: &str, by: By, values: &[&str]) -> Statement {
+    /// The same for a column of the application's table.
+    fn with_lookup(&self, mut statement: Statement, table: &EndpointTable, by: By, values: &[&str]) -> Statement {
         let column = if by == By::Id { "id" } else { "tenant" };
         match self.1 {
+            _ if table.key_type(by) == KeyType::BinaryUuid && !values.is_empty() => {
+                let list = vec!["UNHEX({?})"; values.len()].join(", ");
+                statement.push::<P>(
+                    &format!("{column} IN ({list})"),
+                    values.iter().map(|it| Value::Text(it.replace('-', ""))),
+                );
+                statement
+            }
             Dialect::Postgres => {
+                // With NULL instead of a row of NULLs, the domains of all other columns would be checked.
+                let empty = format!("ROW((NULL::{0}).*)::{0}", self.1.table(&table.name));
                 let records: serde_json::Value = values.iter().map(|value| json!({ column: value })).collect();
-                let typed =
-                    format!("SELECT v.{column} FROM json_populate_recordset(NULL::{table}, {{?}}::text::json) v");
+                let typed = format!("SELECT v.{column} FROM json_populate_recordset({empty}, {{?}}::text::json) v");
                 statement.push::<P>(&format!("{column} = ANY (ARRAY({typed}))"), [Value::Text(records.to_string())]);
                 statement
             }
@@ -128,24 +179,52 @@ fn unless_duplicate(inserted: Result<(), Fault>) -> Result<(), Fault> {
 
 #[async_trait]
 impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
-    async fn find(&self, table: &str, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault> {
-        let columns = ["id", "tenant", "url", "secret", "previous_secret", "topics", "disabled_at"];
-        let (table, columns) = (self.1.table(table), columns.map(|column| self.1.text(column)).join(", "));
-        let select = Self::statement(&format!("SELECT {columns} FROM {table} WHERE "), Vec::new());
-        self.0.rows(EndpointRows, self.with_lookup(select, &table, by, values)).await.map_err(|fault| {
-            // MySQL reports a value outside of the column's character set as a conflict of collations.
-            let is_of_value = self.1 == Dialect::Mysql && fault.detail.contains("collation");
-            if is_of_value { Fault::refused("value", fault.detail) } else { fault }
-        })
+    async fn describe(&self, table: &str) -> Result<EndpointTable, Fault> {
+        describe::describe(self.0, self.1, table).await
     }
 
-    async fn disable(&self, table: &str, endpoint: &Endpoint) -> Result<(), Fault> {
-        let table = self.1.table(table);
+    async fn sample(&self, table: &EndpointTable) -> Result<Vec<(String, Topics)>, Fault> {
+        let random = match self.1 {
+            Dialect::Postgres | Dialect::Sqlite => "random()",
+            Dialect::Mysql => "RAND()",
+            Dialect::SqlServer => "NEWID()",
+        };
+        let (url, topics, name) = (self.1.text("url"), self.1.topics(table), self.1.table(&table.name));
+        let query = format!(
+            "SELECT {url}, COALESCE({topics}, '**') FROM {name} WHERE disabled_at IS NULL ORDER BY {random} {{limit {LIST_MAX}}}"
+        );
+        let rows = portable::texts(self.0, &query, &[]).await?;
+        Ok(rows.into_iter().map(|[url, topics]| (url, Topics::parse(Some(&topics)))).collect())
+    }
+
+    async fn find(&self, table: &EndpointTable, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault> {
+        let select = |columns: &str| {
+            let text = format!("SELECT {columns} FROM {} WHERE ", self.1.table(&table.name));
+            self.with_lookup(Self::statement(&text, Vec::new()), table, by, values)
+        };
+        let fault = match self.0.rows(EndpointRows(table), select(&self.1.columns(table))).await {
+            Ok(rows) => return Ok(rows),
+            Err(fault) => fault,
+        };
+        // MySQL reports a value outside of the column's character set as a conflict of collations.
+        let is_of_value = |fault: &Fault| {
+            fault.class == Class::Refused || (self.1 == Dialect::Mysql && fault.detail.contains("collation"))
+        };
+        if !is_of_value(&fault) {
+            return Err(fault);
+        }
+        // If the search alone works, a view cannot compute a column of a row that it has found.
+        let is_refused = self.0.rows(NoColumns, select("1")).await.is_err_and(|it| is_of_value(&it));
+        Err(Fault { class: if is_refused { Class::Refused } else { Class::Transient }, ..fault })
+    }
+
+    async fn disable(&self, table: &EndpointTable, endpoint: &Endpoint) -> Result<(), Fault> {
+        let name = self.1.table(&table.name);
         let text = format!(
-            "UPDATE {table} SET disabled_at = {{now}} WHERE disabled_at IS NULL AND COALESCE({{key url}}, '') = {{?}} AND "
+            "UPDATE {name} SET disabled_at = {{now}} WHERE disabled_at IS NULL AND COALESCE({{key url}}, '') = {{?}} AND "
         );
         self.0
-            .change(self.with_lookup(Self::statement(&text, texts(&[&endpoint.url])), &table, By::Id, &[&endpoint.id]))
+            .change(self.with_lookup(Self::statement(&text, texts(&[&endpoint.url])), table, By::Id, &[&endpoint.id]))
             .await
     }
 
@@ -180,48 +259,42 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
         self.0.change(Self::with_list(Self::statement(FORGET, Vec::new()), "destination", texts(destinations))).await
     }
 
+    async fn failure_times(&self, destinations: &[&str]) -> Result<Vec<(Uuid, FailureTime)>, Fault> {
+        let statement = Self::with_list(Self::statement(TIMES, Vec::new()), "destination", texts(destinations));
+        self.0.rows(FailureTimes, statement).await.map_err(|fault| match fault.class {
+            Class::Misconfigured => Fault { detail: format!("{fault}; {ADD_TIMES}"), ..fault },
+            _ => fault,
+        })
+    }
+
+    async fn set_failure_time(&self, failing: &FailingEndpoint, time: FailureTime) -> Result<(), Fault> {
+        let mut values = vec![Value::Number(time.counted_until_us.unwrap_or(-1)), Value::Number(time.counted_us)];
+        let message = time.first_message.unwrap_or_default().to_string();
+        values.extend(texts(&[&message, &failing.destination, &failing.notice_id.to_string()]));
+        self.0.change(Self::statement(SET_TIME, values)).await
+    }
+
+    async fn retry_now(&self, destination: &str, until_us: Option<i64>) -> Result<u64, Fault> {
+        // These lead to the index of the rows that wait for a time.
+        let (is_later, due_at) = match self.1 {
+            Dialect::Postgres => ("{o.scheduled_at} > {o.created_at}{in_zone} AND ", "{o.scheduled_at}"),
+            Dialect::Sqlite | Dialect::SqlServer => ("{o.scheduled_at} > {o.created_at} AND ", "{o.scheduled_at}"),
+            Dialect::Mysql => ("", "later_at"),
+        };
+        let mut select = Self::statement(&format!("{RETRIES}{is_later}{due_at} > {{now}}"), texts(&[destination]));
+        if let Some(until_us) = until_us {
+            select.push::<P>(&format!(" AND {due_at} <= {{?}}"), [Value::Time(until_us)]);
+        }
+        let ids: Vec<Uuid> = self.0.rows(IdsFor(destination), select).await?.into_iter().flatten().collect();
+        for some in ids.chunks(LIST_MAX) {
+            self.0.change(Statement::by_ids::<P>(RETRY_NOW, [], some)).await?;
+        }
+        Ok(ids.len() as u64)
+    }
+
     async fn announce(&self, message: NewMessage<'_>) -> Result<(), Fault> {
         // The ids of a partitioned outbox are not unique by themselves.
         let known = select_ids(self.0, "SELECT {o.id} FROM {outbox} WHERE {o.id}", &[message.id]).await?;
         if known.is_empty() { unless_duplicate(self.0.insert(message).await) } else { Ok(()) }
-    }
-}
-
-struct EndpointRows;
-
-impl Decoder for EndpointRows {
-    type Row = Endpoint;
-
-    fn decode<C: Cells>(&self, cells: &mut C) -> Result<Endpoint, C::Error> {
-        Ok(Endpoint {
-            id: cells.text()?.unwrap_or_default(),
-            tenant: cells.text()?.unwrap_or_default(),
-            url: cells.text()?.unwrap_or_default(),
-            secret: cells.text()?.unwrap_or_default(),
-            previous_secret: cells.text()?.filter(|secret| !secret.is_empty()),
-            topics: Topics::parse(cells.text()?.as_deref()),
-            is_disabled: cells.text()?.is_some(),
-        })
-    }
-}
-
-struct FailingRows;
-
-impl Decoder for FailingRows {
-    type Row = FailingEndpoint;
-
-    fn decode<C: Cells>(&self, cells: &mut C) -> Result<FailingEndpoint, C::Error> {
-        Ok(FailingEndpoint {
-            destination: cells.text()?.unwrap_or_default(),
-            url_digest: cells.text()?.unwrap_or_default(),
-            first_error: cells.text()?.unwrap_or_default(),
-            failing_for_us: cells
-                .time()?
-                .zip(cells.time()?)
-                .map_or(0, |(now, since)| C::unix_us(now).saturating_sub(C::unix_us(since))),
-            notice_id: cells.text()?.and_then(|id| id.parse().ok()).unwrap_or_default(),
-            disable_reason: cells.text()?,
-            is_announced: cells.bigint()? == Some(1),
-        })
     }
 }

@@ -40,10 +40,10 @@ pub fn script(dialect: Dialect, catalog: &Catalog, names: &Names, tables: &[&str
         grants.push(format!("SELECT, UPDATE (disabled_at) ON {table}"));
     }
     // No migration reaches a Relay whose tables have names of their own.
-    let migrations = catalog.steps.iter().flat_map(|file| Migration::statements(file.sql)).map(|(_, sql)| sql);
+    let mut migrations = catalog.steps.iter().flat_map(|file| Migration::statements(file.sql)).map(|(_, sql)| sql);
     parts.extend(
         migrations
-            .filter(|sql| sql.contains("{endpoint}"))
+            .rfind(|sql| sql.contains("{endpoint} ("))
             .map(|sql| format!("{};\n", sql.trim().trim_end_matches(';'))),
     );
     let concurrently = if dialect == Dialect::Postgres { "CONCURRENTLY " } else { "" };

@@ -7,6 +7,7 @@ use std::collections::HashSet;
 
 use queuebox_core::{
     Uuid,
+    ending::NO_SUBSCRIBER,
     message::{Position, RowVersion},
     ports::{
         Fence,
@@ -75,13 +76,13 @@ END";
 /// transactions at the same time would not see each other end: the engine settles rows with a parent in one call at a time.
 const OUTCOMES: &str = "{lock_as_read}
 UPDATE o
-   SET {o.state} = CASE s.kind WHEN N'sent' THEN N'sent' WHEN N'dead' THEN N'dead' ELSE N'pending' END,
+   SET {o.state} = CASE s.kind WHEN N'sent' THEN N'sent' WHEN N'dropped' THEN N'sent' WHEN N'dead' THEN N'dead' ELSE N'pending' END,
        {o.first_due_at} = {first_due}, --if o.first_due_at
        {o.attempt} = o.{o.attempt} + s.counted,
        {o.scheduled_at} = CASE s.kind WHEN N'retry'
            THEN DATEADD(MICROSECOND, CONVERT(INT, s.delay_us % 1000000), DATEADD(SECOND, CONVERT(INT, s.delay_us / 1000000), @now))
            ELSE o.{o.scheduled_at} END,
-       {o.last_error} = CASE WHEN s.kind IN (N'retry', N'dead') THEN {text s.error} ELSE o.{o.last_error} END,
+       {o.last_error} = CASE WHEN s.kind IN (N'retry', N'dead', N'dropped') THEN {text s.error} ELSE o.{o.last_error} END,
        {o.failed_attempts} = {with_attempt {text s.line} COLLATE Latin1_General_100_BIN2 | NCHAR(10)}, --if o.failed_attempts
        {o.crashes} = CASE s.kind WHEN N'release' THEN o.{o.crashes} ELSE 0 END,
        {o.updated_at} = @now, {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
@@ -115,9 +116,10 @@ pub(super) fn writes(settle: &Settle) -> bool {
 fn outcome(settle: &Settle) -> [Value; 5] {
     let (kind, counted, delay_us, error) = match &settle.outcome {
         Outcome::Sent => ("sent", 0, 0, None),
-        Outcome::Retry { delay_us, error } => ("retry", 1, *delay_us, Some(error)),
-        Outcome::Postpone { delay_us, error } => ("retry", 0, *delay_us, Some(error)),
-        Outcome::Dead { error, counted } => ("dead", i32::from(*counted), 0, Some(error)),
+        Outcome::NoSubscriber => ("dropped", 0, 0, Some(NO_SUBSCRIBER)),
+        Outcome::Retry { delay_us, error } => ("retry", 1, *delay_us, Some(error.as_str())),
+        Outcome::Postpone { delay_us, error } => ("retry", 0, *delay_us, Some(error.as_str())),
+        Outcome::Dead { error, counted } => ("dead", i32::from(*counted), 0, Some(error.as_str())),
         Outcome::Release => ("release", 0, 0, None),
     };
     [

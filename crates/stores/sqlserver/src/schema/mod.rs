@@ -59,6 +59,12 @@ pub static CATALOG: Catalog = Catalog {
             sql: include_str!("../../migrations/0018_expiry_and_health.sql"),
             min_reader: 14,
         },
+        Migration {
+            version: 19,
+            name: "failure_times",
+            sql: include_str!("../../migrations/0019_failure_times.sql"),
+            min_reader: 14,
+        },
     ],
     earlier_checksums: &[],
 };

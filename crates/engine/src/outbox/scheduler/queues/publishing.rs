@@ -5,8 +5,8 @@ use std::time::Duration;
 use queuebox_core::{
     Class, Fault, LaneSet, Uuid,
     attempts::{FailedAttempt, success_line},
-    message::{DROPPED, DeadCode},
-    ports::outbox::{Destinations, FoundRow, Outcome},
+    message::DeadCode,
+    ports::outbox::{FoundRow, Outcome},
     redact::redact,
 };
 use rand::Rng;
@@ -17,9 +17,6 @@ use crate::outbox::scheduler::{
     flow::{Flow, LineId, Ticket},
     message::{Failure, Loaded, Message, QueueId, Refusal, Stage},
 };
-
-/// With errors of this length, `failed_attempts` has room for all attempts of three days.
-const ENDPOINT_ERROR_BYTES: usize = 200;
 
 impl Queues {
     /// Starts as many messages as the destinations take.
@@ -239,8 +236,8 @@ impl Queues {
                 }
                 self.publish(flows, id, None, now);
             }
-            Stage::Route(Destinations::One(ref to)) if to == DROPPED && !is_lost => {
-                message.stage = Stage::Settle(Outcome::Sent);
+            Stage::Drop(ref outcome) if !is_lost => {
+                message.stage = Stage::Settle(outcome.clone());
                 self.effects.push_back(Effect::Settle(id));
             }
             _ => {
@@ -298,11 +295,8 @@ fn outcome_of(fault: &Fault, attempt: i32, max_attempts: i32, delay: impl FnOnce
 
 /// The line of an attempt that has just failed.
 fn failed_attempt(fault: &Fault, took: Duration, is_of_endpoint: bool) -> String {
-    let mut attempt = FailedAttempt::new(began_us(took), milliseconds(took), fault);
-    if is_of_endpoint {
-        attempt.error.truncate(attempt.error.floor_char_boundary(ENDPOINT_ERROR_BYTES));
-    }
-    attempt.line()
+    let attempt = if is_of_endpoint { FailedAttempt::at_endpoint } else { FailedAttempt::new };
+    attempt(began_us(took), milliseconds(took), fault).line()
 }
 
 /// When an attempt began that has just ended. That is only shown to users, so the worker's clock is good enough.

@@ -31,6 +31,8 @@ pub enum Decision {
     Copies(Recipients),
     /// It is a dead letter with this error.
     Dead(String),
+    /// Its endpoints cannot be looked up now.
+    Postponed,
 }
 
 /// A row from when it is found until its decision is to be written. It has a batch in the router meanwhile.

@@ -8,6 +8,7 @@
 //! ends like one.
 
 mod conditions;
+mod postponed;
 
 use std::sync::Arc;
 
@@ -21,7 +22,10 @@ use queuebox_core::{
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-pub use self::conditions::{Decision, Evaluation};
+pub use self::{
+    conditions::{Decision, Evaluation},
+    postponed::Postponed,
+};
 use super::{message::Stage, position::earliest};
 use crate::{
     config::RelayConfig,
@@ -104,14 +108,16 @@ impl Router {
         }
     }
 
-    /// [`stage_for`](Self::stage_for) a row that was evaluated. A message without any subscriber ends like a dropped one.
+    /// [`stage_for`](Self::stage_for) a row that was evaluated.
     pub fn stage_after(&mut self, row: &FoundRow, decision: Decision, after_crash: LaneSet) -> Option<Stage> {
         let way = match decision {
             Decision::Route(route) => Ok(route.map_or(Way::Undecided, |route| self.routes.of_route(route))),
             Decision::Dead(error) => Err(error),
-            Decision::Copies(recipients) => match recipients.columns(&row.topic).as_slice() {
-                [] if row.parent_id.is_some() => return Some(Stage::Settle(Outcome::Sent)),
-                [] => Ok(Way::Dropped),
+            Decision::Postponed => return None,
+            Decision::Copies(recipients) => match recipients.columns().as_slice() {
+                [] if row.parent_id.is_some() => return Some(Stage::Settle(Outcome::NoSubscriber)),
+                [] if self.has_outdated_routes => Ok(Way::Dropped),
+                [] => return Some(Stage::Drop(Outcome::NoSubscriber)),
                 columns => {
                     let children = copies::children(columns, sent_before(row, after_crash), || self.rng.random());
                     return Some(Stage::Route(Destinations::Each(children)));
@@ -140,7 +146,7 @@ impl Router {
                 return None;
             }
             Ok(Way::Dropped) if row.parent_id.is_some() => dead(DeadCode::Cancelled.because(DROPPED_LATER)),
-            Ok(Way::Dropped) => Stage::Route(Destinations::One(DROPPED.to_owned())),
+            Ok(Way::Dropped) => Stage::Drop(Outcome::Sent),
             Ok(Way::Nowhere) => dead(no_route(&row.topic, row.parent_id.and(row.destination.as_deref()))),
             Ok(Way::Undecided) => dead(DeadCode::NoRoute.because(&format!(
                 "no condition of the routes for topic {:?} is true: add a route without `when`, which may have \

@@ -8,7 +8,7 @@ mod repeats;
 
 use queuebox_core::{
     Lane, Uuid,
-    message::{Position, RowVersion},
+    message::{DROPPED, Position, RowVersion},
     ports::outbox::{Destinations, Outcome, Read, Routing, Settle},
 };
 
@@ -16,7 +16,7 @@ pub use self::repeats::{Repeat, WriteFailure};
 use super::message::{Message, Messages, QueueId, Stage};
 use crate::{config::OutboxConfig, outbox::survey::Survey};
 
-/// A tenant may have any number of endpoints. With this many copies waiting for a statement, further decisions wait.
+/// A tenant may have thousands of endpoints. With this many copies waiting for a statement, further decisions wait.
 const COPIES_MAX: usize = 4_000;
 
 /// A call of the store.
@@ -47,6 +47,9 @@ impl Statement {
             match &message.stage {
                 Stage::Claim => claims.push((position, version)),
                 Stage::Route(to) => routings.push(Routing { position, version, to: to.clone() }),
+                Stage::Drop(_) => {
+                    routings.push(Routing { position, version, to: Destinations::One(DROPPED.to_owned()) })
+                }
                 Stage::Settle(outcome) => settles.push(Settle {
                     position,
                     version,
@@ -99,8 +102,8 @@ impl Writes {
         self.claims.push(id);
     }
 
-    pub fn add_routing(&mut self, id: Uuid, to: &Destinations) {
-        self.copies += if let Destinations::Each(children) = to { children.len() } else { 0 };
+    pub fn add_routing(&mut self, id: Uuid, stage: &Stage) {
+        self.copies += if let Stage::Route(Destinations::Each(children)) = stage { children.len() } else { 0 };
         self.routings.push(id);
     }
 

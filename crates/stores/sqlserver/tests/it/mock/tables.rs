@@ -158,7 +158,13 @@ async fn workers_run_on_version_14_and_migration_15_adds_an_index() {
     assert!(notes.len() == 1 && notes[0].contains("pending migrations: 15"), "{notes:?}");
     assert_eq!(
         store.migrate(MigrateOptions::default()).await.unwrap().applied,
-        ["15 dead_letter_index", "16 bytes_and_attempts", "17 pull_aggregates", "18 expiry_and_health"]
+        [
+            "15 dead_letter_index",
+            "16 bytes_and_attempts",
+            "17 pull_aggregates",
+            "18 expiry_and_health",
+            "19 failure_times"
+        ]
     );
     assert_eq!(mock.requests("CREATE INDEX idx_outbox_dead_created ON [dbo].[outbox] (created_at, id)").len(), 1);
     let record = &mock.requests("INSERT INTO [dbo].[queuebox_schema_history]")[0].parameters;
@@ -287,7 +293,7 @@ async fn the_original_0_9_is_taken_over() {
     let (_, store) =
         original.with("classic", "version", "nvarchar").with("inbox", "updated_at", "datetime2").open(|_| {});
     let migrated = store.migrate(MigrateOptions::default()).await.unwrap();
-    assert_eq!((migrated.adopted, migrated.to, migrated.applied.len()), (Some(11), 18, 7));
+    assert_eq!((migrated.adopted, migrated.to, migrated.applied.len()), (Some(11), 19, 8));
 }
 
 async fn forward(store: &SqlServerStore) {

@@ -1,0 +1,54 @@
+//! Rows say how they have ended, and a replay sends those that the user means.
+
+use serde_json::{Value, json};
+
+use super::endpoints::{OPEN, add, message, numbers_at, with_printed_table};
+use crate::support::{Kind, OutboxRow, PATIENCE, World, on_every_database, on_sqlserver, text};
+
+async fn json_of(world: &World, command: &str) -> Value {
+    let words: Vec<&str> = command.split(' ').chain(["--output", "json"]).collect();
+    serde_json::from_str(&world.printed(&words).await).unwrap()
+}
+
+async fn dropped_messages_are_named_counted_and_replayed(kind: Kind) {
+    let routes = json!([{ "topics": ["debug"], "drop": true }, { "topics": ["**"], "destinations": ["customers"] }]);
+    let world = with_printed_table(World::on(kind).await).await.relay(json!({ "routes": routes }));
+    let copy = message("a", 3).set("destination", "'customers'").set("parent_id", &format!("'{}'", message("a", 3).id));
+    let ids = world.db.insert_all([OutboxRow::new("debug", 1), message("a", 2), copy]).await;
+    let worker = world.start().await;
+    let waited = json_of(&world, "wait --timeout 1h").await;
+    assert!(waited["dropped"] == 3 && !text(&waited, "message").contains("delivered"), "{waited}");
+    let is_named = async || worker.get("/status").await.body.contains("NoSubscribers").then_some(());
+    queuebox_testkit::eventually("the status names the Destination", PATIENCE, is_named).await;
+    let listed = json_of(&world, "dead-letters list --state sent --destination (dropped)").await;
+    for (id, ending) in ids.iter().zip(["dropped", "no_subscriber", "no_subscriber"]) {
+        assert_eq!(listed["items"].as_array().unwrap().iter().find(|it| it["id"] == *id).unwrap()["ending"], ending);
+    }
+
+    add(&world, "1", "a").await;
+    assert_eq!(json_of(&world, "dead-letters replay --state sent --destination (dropped)").await["moved"], 3);
+    assert_eq!(json_of(&world, "wait --timeout 1h").await["dropped"], 1);
+    assert_eq!(numbers_at(&world, "1").len(), 2);
+    world.finish().await;
+}
+
+async fn a_message_is_never_older_than_its_row(kind: Kind) {
+    let world = World::on(kind).await.destination("receiver", json!({ "maxAge": "1h" }));
+    world.migrate().await;
+    let long_ago = world.db.in_seconds(-7200);
+    let row = |n| OutboxRow::new("order", n).set("scheduled_at", &long_ago);
+    for row in [row(1), row(2).set("attempt", "1").set("first_due_at", &long_ago), row(3).set("created_at", &long_ago)]
+    {
+        world.db.insert(row).await;
+    }
+    world.start().await;
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+    assert_eq!(world.receiver.count(), 2);
+    assert!(
+        world.printed(&["dead-letters", "replay", "--topic", "order"]).await.contains("Skipped 1 cancelled or expired")
+    );
+    world.finish().await;
+}
+
+on_every_database!(dropped_messages_are_named_counted_and_replayed, a_message_is_never_older_than_its_row);
+on_sqlserver!(dropped_messages_are_named_counted_and_replayed, a_message_is_never_older_than_its_row);

@@ -1,0 +1,102 @@
+//! Endpoints get what they have missed, and our own outages cost them nothing.
+
+use queuebox_testkit::{self as testkit, Answer};
+use serde_json::json;
+
+use super::endpoints::{OPEN, add, message, numbers_at, wait_count, with_printed_table};
+use crate::support::{Kind, PATIENCE, World, on_every_database, on_sqlserver};
+
+async fn a_disabled_endpoint_keeps_its_messages_for_a_week(kind: Kind) {
+    let world = with_printed_table(World::on(kind).await).await;
+    for (id, days) in [("recent", 6), ("old", 8)] {
+        add(&world, id, "a").await;
+        let at = world.db.in_seconds(-days * 86_400);
+        world.db.execute(&format!("UPDATE hooks SET disabled_at = {at} WHERE id = '{id}'")).await;
+    }
+    world.db.insert_all([message("a", 0), message("a", 7)]).await;
+    world.start().await;
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+    assert_eq!(world.db.count("SELECT count(*) FROM outbox WHERE last_error LIKE 'endpoint_disabled:%'").await, 2);
+    world.db.execute("UPDATE hooks SET disabled_at = NULL").await;
+    world.printed(&["dead-letters", "replay", "--endpoint", "recent"]).await;
+    world.receiver.wait_for(2, PATIENCE).await;
+    assert_eq!(numbers_at(&world, "recent"), [0, 7]);
+    world.finish().await;
+}
+
+async fn retries_become_due_on_request_and_after_a_success(kind: Kind) {
+    let world = with_printed_table(World::on(kind).await).await;
+    let world = world.destination("customers", json!({ "backoff": { "initial": "1h", "max": "1h" } }));
+    add(&world, "1", "a").await;
+    add(&world, "2", "b").await;
+    world.receiver.answer_always(Answer::status(500));
+    world.db.insert_all([message("a", 0), message("a", 7), message("b", 1)]).await;
+    let worker = world.start().await;
+    wait_count(&world, "outbox WHERE attempt = 1", 2).await;
+    assert!(world.printed(&["dead-letters", "try-now", "--endpoint", "1"]).await.starts_with("1 message due now"));
+    wait_count(&world, "outbox WHERE attempt = 2", 1).await;
+    wait_count(&world, "queuebox_endpoint WHERE first_message IS NOT NULL", 2).await;
+    world.receiver.answer_always(Answer::ok());
+    world.db.insert(message("a", 2)).await;
+    world.db.wait_row(OPEN, |row| row["n"] == 1).await;
+    assert_eq!((numbers_at(&world, "1"), numbers_at(&world, "2")), (vec![0, 0, 2, 0, 7], vec![1]));
+    for (outcome, count) in [("failure", 0.0), ("endpoint_failure", 3.0)] {
+        let labels = [("destination", "customers"), ("outcome", outcome)];
+        assert_eq!(worker.metric("queuebox_outbox_destination_messages_total", &labels).await, Some(count));
+    }
+    world.finish().await;
+}
+
+async fn an_endpoint_is_disabled_without_the_columns_of_migration_19(kind: Kind) {
+    let settings = json!({ "backoff": { "initial": "300ms", "max": "300ms" }, "http": { "endpointsFrom": { "disableAfter": "1s" } } });
+    let world = with_printed_table(World::on(kind).await).await.destination("customers", settings);
+    world.db.execute("ALTER TABLE queuebox_endpoint DROP COLUMN counted_us").await;
+    add(&world, "1", "a").await;
+    world.receiver.answer_with(|it| Answer::status(if it.path() == "/events" { 200 } else { 500 }));
+    world.db.insert_all([message("a", 1), message("a", 2)]).await;
+    world.start().await;
+    assert!(world.command(&["doctor"]).await.1.contains("counted_us BIGINT"));
+    wait_count(&world, "hooks WHERE disabled_at IS NOT NULL", 1).await;
+    world.finish().await;
+}
+
+on_every_database!(
+    a_disabled_endpoint_keeps_its_messages_for_a_week,
+    retries_become_due_on_request_and_after_a_success,
+    an_endpoint_is_disabled_without_the_columns_of_migration_19,
+);
+on_sqlserver!(a_disabled_endpoint_keeps_its_messages_for_a_week, retries_become_due_on_request_and_after_a_success);
+
+fn closed_port() -> String {
+    format!("http://127.0.0.1:{}", testkit::free_port())
+}
+
+#[tokio::test]
+async fn an_unreachable_proxy_is_our_outage_on_sqlite() {
+    let world = with_printed_table(World::on(Kind::Sqlite).await).await;
+    let world = world.destination("customers", json!({ "http": { "proxy": { "url": closed_port() } } }));
+    add(&world, "1", "a").await;
+    assert!(world.command(&["doctor"]).await.1.contains("cannot reach http.proxy"));
+    let worker = world.start().await;
+    world.db.insert(message("a", 1)).await;
+    worker.wait_metric("queuebox_destination_up", &[("destination", "customers")], |up| up == 0.0).await;
+    assert_eq!(world.db.count("SELECT max(attempt) + count(failed_attempts) FROM outbox").await, 0);
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn unreachable_hosts_cost_attempts_only_while_another_is_reachable_on_sqlite() {
+    let world = with_printed_table(World::on(Kind::Sqlite).await).await;
+    for id in ["1", "2", "3"] {
+        add(&world, id, "a").await;
+        world.db.execute(&format!("UPDATE hooks SET url = '{}' WHERE id = '{id}'", closed_port())).await;
+    }
+    let worker = world.start().await;
+    world.db.insert(message("a", 1)).await;
+    worker.process.wait_output("cannot reach any of 3", PATIENCE).await;
+    assert_eq!(world.db.count("SELECT max(attempt) FROM outbox").await, 0);
+    add(&world, "4", "b").await;
+    wait_count(&world, "outbox WHERE attempt > 0", 3).await;
+    assert_eq!(world.receiver.count(), 0);
+    world.finish().await;
+}
