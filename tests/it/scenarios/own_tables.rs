@@ -302,6 +302,8 @@ async fn migrate_creates_tables_with_names_of_their_own(kind: Kind) {
     assert!(command(&world, &["migrate"]).await.unwrap().contains("the tables exist"));
     let world = world.relay(tables("outbox", "inbox"));
     world.migrate().await;
+    let world = world.relay(tables("audit", "audit_in"));
+    world.db.execute(&command(&world, &["migrate", "--print"]).await.unwrap()).await;
 
     let world = world.relay(tables("shipping", "inbox"));
     assert!(command(&world, &["migrate"]).await.unwrap_err().contains("inboxTableName"));

@@ -19,9 +19,14 @@ impl SqliteStore {
             let sql = accepting_shared_tables(&names.with_own_indexes(sql), "CREATE TABLE IF NOT EXISTS {1}");
             names.render(&sql, &[]).trim().to_owned()
         };
-        // Another Relay may have migrated the table of workers.
-        let workers = self.columns(connection, "queuebox_worker").await.map_err(|error| classify(&error))?;
-        let has_run = |sql: &str| workers.iter().any(|it| sql.contains(&format!("{{worker}} ADD COLUMN {} ", it.name)));
+        // Another Relay may have migrated the tables that all of them share.
+        let mut additions = Vec::new();
+        for table in ["worker", "endpoint"] {
+            let columns =
+                self.columns(connection, &format!("queuebox_{table}")).await.map_err(|error| classify(&error))?;
+            additions.extend(columns.iter().map(|column| format!("{{{table}}} ADD COLUMN {} ", column.name)));
+        }
+        let has_run = |sql: &str| additions.iter().any(|addition| sql.contains(addition));
         Ok(own_tables::creation(&CATALOG, names, has)?.into_iter().filter(|sql| !has_run(sql)).map(render).collect())
     }
 

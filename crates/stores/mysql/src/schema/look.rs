@@ -18,12 +18,12 @@ use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 const COLUMNS: &str = "
 SELECT c.table_name, c.column_name, c.collation_name, c.column_type, CAST(c.character_maximum_length AS SIGNED),
        NULLIF(c.column_default, 'NULL'), c.is_nullable = 'YES', c.extra
-  FROM information_schema.columns c WHERE c.table_schema = DATABASE() AND c.table_name IN (?, ?, ?, ?, ?, ?)";
+  FROM information_schema.columns c WHERE c.table_schema = DATABASE() AND c.table_name IN (?, ?, ?, ?, ?, ?, ?)";
 
 /// Columns of the indexes that there are: table, index, column, whether it is unique over whole values, whether it is the first.
 const INDEXES: &str = "
 SELECT s.table_name, s.index_name, s.column_name, s.non_unique = 0 AND s.sub_part IS NULL, s.seq_in_index = 1
-  FROM information_schema.statistics s WHERE s.table_schema = DATABASE() AND s.table_name IN (?, ?, ?, ?, ?, ?)";
+  FROM information_schema.statistics s WHERE s.table_schema = DATABASE() AND s.table_name IN (?, ?, ?, ?, ?, ?, ?)";
 
 const PARTITIONS: &str = "
 SELECT 1 FROM information_schema.tables t
@@ -111,13 +111,14 @@ impl MysqlStore {
         Ok(server)
     }
 
-    fn table_names(&self) -> [(&'static str, &str); 6] {
+    fn table_names(&self) -> [(&'static str, &str); 7] {
         [
             ("outbox", self.names.outbox()),
             ("inbox", self.names.inbox()),
             ("worker", "queuebox_worker"),
             ("lane", "queuebox_lane"),
             ("pause", "queuebox_pause"),
+            ("endpoint", "queuebox_endpoint"),
             ("history", "queuebox_schema_history"),
         ]
     }

@@ -158,7 +158,7 @@ impl MysqlStore {
         let templates = own_tables::creation(&CATALOG, &self.names, |table| look.has(table))?;
         let templates: Vec<String> = templates.iter().map(|sql| self.names.with_own_names(sql, &["ck"])).collect();
         let mut statements = rendered(&self.names, &templates, &[self.words(), vec![NEW_OUTBOX]].concat());
-        // Another Relay may have migrated the table of workers.
+        // Another Relay may have migrated the tables that all of them share.
         statements.retain(|sql| !self.has_run(&look, sql));
         Ok(statements)
     }
