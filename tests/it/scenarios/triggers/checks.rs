@@ -39,6 +39,11 @@ async fn migrations_are_reported_with_their_repair(shop: Shop) {
         ],
         _ => vec![
             (rename, "Outdated", "status was renamed"),
+            (
+                "CREATE TRIGGER own AFTER UPDATE OF phase ON orders BEGIN UPDATE orders SET total = 1 WHERE id = new.id; END",
+                "Broken",
+                "own sets total",
+            ),
             ("DROP TRIGGER queuebox_orders_75ef4524_update", "Broken", "update trigger is gone"),
         ],
     });
@@ -105,8 +110,43 @@ async fn a_user_without_rights_sees_that_the_trigger_has_lost_its_own_on_postgre
     shop.trigger(&["orders", "--columns", "status"]).await;
     shop.world = shop.world.env("DATABASE_URL", &stranger);
     assert_eq!(shop.list().await[0]["state"], "Publishing");
+    for (change, problem) in [
+        ("ALTER TABLE outbox ENABLE ROW LEVEL SECURITY", Some("who may not insert")),
+        ("CREATE POLICY everyone ON outbox USING (true)", None),
+        ("ALTER SEQUENCE queuebox_orders_75ef4524_lastval OWNER TO CURRENT_USER", Some("may not use")),
+    ] {
+        shop.world.db.execute(change).await;
+        let [table] = shop.list().await.try_into().unwrap();
+        assert_eq!(table["state"], if problem.is_some() { "Broken" } else { "Publishing" }, "{change}");
+        assert!(problem.is_none_or(|it| text(&table, "problem").contains(it)), "{table}");
+    }
     shop.world.db.execute(&format!("REVOKE ALL ON outbox_sequence_seq FROM {owner}")).await;
     assert!(text(&shop.list().await[0], "problem").contains(&format!("{owner}, who may not insert")));
+}
+
+#[tokio::test]
+async fn a_trigger_whose_outbox_was_renamed_is_replaced_on_postgres() {
+    let mut shop = Shop::on(Kind::Postgres).await;
+    shop.create_orders().await;
+    shop.trigger(&["orders", "--columns", "status", "--key-prefix", "sale"]).await;
+    shop.world = shop.world.relay(json!({ "database": { "migrate": "Manual", "outboxTableName": "letters" } }));
+    assert!(shop.list().await.is_empty(), "the trigger belongs to another Relay");
+    shop.world.db.execute("ALTER TABLE outbox RENAME TO letters").await;
+    shop.repair("Broken", "this Relay's outbox").await;
+    shop.world.db.execute("INSERT INTO orders (id) VALUES (1)").await;
+    assert_eq!(shop.world.db.rows("SELECT key FROM letters").await, [json!({ "key": "sale:1" })]);
+}
+
+#[tokio::test]
+async fn a_repair_keeps_the_keys_on_sqlite() {
+    let shop = Shop::on(Kind::Sqlite).await;
+    shop.create_orders().await;
+    shop.trigger(&["orders", "--columns", "status", "--key-from", "total"]).await;
+    shop.world.db.execute("ALTER TABLE orders RENAME TO sales").await;
+    shop.repair("Outdated", "renamed").await;
+    shop.world.db.execute("INSERT INTO sales VALUES (1, 'new', 7); ALTER TABLE sales RENAME total TO amount").await;
+    assert_eq!(shop.published().await[0][1], "orders:7");
+    assert!(text(&shop.list().await[0], "fix").contains("--key-from NEW_NAME --key-prefix orders"));
 }
 
 #[tokio::test]
@@ -127,7 +167,8 @@ async fn missing_rights_are_named_on_mysql_and_mariadb() {
         let [table] = shop.list().await.try_into().unwrap();
         assert_eq!(table["state"], "Unchecked");
         let grant = text(&table, "fix").split_once(": ").unwrap().1;
-        assert!(shop.world.command(&["trigger", "orders", "--columns", "status"]).await.2.contains(grant));
+        let warnings = shop.world.command(&["trigger", "orders", "--columns", "status"]).await.2;
+        assert!(warnings.contains(grant) && warnings.contains("also in a restored copy"), "{warnings}");
         shop.world.db.execute(grant).await;
         assert_eq!(shop.list().await[0]["state"], "Publishing");
         shop.world.db.execute("ALTER TABLE orders ENGINE = MyISAM").await;

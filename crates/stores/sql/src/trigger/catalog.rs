@@ -143,12 +143,14 @@ impl Catalog {
             columns: Vec::new(),
         });
         let mut catalog = Self { dialect, default_schema, outbox, publications: BTreeMap::new() };
+        let mut of_other_outboxes = BTreeMap::new();
         for [schema, stem, json] in records {
             let Ok(record) = serde_json::from_str::<Record>(&json) else { continue };
             let id = catalog.id(if schema.is_empty() { &catalog.outbox.schema } else { &schema }, &record.table);
-            // Otherwise the record is that of another outbox.
             if id.stem == stem {
                 catalog.publications.entry(id).or_default().record = Some(record);
+            } else {
+                of_other_outboxes.insert(Id { stem, ..id }, record);
             }
         }
         let schemas = match (only_schema, search) {
@@ -162,6 +164,13 @@ impl Catalog {
             let id = Id { schema: home, stem: stem.to_owned() };
             let trigger = Installed { name, schema, table, body, definer, defect, drawback };
             let is_own = id == catalog.id(&id.schema, &trigger.table) || catalog.is_written_by(&trigger);
+            // Otherwise no Relay would report or remove a trigger whose outbox was moved or renamed.
+            if !is_own
+                && !catalog.publications.contains_key(&id)
+                && has_lost_its_outbox(store, dialect, &trigger).await?
+            {
+                catalog.publications.entry(id.clone()).or_default().record = of_other_outboxes.remove(&id);
+            }
             if catalog.publications.contains_key(&id) || (search == Search::All && is_own) {
                 catalog.publications.entry(id).or_default().triggers.push(trigger);
             }
@@ -211,6 +220,15 @@ impl Catalog {
             .iter()
             .any(|outbox| trigger.body.contains(&format!("INSERT INTO {outbox} (")))
     }
+}
+
+/// Whether the table into which a trigger inserts is gone. MySQL cannot tell that from a table that the user may not see, and
+/// SQLite renames a table in its triggers too.
+async fn has_lost_its_outbox(store: &impl Portable, dialect: &Dialect, trigger: &Installed) -> Result<bool, Fault> {
+    let outbox = || trigger.body.split_once(r#"INSERT INTO ""#)?.1.split_once(r#"" ("#)?.0.split_once(r#"".""#);
+    let (Some((schema, name)), Database::Postgres) = (outbox(), dialect.database) else { return Ok(false) };
+    let [schema, name] = [schema, name].map(|it| it.replace("\"\"", "\""));
+    Ok(Table::read(store, dialect, &schema, &name).await?.is_none())
 }
 
 /// The stem of a trigger's name, unless a user has chosen that name.

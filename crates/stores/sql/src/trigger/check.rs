@@ -198,14 +198,15 @@ fn column_problems(dialect: &Dialect, table: &Table, record: &Record, triggers: 
     let mut problems = Vec::new();
     for RecordedColumn { name, type_name: old } in &record.columns {
         let new = table.column(dialect, name).ok().map(|column| &column.type_name);
+        let option = if record.key_from.contains(name) { "--key-from" } else { "--columns" };
         problems.push(match (new, dialect.database) {
             // SQLite renames a column in the triggers too.
             (None, Database::Sqlite) if !triggers.is_empty() && !is_read(dialect, triggers, name) => (
                 Outdated,
-                format!("the column {name} was renamed, and messages keep that name (add the new one to --columns)"),
+                format!("the column {name} was renamed, and messages keep that name (add the new one to {option})"),
             ),
             (None, _) => {
-                (Broken, format!("the column {name} is gone (if it was renamed, add the new name to --columns)"))
+                (Broken, format!("the column {name} is gone (if it was renamed, add the new name to {option})"))
             }
             (Some(new), Database::Mysql) if mysql::Conversion::of(old) != mysql::Conversion::of(new) => {
                 (Broken, format!("the column {name} has changed from {old} to {new}, so its values may be wrong"))
@@ -246,9 +247,12 @@ fn command(dialect: &Dialect, argument: &str, table: &Table, record: &Record) ->
     }
     let mut command = format!("queuebox trigger {} --columns {}", shell_word(argument), shell_word(&columns));
     if !record.key_from.is_empty() {
-        command += &format!(" --key-from {}", shell_word(&record.key_from.join(",")));
+        let present = |name: &String| table.column(dialect, name).map_or("NEW_NAME", |it| it.name.as_str()).to_owned();
+        command += &format!(" --key-from {}", shell_word(&list(&record.key_from, ",", present)));
     }
-    if let Some(prefix) = &record.key_prefix {
+    // Keys stay the same after a rename, because other tables may share them.
+    let former_prefix = (argument != record.topic_prefix).then_some(&record.topic_prefix);
+    if let Some(prefix) = record.key_prefix.as_ref().or(former_prefix) {
         command += &format!(" --key-prefix {}", shell_word(prefix));
     }
     command

@@ -97,6 +97,11 @@ impl Rights {
         (!statements.is_empty()).then(|| statements.join("; "))
     }
 
+    /// Whether this user may read the rights of other users.
+    pub fn sees_others(&self) -> bool {
+        self.own.allow("SELECT", "mysql", "*")
+    }
+
     /// Why the trigger's definer cannot run it, as far as this user may know.
     pub async fn defect(&mut self, store: &impl Portable, trigger: &Installed, outbox: &Table) -> Option<String> {
         let Installed { definer, schema, table, .. } = trigger;
@@ -123,7 +128,7 @@ impl Rights {
             return Ok(Definer::With(self.own.clone()));
         }
         // SHOW GRANTS takes no parameter, and a template would give a meaning to braces and line breaks.
-        if !self.own.allow("SELECT", "mysql", "*") || account.contains(|it: char| it == '{' || it.is_control()) {
+        if !self.sees_others() || account.contains(|it: char| it == '{' || it.is_control()) {
             return Ok(Definer::Unknown);
         }
         if portable::texts::<_, 1>(store, ACCOUNT, &[account]).await?.is_empty() {

@@ -72,7 +72,8 @@ pub async fn script(store: &impl Portable, names: &Names, trigger: &Trigger) -> 
     let target = Target::read(store, &DIALECT, names, trigger).await?;
     let procedure = object(&target.id, "load");
     let (source, outbox) = (&target.source, &target.catalog.outbox);
-    let missing_grants = Rights::read(store).await?.missing(&source.schema, &source.name, outbox);
+    let rights = Rights::read(store).await?;
+    let missing_grants = rights.missing(&source.schema, &source.name, outbox);
     if trigger.remove {
         // The table's database may be gone too.
         let has_only_record = source.columns.is_empty() && target.renamed.is_empty() && missing_grants.is_none();
@@ -87,6 +88,12 @@ pub async fn script(store: &impl Portable, names: &Names, trigger: &Trigger) -> 
     let mut plan = Plan::read(store, &target, names, trigger).await?;
     if let Some(grants) = missing_grants {
         plan.warn(&format!("workers cannot check the triggers until you run this after the script: {grants}"));
+    }
+    if !rights.sees_others() {
+        plan.warn(
+            "writes fail wherever the user who runs this script lacks its rights, also in a restored copy. \
+             Without SELECT on mysql.*, workers check that only for their own user",
+        );
     }
     if source.schema != outbox.schema {
         plan.warn(&format!("a restored copy of {} also publishes into the outbox in {}", source.schema, outbox.schema));

@@ -35,7 +35,7 @@ SELECT {readable n.nspname}, {readable c.relname}, {readable a.attname}, {readab
 /// because the trigger's own is in lower case.
 const TRIGGERS: &str = "
 WITH target AS MATERIALIZED (
-    SELECT c.oid, c.relnamespace, ARRAY(
+    SELECT c.oid, c.relnamespace, c.relowner, c.relrowsecurity, c.relforcerowsecurity, ARRAY(
                SELECT s.seqrelid FROM pg_attrdef a
                  JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = a.oid AND d.refclassid = 'pg_class'::regclass
                  JOIN pg_sequence s ON s.seqrelid = d.refobjid
@@ -49,12 +49,21 @@ SELECT {readable home.nspname}, {readable p.proname}, {readable n.nspname}, {rea
            WHEN disabled.name IS NOT NULL THEN 'its trigger is disabled on ' || disabled.name
            WHEN NOT (has_schema_privilege(p.proowner, o.relnamespace, 'USAGE') AND has_any_column_privilege(p.proowner, o.oid, 'INSERT'))
              OR EXISTS (SELECT FROM unnest(o.sequences) AS q(id) WHERE NOT has_sequence_privilege(p.proowner, q.id, 'USAGE, UPDATE'))
+             OR o.relrowsecurity AND (o.relforcerowsecurity OR NOT pg_has_role(p.proowner, o.relowner, 'USAGE'))
+                AND NOT (SELECT rolsuper OR rolbypassrls FROM pg_roles WHERE oid = p.proowner)
+                AND NOT EXISTS (SELECT FROM pg_policy y, unnest(y.polroles) AS m(id)
+                                 WHERE y.polrelid = o.oid AND y.polpermissive AND y.polcmd IN ('a', '*')
+                                   AND CASE WHEN m.id = 0 THEN TRUE ELSE pg_has_role(p.proowner, m.id, 'USAGE') END)
            THEN format('writes fail, because the trigger runs as %s, who may not insert into the outbox', p.proowner::regrole)
+                || ' (allow that, or run the script as an administrator)'
+           WHEN NOT has_table_privilege(p.proowner, s.oid, 'UPDATE')
+           THEN format('writes fail, because the trigger may not use %I (run the script as an administrator)', s.relname)
+           WHEN NOT has_table_privilege('public', s.oid, 'SELECT') THEN format('lastval() fails for roles that may not read %I', s.relname)
            WHEN s.oid IS NULL AND strpos(p.prosrc, 'lastval()') > 0 THEN 'the sequence of its trigger is gone, so lastval() and currval() fail'
        END)},
        {readable (CASE
-           WHEN NOT has_table_privilege('public', s.oid, 'SELECT') THEN format('lastval() fails for roles that may not read %I', s.relname)
-           WHEN c.relkind = 'p' AND NOT has_function_privilege(c.relowner, p.oid, 'EXECUTE') THEN 'its owner cannot add partitions'
+           WHEN c.relkind = 'p' AND NOT has_function_privilege(c.relowner, p.oid, 'EXECUTE')
+           THEN 'its owner cannot add partitions (run the script as an administrator)'
        END)}
   FROM pg_trigger g
   JOIN pg_proc p ON p.oid = g.tgfoid

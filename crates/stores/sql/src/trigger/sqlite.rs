@@ -17,10 +17,17 @@ SELECT '', t.name, c.name, c.type, CAST(nullif(c.pk, 0) AS TEXT), '',
  WHERE {?} IN ('', 'main') AND t.type = 'table' AND t.name = {?} COLLATE NOCASE
  ORDER BY c.cid"#;
 
-const TRIGGERS: &str = "
-SELECT '', g.name, '', t.name, g.sql, '', '', ''
+/// SQLite fires the newest trigger first. If that one sets a published column, the two states are published in reverse.
+const TRIGGERS: &str = r#"
+SELECT '', g.name, '', t.name, g.sql, '', coalesce((
+           SELECT 'the newer trigger ' || m.name || ' sets ' || c.name || ', so an older state is published last'
+             FROM sqlite_master m, pragma_table_info(t.name) c
+            WHERE m.type = 'trigger' AND m.tbl_name = t.name COLLATE NOCASE AND m.rowid > g.rowid AND m.name NOT LIKE 'queuebox%'
+              AND c.pk = 0 AND instr(g.sql, '."' || c.name || '"')
+              AND lower(m.sql) GLOB lower('*after*begin*update*' || t.name || '*set*[^a-z0-9_.]' || c.name || '[]"` =]*')
+       ), ''), ''
   FROM sqlite_master g JOIN sqlite_master t ON t.type = 'table' AND t.name = g.tbl_name COLLATE NOCASE
- WHERE g.type = 'trigger' AND g.name LIKE 'queuebox%'";
+ WHERE g.type = 'trigger' AND g.name LIKE 'queuebox%'"#;
 
 const GAPS: &str = "
 SELECT 'replace', '', '' FROM sqlite_master WHERE {?} = '' AND type = 'table' AND name = {?} AND sql LIKE '%ON CONFLICT REPLACE%'";
