@@ -22,7 +22,8 @@ pub(super) fn elapsed(text: &str, now_us: i64) -> Result<Duration, Misconfigured
 
 fn unix_us(text: &str) -> Option<i64> {
     if let Ok(number) = text.parse::<i64>() {
-        return Some(number.saturating_mul(if number < SECONDS_MAX { 1_000_000 } else { 1_000 }));
+        // The number 1 is a flag, which tells no time.
+        return (number > 1).then_some(number.saturating_mul(if number < SECONDS_MAX { 1_000_000 } else { 1_000 }));
     }
     let text = text.replace(" +", "+").replace(" -", "-");
     let in_utc = || Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
@@ -39,7 +40,7 @@ mod tests {
         let zoned = ["2026-01-01 01:00:00+01", "2025-12-31 19:00:00.0000000 -05:00", "2026-01-01T00:00:00.000000Z"];
         assert_eq!(zoned.map(seconds), [Some(60); 3]);
         assert_eq!(["2026-01-01 00:00:00", "2026-01-01", "1767225600", "1767225600000"].map(seconds), [Some(60); 4]);
-        assert_eq!(["infinity", "2030-01-01"].map(seconds), [Some(0); 2]);
+        assert_eq!(["infinity", "2030-01-01", "1"].map(seconds), [Some(0); 3]);
         assert_eq!(["0", "", "0001-01-01 00:00:00+00"].map(seconds), [None; 3]);
     }
 }
