@@ -19,10 +19,10 @@ const COMPOSERS: [&str; 3] = ["queuebox", "queuebox-bench", "queuebox-tests"];
 
 /// Drivers that only some crates may use.
 const OWNED: [(&str, &[&str]); 15] = [
-    // The benchmarks create the topics, queues and streams that they fill.
-    ("rdkafka", &["queuebox-kafka", "queuebox-bench"]),
-    ("lapin", &["queuebox-rabbitmq", "queuebox-bench"]),
-    ("async-nats", &["queuebox-nats", "queuebox-bench"]),
+    // Benchmarks and tests create the topics, queues and streams that they fill.
+    ("rdkafka", &["queuebox-kafka", "queuebox-bench", "queuebox-tests"]),
+    ("lapin", &["queuebox-rabbitmq", "queuebox-bench", "queuebox-tests"]),
+    ("async-nats", &["queuebox-nats", "queuebox-bench", "queuebox-tests"]),
     ("aws-config", &["queuebox-aws"]),
     ("aws-sdk-sns", &["queuebox-aws"]),
     ("aws-sdk-sqs", &["queuebox-aws"]),
