@@ -300,7 +300,8 @@ mod doctor_examines_the_server {
         let (status, findings) = examine(&world).await;
         assert_eq!(status, Some(1), "{findings:?}");
         assert!(
-            matches!(complaints(&findings)[..], [("pooler", "error", fix)] if fix.contains("pool_mode to transaction")),
+            matches!(complaints(&findings)[..], [("pooler", "error", fix), ("triggers", "warning", _)]
+                if fix.contains("pool_mode to transaction")),
             "{findings:?}"
         );
         world.finish().await;
