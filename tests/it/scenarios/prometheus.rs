@@ -88,7 +88,13 @@ async fn the_dashboard_has_data_and_first_events_raise_alerts_on_sqlite() {
     let prometheus = Prometheus::start(&world, worker.management, operator.port());
     prometheus.shows("queuebox_inbox_source_dead == 0", "source", &["hooks", "tasks"]).await;
     prometheus.shows("queuebox_destination_up == 1", "destination", &["receiver"]).await;
-    prometheus.shows("queuebox_outbox_destination_messages_total == 0", "outcome", &["failure", "success"]).await;
+    prometheus
+        .shows(
+            "queuebox_outbox_destination_messages_total == 0",
+            "outcome",
+            &["endpoint_failure", "failure", "success"],
+        )
+        .await;
 
     world.db.insert(OutboxRow::new("order", 1)).await;
     let dashboard: Value = serde_json::from_str(&read("deploy/monitoring/dashboard.json")).unwrap();
