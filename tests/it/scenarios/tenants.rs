@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// It would be markup in a page, and an escape sequence in a terminal.
-const BROKEN: &str = "<b>broken\u{9b}";
+const BROKEN: &str = "<b>defunct\u{9b}";
 
 fn orders(tenant: &'static str, count: i64) -> impl Iterator<Item = OutboxRow> {
     let payload = json!({ "tenant": tenant }).to_string();
@@ -51,20 +51,20 @@ async fn failing_group_is_held_alone_and_named_only_behind_the_login(kind: Kind)
 
     let explained = said(&world, &worker, "explain", &["Groups of Destination receiver blocked"]).await;
     let public = [explained, worker.get("/status").await.body, worker.get("/metrics").await.body].concat();
-    assert!(!public.contains("broken"), "{public}");
+    assert!(!public.contains("defunct"), "{public}");
     assert_eq!(worker.get("/admin/fairness").await.status, 401);
 
     let manifests = world.write_manifests(worker.http, worker.management);
     eventually_ok("explain names the group", PATIENCE, || async {
         let (_, out, log) = world.program(&["explain", "-f", manifests.to_str().unwrap()]).run(PATIENCE).await;
-        let is_named = out.contains(r#"Group "<b>broken\u{9b}" of Destination receiver: held"#);
+        let is_named = out.contains(r#"Group "<b>defunct\u{9b}" of Destination receiver: held"#);
         if is_named { Ok(()) } else { Err(out + &log) }
     })
     .await;
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let page = client.get(worker.management_url("/console")).bearer_auth("let-me-in").send().await.unwrap();
     let page = page.text().await.unwrap();
-    assert!(page.contains("&lt;b&gt;broken") && page.contains("Held"), "{page}");
+    assert!(page.contains("&lt;b&gt;defunct") && page.contains("Held"), "{page}");
     world.finish().await;
 }
 
