@@ -432,7 +432,7 @@ async fn breaker_opens_and_closes(kind: Kind) {
     worker.wait_metric("queuebox_destination_breaker_state", &state, |value| value == 0.0).await;
     world.finish().await;
     // Off: all three are tried at once, whatever went before.
-    let world = World::on(kind).await;
+    let world = World::on(kind).await.destination("receiver", json!({ "breaker": { "mode": "Disabled" } }));
     world.receiver.answer_always(Answer::status(500));
     let worker = world.start().await;
     world.db.insert_all((1..=30).map(|n| OutboxRow::new("order", n).max_attempts(1))).await;
