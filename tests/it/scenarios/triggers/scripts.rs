@@ -58,7 +58,8 @@ async fn removal_works_after_a_rename_and_without_the_outbox(shop: Shop) {
     shop.trigger(&["orders", "--columns", "status"]).await;
     db.execute("DROP TABLE outbox").await;
     shop.repair("Broken", "the outbox is gone").await;
-    db.execute("INSERT INTO orders (id) VALUES (1)").await;
+    // Another connection to SQLite learns of the removal only from a statement that it can still compile.
+    db.execute("SELECT 1 FROM orders; INSERT INTO orders (id) VALUES (1)").await;
 }
 
 async fn lines_share_the_key_of_their_order(shop: Shop) {
