@@ -287,7 +287,7 @@ pub struct Route {
 /// The name of the Destination that is, or was, called `name`.
 /// The id of an endpoint after the name is left out.
 pub fn current_name<'a>(routes: &'a [Route], name: &'a str) -> &'a str {
-    let (name, _) = queuebox_core::ports::endpoints::split_destination(name);
+    let name = queuebox_core::ports::endpoints::Recipient::parse(name).name;
     routes.iter().find_map(|route| route.former_names.get(name)).map_or(name, String::as_str)
 }
 

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use queuebox_core::settings::{BatchSettings, EndpointsFrom, OnDeadLetter, RetryAfterScope};
 use queuebox_core::{
     pattern::Pattern,
-    ports::{Destination, endpoints::split_destination},
+    ports::{Destination, endpoints::Recipient},
     retry::RetrySchedule,
     template::Template,
 };
@@ -46,7 +46,7 @@ impl RelayConfig {
 
     /// The name of the destination that is, or was, called `name`. The id of an endpoint after the name is left out.
     pub fn current_name<'a>(&'a self, name: &'a str) -> &'a str {
-        let (name, _) = split_destination(name);
+        let name = Recipient::parse(name).name;
         self.routes.iter().find_map(|route| route.former_names.get(name)).map_or(name, String::as_str)
     }
 

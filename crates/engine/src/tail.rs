@@ -10,7 +10,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use queuebox_core::Uuid;
+use queuebox_core::{Uuid, ending::Ending, message::DeadCode};
 use tokio::sync::broadcast::{self, error::RecvError};
 
 /// This many may watch one worker.
@@ -30,7 +30,7 @@ pub enum Status {
     Dead,
     /// Has one row for each destination now.
     Expanded,
-    /// Its route has `drop: true`.
+    /// It went nowhere on purpose: a route has dropped it, or it has no subscriber.
     Dropped,
 }
 
@@ -46,6 +46,19 @@ impl Status {
             Self::Dead => "dead",
             Self::Expanded => "expanded",
             Self::Dropped => "dropped",
+        }
+    }
+}
+
+impl From<Ending> for Status {
+    fn from(ending: Ending) -> Self {
+        match ending {
+            Ending::Delivered | Ending::Processed => Self::Sent,
+            Ending::Copied => Self::Expanded,
+            Ending::Dropped | Ending::NoSubscriber | Ending::Erased | Ending::Dead(Some(DeadCode::Cancelled)) => {
+                Self::Dropped
+            }
+            Ending::Dead(_) => Self::Dead,
         }
     }
 }

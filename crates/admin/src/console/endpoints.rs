@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, time::Duration};
 
 use maud::{Markup, html};
-use queuebox_core::ports::endpoints::{FailingEndpoint, LIST_MAX, split_destination};
+use queuebox_core::ports::endpoints::{FailingEndpoint, LIST_MAX, Recipient};
 
 use super::{
     Console,
@@ -24,7 +24,7 @@ pub(super) async fn section(console: &Console) -> Markup {
     let Ok(Ok(mut failing)) = tokio::time::timeout(READ_MAX, read).await else {
         return html! { p.muted.note { "The failing endpoints cannot be read from the database." } };
     };
-    failing.retain(|record| destinations.iter().any(|it| it.name == split_destination(&record.destination).0));
+    failing.retain(|record| destinations.iter().any(|it| it.name == Recipient::parse(&record.destination).name));
     failing.sort_by_key(|record| Reverse(record.failing_for_us));
     html! {
         @if !failing.is_empty() {
@@ -41,7 +41,7 @@ pub(super) async fn section(console: &Console) -> Markup {
 }
 
 fn line(record: &FailingEndpoint) -> Markup {
-    let (destination, id) = split_destination(&record.destination);
+    let Recipient { name: destination, endpoint: id } = Recipient::parse(&record.destination);
     html! {
         tr {
             th scope="row" { (id.unwrap_or_default()) span.kind { (destination) } }

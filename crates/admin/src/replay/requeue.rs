@@ -14,7 +14,7 @@ use queuebox_core::{
     message::{DROPPED, DeadCode, State},
     ports::{
         MessageHistory, Scope,
-        endpoints::{endpoint_of, join_destination},
+        endpoints::{Recipient, endpoint_of},
         history::{Expansion, HistoryRow},
     },
 };
@@ -85,7 +85,7 @@ impl<'a> Requeue<'a> {
                 outdated.extend(self.is_outdated(row).then_some(row.id));
                 if let Some(column) = row.destination.as_deref().filter(|_| row.parent_id.is_some()) {
                     let to = self.to.unwrap_or_else(|| current_name(self.matcher.routes, column));
-                    let to = join_destination(to, endpoint_of(Some(column)));
+                    let to = Recipient::new(to, endpoint_of(Some(column))).column();
                     if to != column {
                         redirected.entry(to).or_default().push(row.id);
                     }

@@ -6,7 +6,7 @@ use queuebox_core::{
     message::{DeadCode, State},
     ports::{
         MessageHistory, Scope,
-        endpoints::join_destination,
+        endpoints::Recipient,
         history::{Edit, HistoryRow},
     },
     redact::redact,
@@ -104,7 +104,8 @@ pub async fn try_endpoint_now(
     }
     let mut changed = 0;
     for destination in destinations {
-        changed += history.endpoints()?.retry_now(&join_destination(&destination.name, Some(endpoint)), None).await?;
+        changed +=
+            history.endpoints()?.retry_now(&Recipient::new(&destination.name, Some(endpoint)).column(), None).await?;
     }
     tracing::info!(caller = redact(&caller.0), endpoint, rows = changed, "retries of the endpoint made due");
     Ok(Decided { changed })

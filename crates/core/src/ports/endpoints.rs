@@ -10,19 +10,35 @@ use uuid::Uuid;
 use super::insert::NewMessage;
 use crate::{Fault, pattern::Pattern};
 
-/// Splits a value of the column `destination` into the name of a Destination and the id of an endpoint.
-pub fn split_destination(column: &str) -> (&str, Option<&str>) {
-    column.split_once('/').map_or((column, None), |(name, id)| (name, Some(id)))
+/// A value of the column `destination`: `NAME` or `NAME/ID`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Recipient<'a> {
+    /// The name of a Destination.
+    pub name: &'a str,
+    /// The id of one of its endpoints.
+    pub endpoint: Option<&'a str>,
 }
 
-/// The opposite of [`split_destination`].
-pub fn join_destination(name: &str, endpoint: Option<&str>) -> String {
-    endpoint.map_or_else(|| name.to_owned(), |id| [name, id].join("/"))
+impl<'a> Recipient<'a> {
+    /// A Destination, or one of its endpoints.
+    pub fn new(name: &'a str, endpoint: Option<&'a str>) -> Self {
+        Self { name, endpoint }
+    }
+
+    /// Reads the column. Only an id may contain a slash.
+    pub fn parse(column: &'a str) -> Self {
+        column.split_once('/').map_or(Self::new(column, None), |(name, id)| Self::new(name, Some(id)))
+    }
+
+    /// The text for the column.
+    pub fn column(self) -> String {
+        self.endpoint.map_or_else(|| self.name.to_owned(), |id| [self.name, id].join("/"))
+    }
 }
 
 /// The id of the endpoint that a row with this `destination` goes to.
 pub fn endpoint_of(column: Option<&str>) -> Option<&str> {
-    split_destination(column?).1
+    Recipient::parse(column?).endpoint
 }
 
 /// A row of the application's table. It has no `Debug`, because its URL and secrets must not reach a log.

@@ -15,7 +15,7 @@ use queuebox_core::{
     message::{DeadCode, Position},
     ports::{
         Store,
-        endpoints::{endpoint_of, split_destination},
+        endpoints::{Recipient, endpoint_of},
         outbox::{FRESH_FOR, FoundRow, Polled, Read, Scan},
     },
 };
@@ -135,7 +135,7 @@ impl Sweeper {
     async fn without_endpoint(&self, rows: &[FoundRow]) -> Vec<(FoundRow, String)> {
         let mut by_destination = BTreeMap::<&str, Vec<&FoundRow>>::new();
         for row in rows {
-            if let Some((name, Some(id))) = row.destination.as_deref().map(split_destination)
+            if let Some(Recipient { name, endpoint: Some(id) }) = row.destination.as_deref().map(Recipient::parse)
                 && !id.is_empty()
             {
                 by_destination.entry(name).or_default().push(row);

@@ -15,7 +15,7 @@ use queuebox_core::{
     message::Position,
     ports::{
         Fence, Store,
-        endpoints::{endpoint_of, join_destination},
+        endpoints::{Recipient, endpoint_of},
         outbox::{DeadOfKey, FoundRow, KeyQueue, Outcome, Polled, Read, Settle},
     },
 };
@@ -55,7 +55,7 @@ impl Holds {
         let (fans_out, mut ends) = (routes.fans_out, HashMap::<KeyQueue, Position>::default());
         for dead in dead_letters {
             for destination in routes.holding(&dead.topic, dead.destination.as_deref(), dead.is_child) {
-                let destination = join_destination(destination, endpoint_of(dead.destination.as_deref()));
+                let destination = Recipient::new(destination, endpoint_of(dead.destination.as_deref())).column();
                 let queue =
                     KeyQueue { key: dead.key.as_str().into(), destination: fans_out.then(|| destination.into()) };
                 ends.entry(queue).and_modify(|end| *end = dead.position.min(*end)).or_insert(dead.position);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use queuebox_core::{
     Class, Fault, Uuid,
+    ending::Ending,
     message::DeadCode,
     ports::{
         endpoints::endpoint_of,
@@ -149,41 +150,40 @@ impl Dispatcher {
             Stage::Settle(Outcome::Postpone { error, .. }) => {
                 tracing::debug!(message_id = %id, destination, "delivery postponed: {error}");
             }
-            Stage::Settle(Outcome::Dead { error, .. }) if DeadCode::Cancelled.begins(error) => {
-                tracing::debug!(message_id = %id, "dropped by its route");
-                self.count(message, Status::Dropped, None);
-            }
-            Stage::Settle(Outcome::Dead { error, .. }) if DeadCode::Expired.begins(error) => {
-                tracing::debug!(message_id = %id, "message has expired");
-                self.parts.metrics.outbox_messages.with_label_values(&[DeadCode::Expired.as_str()]).inc();
-                self.tell_tail(message, Status::Dead, Some(error));
-            }
-            Stage::Settle(Outcome::Dead { error, .. }) if DeadCode::EndpointDisabled.begins(error) => {
-                tracing::debug!(message_id = %id, destination, endpoint, "keeping the message for a disabled endpoint");
-                self.count(message, Status::Dead, Some(error));
-            }
             Stage::Settle(Outcome::Dead { error, .. }) => {
-                tracing::warn!(message_id = %id, destination, endpoint, "message is a dead letter: {error}");
-                self.count(message, Status::Dead, Some(error));
-                let has_no_route = error.starts_with(DeadCode::NoRoute.as_str());
-                self.no_route.0 += u64::from(has_no_route);
-                if has_no_route && message.row.parent_id.is_none() {
-                    self.parts.attempts.lock().found_no_route(&message.row.topic, Instant::now());
-                }
+                self.report_ending(message, Ending::Dead(DeadCode::of(error)), Some(error));
             }
             Stage::Settle(Outcome::Sent) if message.destination == self.publishers.len() => {
-                tracing::debug!(message_id = %id, "dropped by its route");
-                self.count(message, Status::Dropped, None);
+                self.report_ending(message, Ending::Dropped, None);
             }
-            Stage::Settle(Outcome::NoSubscriber) => {
-                tracing::debug!(message_id = %id, "no endpoint subscribes to the message");
-                self.count(message, Status::Dropped, None);
-            }
-            Stage::Route(Destinations::Each(children)) => {
-                tracing::debug!(message_id = %id, children = children.len(), "created one message per destination");
-                self.count(message, Status::Expanded, None);
-            }
+            Stage::Settle(Outcome::NoSubscriber) => self.report_ending(message, Ending::NoSubscriber, None),
+            Stage::Route(Destinations::Each(_)) => self.report_ending(message, Ending::Copied, None),
             _ => {}
+        }
+    }
+
+    /// Logs and counts a row that has ended without a delivery.
+    fn report_ending(&mut self, message: &Message, ending: Ending, error: Option<&String>) {
+        let (id, destination) = (message.row.position.id, self.name(message.destination));
+        let (endpoint, status) = (endpoint_of(message.row.destination.as_deref()), Status::from(ending));
+        let error = error.filter(|_| status == Status::Dead);
+        match (ending, error) {
+            (Ending::Dead(Some(DeadCode::Expired | DeadCode::EndpointDisabled)), _) | (_, None) => {
+                tracing::debug!(message_id = %id, destination, endpoint, ending = ending.as_str(), error, "message has ended");
+            }
+            (_, Some(error)) => {
+                tracing::warn!(message_id = %id, destination, endpoint, "message is a dead letter: {error}")
+            }
+        }
+        let label =
+            if let Ending::Dead(Some(code @ DeadCode::Expired)) = ending { code.as_str() } else { status.as_str() };
+        self.parts.metrics.outbox_messages.with_label_values(&[label]).inc();
+        self.tell_tail(message, status, error);
+        if ending == Ending::Dead(Some(DeadCode::NoRoute)) {
+            self.no_route.0 += 1;
+            if message.row.parent_id.is_none() {
+                self.parts.attempts.lock().found_no_route(&message.row.topic, Instant::now());
+            }
         }
     }
 

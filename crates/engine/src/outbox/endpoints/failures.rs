@@ -10,7 +10,7 @@ use foldhash::{HashMap, HashSet};
 use queuebox_core::{
     Class, Fault, Uuid,
     ports::{
-        endpoints::{By, Endpoint, Endpoints, FailingEndpoint, LIST_MAX, join_destination, split_destination},
+        endpoints::{By, Endpoint, Endpoints, FailingEndpoint, LIST_MAX, Recipient},
         insert::NewMessage,
     },
 };
@@ -48,14 +48,14 @@ fn url_digest(endpoint: &Endpoint) -> String {
 }
 
 fn id_of(record: &FailingEndpoint) -> &str {
-    split_destination(&record.destination).1.unwrap_or_default()
+    Recipient::parse(&record.destination).endpoint.unwrap_or_default()
 }
 
 impl Directory {
     /// Takes note of an attempt. After a 410, its message is not tried again.
     pub fn record(&self, endpoint: &Arc<Endpoint>, message: Uuid, result: &mut Result<u16, Fault>) {
         let mut all = self.results.lock();
-        let results = all.entry(join_destination(&self.name, Some(&endpoint.id))).or_default();
+        let results = all.entry(Recipient::new(&self.name, Some(&endpoint.id)).column()).or_default();
         match result {
             Ok(_) => *results = Results { success: Some(endpoint.clone()), failures: None },
             Err(fault) if !fault.is_of_receiver() => {}
@@ -234,7 +234,7 @@ impl Directory {
                 }
                 self.announce(tables, &mut record, endpoint.map(|it| it.tenant.as_str())).await?;
             }
-            let has_former_name = split_destination(&record.destination).0 != self.name;
+            let has_former_name = Recipient::parse(&record.destination).name != self.name;
             if !rows.is_empty() && rows.iter().all(|it| url_digest(it) != record.url_digest) {
                 self.end_record(tables, &record, true).await?;
             } else if failing.is_none() || has_former_name {

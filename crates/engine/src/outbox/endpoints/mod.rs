@@ -21,7 +21,7 @@ use queuebox_core::{
     message::{DeadCode, OutboxRow},
     ports::{
         Store,
-        endpoints::{By, Endpoint, EndpointTable, Topics, endpoint_of, join_destination},
+        endpoints::{By, Endpoint, EndpointTable, Recipient, Topics, endpoint_of},
     },
     settings::EndpointsFrom,
     template::Template,
@@ -85,7 +85,8 @@ impl Recipients {
         let mut columns = Vec::new();
         for (name, found) in &self.0 {
             let fits = |id: &str| name.len() + id.encode_utf16().count() < CHARACTERS_MAX && id.trim() == id;
-            let column = |it: &Arc<Endpoint>| join_destination(name, Some(if fits(&it.id) { &it.id } else { "" }));
+            let column =
+                |it: &Arc<Endpoint>| Recipient::new(name, Some(if fits(&it.id) { &it.id } else { "" })).column();
             match found {
                 Some(found) => columns.extend(found.iter().map(column)),
                 None => columns.push(name.clone()),

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 use queuebox_core::{
     message::Position,
-    ports::endpoints::{endpoint_of, join_destination},
+    ports::endpoints::{Recipient, endpoint_of},
     ports::outbox::{KeyQueue, Read},
 };
 use tokio::time::Instant;
@@ -101,8 +101,10 @@ impl OutboxWatchdog {
         let queue_of = |due: &DueRow| {
             let key = due.row.key.as_deref().filter(|_| due.could_start)?.into();
             let endpoint = endpoint_of(due.row.destination.as_deref());
-            let destination =
-                self.destination_of(due).filter(|_| fans_out).map(|name| join_destination(name, endpoint).into());
+            let destination = self
+                .destination_of(due)
+                .filter(|_| fans_out)
+                .map(|name| Recipient::new(name, endpoint).column().into());
             Some(KeyQueue { key, destination })
         };
         let keyed = due.iter().enumerate().filter_map(|(place, due)| Some((place, queue_of(due)?)));

@@ -34,7 +34,7 @@ use queuebox_core::{
     LaneSet, Uuid,
     message::{DROPPED, OutboxRow, Position},
     ports::{
-        endpoints::{endpoint_of, split_destination},
+        endpoints::{Recipient, endpoint_of},
         outbox::{FoundRow, KeyQueue},
     },
 };
@@ -197,7 +197,7 @@ impl Queues {
     fn target(&mut self, topic: &str, has_key: bool, to: Option<&str>, parent: Option<Uuid>) -> Option<(usize, usize)> {
         let Way::One { destination, route } = self.routes.way(topic, to, parent.is_some()) else { return None };
         let needs_column = (self.routes.fans_out && has_key) || to == Some(DROPPED);
-        let name = to.map(|to| if parent.is_some() { split_destination(to).0 } else { to });
+        let name = to.map(|to| if parent.is_some() { Recipient::parse(to).name } else { to });
         let is_routed = !needs_column || name == Some(&self.destination_names[destination]);
         is_routed.then_some((destination, route))
     }

@@ -16,7 +16,7 @@ use queuebox_core::{
     LaneSet,
     message::{DROPPED, DeadCode, Position},
     ports::{
-        endpoints::{endpoint_of, join_destination, split_destination},
+        endpoints::{Recipient, endpoint_of},
         outbox::{Destinations, FoundRow, Outcome},
     },
 };
@@ -100,7 +100,7 @@ impl Router {
             return false;
         };
         match self.way_of(row) {
-            Way::One { destination, .. } => self.destination_names[destination] != split_destination(to).0,
+            Way::One { destination, .. } => self.destination_names[destination] != Recipient::parse(to).name,
             Way::Several { .. } | Way::Undecided => true,
             // A worker with newer routes may have given this copy the new name of one of our destinations.
             Way::Nowhere => row.parent_id.is_some() && self.has_outdated_routes,
@@ -134,7 +134,7 @@ impl Router {
         let stage = match way {
             Ok(Way::One { destination, .. }) => {
                 let endpoint = endpoint_of(row.parent_id.and(row.destination.as_deref()));
-                Stage::Route(Destinations::One(join_destination(&self.destination_names[destination], endpoint)))
+                Stage::Route(Destinations::One(Recipient::new(&self.destination_names[destination], endpoint).column()))
             }
             Ok(Way::Several { route }) => {
                 let (destinations, sent) = (&self.config.routes[route].destinations, sent_before(row, after_crash));
