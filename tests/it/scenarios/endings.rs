@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::endpoints::{OPEN, add, message, numbers_at, with_printed_table};
+use super::endpoints::{OPEN, add, message, numbers_at, wait_count, with_printed_table};
 use crate::support::{Kind, OutboxRow, PATIENCE, World, on_every_database, on_sqlserver, text};
 
 async fn json_of(world: &World, command: &str) -> Value {
@@ -32,6 +32,32 @@ async fn dropped_messages_are_named_counted_and_replayed(kind: Kind) {
     world.finish().await;
 }
 
+async fn with_fan_out(kind: Kind) -> World {
+    with_printed_table(World::on(kind).await).await.routes(&[("**", &["receiver", "customers"])])
+}
+
+async fn a_missing_subscriber_is_recorded_next_to_another_destination(kind: Kind) {
+    let world = with_fan_out(kind).await;
+    world.db.insert_all([message("a", 0), message("a", 7)]).await;
+    world.start().await;
+    assert_eq!(json_of(&world, "wait --timeout 1h").await["dropped"], 2);
+
+    add(&world, "1", "a").await;
+    assert_eq!(json_of(&world, "dead-letters replay --state sent --destination (dropped)").await["moved"], 2);
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+    assert_eq!((numbers_at(&world, "1"), world.receiver.count()), (vec![0, 7], 4));
+    world.finish().await;
+}
+
+async fn a_missing_subscriber_leaves_no_row_where_sent_rows_are_deleted(kind: Kind) {
+    let world = with_fan_out(kind).await.relay(json!({ "outbox": { "onSent": "Delete" } }));
+    world.db.insert(message("a", 0)).await;
+    world.start().await;
+    wait_count(&world, "outbox", 0).await;
+    assert_eq!(world.receiver.count(), 1);
+    world.finish().await;
+}
+
 async fn a_message_is_never_older_than_its_row(kind: Kind) {
     let world = World::on(kind).await.destination("receiver", json!({ "maxAge": "1h" }));
     world.migrate().await;
@@ -50,5 +76,15 @@ async fn a_message_is_never_older_than_its_row(kind: Kind) {
     world.finish().await;
 }
 
-on_every_database!(dropped_messages_are_named_counted_and_replayed, a_message_is_never_older_than_its_row);
-on_sqlserver!(dropped_messages_are_named_counted_and_replayed, a_message_is_never_older_than_its_row);
+on_every_database!(
+    dropped_messages_are_named_counted_and_replayed,
+    a_missing_subscriber_is_recorded_next_to_another_destination,
+    a_missing_subscriber_leaves_no_row_where_sent_rows_are_deleted,
+    a_message_is_never_older_than_its_row
+);
+on_sqlserver!(
+    dropped_messages_are_named_counted_and_replayed,
+    a_missing_subscriber_is_recorded_next_to_another_destination,
+    a_missing_subscriber_leaves_no_row_where_sent_rows_are_deleted,
+    a_message_is_never_older_than_its_row
+);

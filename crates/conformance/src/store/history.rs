@@ -61,7 +61,7 @@ pub async fn the_outbox_is_selected_in_the_order_of_delivery<H: StoreHarness>() 
     let all = w.insert_all((1..=6).map(row)).await;
     w.insert_all([in_state(State::Pending)]).await;
     assert_eq!(selected(&w, Scope::Outbox, true).await, all);
-    let children = ["a", "b"].map(|name| Child { id: Uuid::new_v4(), destination: name.into() }).to_vec();
+    let children = ["a", "b"].map(|name| Child::new(Uuid::new_v4(), name.into())).to_vec();
     w.store.expand(&[Expansion { id: all[1], children: children.clone() }]).await.unwrap();
     assert_eq!(selected(&w, Scope::Outbox, false).await.len(), 8);
     let ids = selected(&w, Scope::Outbox, true).await;
@@ -306,7 +306,7 @@ pub async fn finished_rows_are_expanded_once<H: StoreHarness>() {
     let rows = [dead.with("destination", "'old'"), in_state(State::Sent), in_state(State::Processing)];
     let rows = w.insert_all(rows).await;
     let expansions = |ids: &[Uuid]| -> Vec<Expansion> {
-        let child = |name: &str| Child { id: Uuid::new_v4(), destination: name.to_owned() };
+        let child = |name: &str| Child::new(Uuid::new_v4(), name.to_owned());
         ids.iter().map(|id| Expansion { id: *id, children: vec![child("old"), child("new")] }).collect()
     };
     let asked = expansions(&rows);

@@ -13,7 +13,7 @@ use super::{
 
 /// A row as it is found, to one child for each of `destinations`.
 fn each(row: &FoundRow, destinations: &[&str]) -> Routing {
-    let child = |name: &&str| Child { id: Uuid::new_v4(), destination: (*name).into() };
+    let child = |name: &&str| Child::new(Uuid::new_v4(), (*name).into());
     let to = Destinations::Each(destinations.iter().map(child).collect());
     Routing { position: row.position, version: row.version, to }
 }

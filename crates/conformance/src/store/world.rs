@@ -400,8 +400,7 @@ impl<H: StoreHarness> World<H> {
     /// Routes a row to one child for each of `destinations`; returns their ids.
     pub async fn expand(&self, fence: &Fence, parent: Uuid, destinations: &[&str]) -> Vec<Uuid> {
         let row = self.found(fence, parent).await;
-        let children: Vec<_> =
-            destinations.iter().map(|name| Child { id: Uuid::new_v4(), destination: (*name).into() }).collect();
+        let children: Vec<_> = destinations.iter().map(|name| Child::new(Uuid::new_v4(), (*name).into())).collect();
         let made = children.iter().map(|child| child.id).collect();
         let routing = Routing { position: row.position, version: row.version, to: Destinations::Each(children) };
         assert!(self.store.route(fence, &[routing]).await.unwrap().is_empty());

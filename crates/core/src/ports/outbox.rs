@@ -256,6 +256,26 @@ pub struct Child {
     pub id: Uuid,
     /// Its destination.
     pub destination: String,
+    /// No endpoint of its destination subscribes to it. Routing inserts such a child as [`Outcome::NoSubscriber`] leaves
+    /// a row, so not at all with `onSent: Delete`. As a pending row, it could reach a new endpoint after later messages.
+    pub has_no_subscriber: bool,
+}
+
+impl Child {
+    /// A child that is to be delivered.
+    pub fn new(id: Uuid, destination: String) -> Self {
+        Self { id, destination, has_no_subscriber: false }
+    }
+
+    /// The `last_error` with which routing inserts it. A child that has one is `sent`.
+    pub fn last_error(&self) -> Option<&'static str> {
+        self.has_no_subscriber.then_some(crate::ending::NO_SUBSCRIBER)
+    }
+
+    /// Those of `children` that routing inserts.
+    pub fn stored(children: &[Self], deletes_sent: bool) -> impl Iterator<Item = &Self> {
+        children.iter().filter(move |child| !(deletes_sent && child.has_no_subscriber))
+    }
 }
 
 /// Where a row goes.

@@ -40,9 +40,15 @@ pub fn children(destinations: &[String], sent: SentBefore, mut random: impl FnMu
             (SentBefore::Yes, _) | (SentBefore::Perhaps, 0) => uuid::Builder::from_custom_bytes(random()),
             _ => uuid::Builder::from_random_bytes(random()),
         };
-        Child { id: id.into_uuid(), destination: destination.clone() }
+        Child::new(id.into_uuid(), destination.clone())
     };
     destinations.iter().enumerate().map(child).collect()
+}
+
+/// The copy which records that no endpoint of `destination` subscribes to a message.
+pub fn without_subscriber(destination: &str, random: [u8; 16]) -> Child {
+    let id = uuid::Builder::from_random_bytes(random).into_uuid();
+    Child { id, destination: destination.to_owned(), has_no_subscriber: true }
 }
 
 /// The id under which the row `id` is sent.

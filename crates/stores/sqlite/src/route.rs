@@ -5,9 +5,10 @@ use queuebox_core::{
     message::EXPANDED,
     ports::{
         Fence,
-        outbox::{Destinations, Routing},
+        outbox::{Child, Destinations, Routing},
     },
 };
+use queuebox_sql::portable::Portable as _;
 use serde_json::{Value, json};
 
 use crate::{SqliteStore, classify, outbox::row_as_read, session::Session};
@@ -17,12 +18,13 @@ pub(crate) const ROUTED: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, 
 
 pub(crate) const EXPANDED_PARENT: &str = "UPDATE {outbox} SET {o.state} = 'sent', {o.crashes} = 0, {o.last_error} = ?4, {unclaimed} WHERE rowid IN (SELECT r.rowid FROM {as_read}) RETURNING {o.id}";
 
-/// The fifth element of the array holds the children, `[id, destination]` each. `sequence` follows from `parent_sequence`.
+/// The fifth element of the array holds the children, `[id, destination, last_error]` each. `sequence` follows from `parent_sequence`.
 pub(crate) const CHILDREN: &str = "INSERT INTO {outbox} ({o.id}, {content {o.*}}, {o.headers},
-       {o.scheduled_at}, {o.created_at}, {o.updated_at}, {o.destination}, {o.parent_id}, parent_sequence)
+       {o.scheduled_at}, {o.created_at}, {o.updated_at}, {o.destination}, {o.parent_id}, parent_sequence, {o.state}, {o.last_error})
      SELECT c.value ->> 0, {content p.{o.*}}, {copied_headers p},
             CASE WHEN p.{o.attempt} > 0 THEN p.{o.created_at} ELSE p.{o.scheduled_at} END,
-           p.{o.created_at}, ?3, c.value ->> 1, lower(p.{o.id}), p.{o.sequence}
+           p.{o.created_at}, ?3, c.value ->> 1, lower(p.{o.id}), p.{o.sequence},
+            CASE WHEN c.value ->> 2 IS NULL THEN 'pending' ELSE 'sent' END, c.value ->> 2
        FROM (SELECT r.rowid AS row, j.value AS wish, j.key AS n FROM {as_read}) AS w CROSS JOIN {outbox} AS p ON p.rowid = w.row, json_each(w.wish, '$[4]') AS c
       ORDER BY w.n, c.key";
 
@@ -40,9 +42,8 @@ impl SqliteStore {
             match &routing.to {
                 Destinations::One(destination) => one.push(row(json!(destination))),
                 Destinations::Each(children) => {
-                    each.push(row(children
-                        .iter()
-                        .map(|child| json!([child.id.to_string(), child.destination]))
+                    each.push(row(Child::stored(children, self.deletes_sent())
+                        .map(|child| json!([child.id.to_string(), child.destination, child.last_error()]))
                         .collect()));
                 }
             }

@@ -95,6 +95,11 @@ impl Recipients {
         columns.dedup();
         columns
     }
+
+    /// The destinations at which the message has no subscriber.
+    pub fn without_subscriber(&self) -> impl Iterator<Item = &String> {
+        self.0.iter().filter(|(_, found)| found.as_ref().is_some_and(Vec::is_empty)).map(|(name, _)| name)
+    }
 }
 
 impl Directories {

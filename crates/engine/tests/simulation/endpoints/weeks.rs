@@ -224,7 +224,9 @@ impl World {
         for row in tables.rows.values() {
             let is_true = match (row.state, row.destination.as_deref()) {
                 (State::Sent, None) => parents.contains(&row.id),
-                (State::Sent, Some(DROPPED)) => customer_of(row) == Deaf && row.error.as_deref() == Some(NO_SUBSCRIBER),
+                (State::Sent, Some(DROPPED | "east")) => {
+                    customer_of(row) == Deaf && row.error.as_deref() == Some(NO_SUBSCRIBER)
+                }
                 (State::Sent, _) => delivered.contains(&message_id(row.id, row.parent_id)),
                 (state, _) => state == State::Dead && row.error.as_deref().and_then(DeadCode::of).is_some(),
             };
@@ -235,6 +237,9 @@ impl World {
                 < 2 * SECOND;
             assert!(customer_of(row) != Healthy || row.attempt == 0 || is_at_onset, "OUR FAULT: seed {seed}, {row:?}");
         }
+        let without_subscriber = tables.rows.values().filter(|row| row.error.as_deref() == Some(NO_SUBSCRIBER));
+        let unwanted = messages.iter().filter(|row| customer_of(row) == Deaf);
+        assert_eq!(without_subscriber.count(), unwanted.count(), "ENDINGS: seed {seed}");
         let arrived: BTreeSet<_> =
             arrivals.iter().filter(|it| !it.endpoint.is_empty()).map(|it| it.row.sequence).collect();
         let missed = messages.iter().filter(|row| !arrived.contains(&row.sequence)).map(customer_of);

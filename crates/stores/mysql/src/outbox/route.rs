@@ -5,9 +5,10 @@ use queuebox_core::{
     message::EXPANDED,
     ports::{
         Fence,
-        outbox::{Destinations, Routing},
+        outbox::{Child, Destinations, Routing},
     },
 };
+use queuebox_sql::portable::Portable as _;
 use serde_json::{Value, json};
 
 use super::settle::row_as_read;
@@ -28,13 +29,16 @@ UPDATE JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT PATH '$[0]', id CHAR(36) CH
 /// A child has the place of its parent in every order.
 const CHILDREN: &str = "
 INSERT INTO {outbox} ({o.id}, {content {o.*}}, {o.headers},
-                      {o.scheduled_at}, {o.created_at}, {o.sequence}, {o.destination}, {o.parent_id})
+                      {o.scheduled_at}, {o.created_at}, {o.sequence}, {o.destination}, {o.parent_id},
+                      {o.state}, {o.last_error}, {o.updated_at})
 SELECT c.id, {content p.{o.*}}, {copied_headers p},
        CASE WHEN p.{o.attempt} > 0 THEN p.{o.created_at} ELSE p.{o.scheduled_at} END,
-       p.{o.created_at}, p.{o.sequence}, c.destination, p.{o.id}
+       p.{o.created_at}, p.{o.sequence}, c.destination, p.{o.id},
+       CASE WHEN c.ending IS NULL THEN 'pending' ELSE 'sent' END, c.ending, UTC_TIMESTAMP(6)
   FROM JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT PATH '$[0]', parent CHAR(36) CHARACTER SET ascii PATH '$[1]',
                                      id CHAR(36) CHARACTER SET ascii PATH '$[2]',
-                                     destination VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[3]')) c
+                                     destination VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[3]',
+                                     ending VARCHAR(200) CHARACTER SET ascii PATH '$[4]')) c
   STRAIGHT_JOIN {outbox} p {by_primary} ON p.{o.sequence} = c.sequence AND p.{o.id} = c.parent";
 
 /// Kept as `sent`, never deleted: an open child needs its parent.
@@ -61,7 +65,10 @@ impl MysqlStore {
                 Destinations::One(destination) => routed.push(json!([sequence, id, destination])),
                 Destinations::Each(each) => {
                     parents.push(json!([sequence, id]));
-                    children.extend(each.iter().map(|child| json!([sequence, id, child.id, child.destination])));
+                    let stored = Child::stored(each, self.deletes_sent());
+                    children.extend(
+                        stored.map(|child| json!([sequence, id, child.id, child.destination, child.last_error()])),
+                    );
                 }
             }
         }

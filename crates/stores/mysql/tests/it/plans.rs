@@ -83,7 +83,7 @@ async fn delivery(w: &W, worker: &Fence) {
     for (row, outcome) in found.iter().zip(outcomes) {
         assert!(bounded(w, "settle", w.settle(worker, &[settle(row, outcome)])).await.is_empty());
     }
-    let children = ["a", "b"].map(|name| Child { id: Uuid::new_v4(), destination: name.into() }).to_vec();
+    let children = ["a", "b"].map(|name| Child::new(Uuid::new_v4(), name.into())).to_vec();
     let child = children[0].id;
     let routings = [(&found[3], Destinations::Each(children)), (&found[4], Destinations::One("a".into()))]
         .map(|(row, to)| Routing { position: row.position, version: row.version, to });

@@ -5,9 +5,10 @@ use queuebox_core::{
     message::EXPANDED,
     ports::{
         Fence,
-        outbox::{Destinations, Routing},
+        outbox::{Child, Destinations, Routing},
     },
 };
+use queuebox_sql::portable::Portable as _;
 
 use super::fenced_ids;
 use crate::{PostgresStore, db::Args, error::Error, values::Ticks};
@@ -31,10 +32,12 @@ const ROUTE: &str = "
      WHERE s.destination IS NULL AND EXISTS (SELECT FROM fence){condition}
     RETURNING o.*
 ), child AS (
-    INSERT INTO {outbox} ({o.id}, {content {o.*}}, {o.headers}, {o.scheduled_at}, {o.created_at}, {o.sequence}, {o.destination}, {o.parent_id})
+    INSERT INTO {outbox} ({o.id}, {content {o.*}}, {o.headers}, {o.scheduled_at}, {o.created_at}, {o.sequence}, {o.destination}, {o.parent_id},
+                          {o.state}, {o.last_error}, {o.updated_at})
     SELECT c.id, {content p.{o.*}}, {copied_headers p}, CASE WHEN p.{o.attempt} > 0 THEN p.{o.created_at} ELSE p.{o.scheduled_at} END,
-           p.{o.created_at}, p.{o.sequence}, c.destination, p.{o.id}
-      FROM parent p JOIN unnest($8::uuid[], $9::uuid[], $10::text[]) AS c(parent, id, destination) ON c.parent = p.{o.id}
+           p.{o.created_at}, p.{o.sequence}, c.destination, p.{o.id},
+           CASE WHEN c.ending IS NULL THEN 'pending' ELSE 'sent' END, c.ending, p.{o.updated_at}
+      FROM parent p JOIN unnest($8::uuid[], $9::uuid[], $10::text[], $12::text[]) AS c(parent, id, destination, ending) ON c.parent = p.{o.id}
      ORDER BY p.{o.sequence}, p.{o.id}
 )
 SELECT NULL::uuid FROM fence UNION ALL SELECT id FROM routed UNION ALL SELECT {o.id} FROM parent";
@@ -49,7 +52,8 @@ impl PostgresStore {
             destinations.push(match &routing.to {
                 Destinations::One(destination) => Some(destination.as_str()),
                 Destinations::Each(each) => {
-                    children.extend(each.iter().map(|child| (routing.position.id, child)));
+                    let stored = Child::stored(each, self.deletes_sent());
+                    children.extend(stored.map(|child| (routing.position.id, child)));
                     None
                 }
             });
@@ -65,7 +69,8 @@ impl PostgresStore {
             .bind(children.iter().map(|(parent, _)| *parent).collect::<Vec<_>>())
             .bind(children.iter().map(|(_, child)| child.id).collect::<Vec<_>>())
             .bind(children.iter().map(|(_, child)| child.destination.as_str()).collect::<Vec<_>>())
-            .bind(EXPANDED);
+            .bind(EXPANDED)
+            .bind(children.iter().map(|(_, child)| child.last_error()).collect::<Vec<_>>());
         let done = fenced_ids(&self.db.rows(&self.fenced(ROUTE), args).await?)?;
         let done: std::collections::HashSet<Uuid> = done.into_iter().collect();
         Ok(rows.iter().map(|routing| routing.position.id).filter(|id| !done.contains(id)).collect())

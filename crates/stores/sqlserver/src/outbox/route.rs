@@ -5,9 +5,10 @@ use queuebox_core::{
     message::EXPANDED,
     ports::{
         Fence,
-        outbox::{Destinations, Routing},
+        outbox::{Child, Destinations, Routing},
     },
 };
+use queuebox_sql::portable::Portable as _;
 use serde_json::json;
 
 use super::settle::{ids, row_as_read};
@@ -23,11 +24,14 @@ UPDATE o SET {o.destination} = {text s.destination}, {o.updated_at} = @now
  WHERE s.destination IS NOT NULL{planned};
 SET IDENTITY_INSERT {outbox} ON; --if identity
 INSERT INTO {outbox} ({o.id}, {content {o.*}}, {o.headers},
-                      {o.scheduled_at}, {o.created_at}, {o.sequence}, {o.destination}, {o.parent_id})
+                      {o.scheduled_at}, {o.created_at}, {o.sequence}, {o.destination}, {o.parent_id},
+                      {o.state}, {o.last_error}, {o.updated_at})
 SELECT c.id, {content p.{o.*}}, {copied_headers p},
        CASE WHEN p.{o.attempt} > 0 THEN p.{o.created_at} ELSE p.{o.scheduled_at} END,
-       p.{o.created_at}, p.{o.sequence}, {text c.destination}, p.{o.id}
-  FROM OPENJSON(?4) WITH (parent UNIQUEIDENTIFIER '$[0]', id UNIQUEIDENTIFIER '$[1]', destination NVARCHAR(255) '$[2]') c
+       p.{o.created_at}, p.{o.sequence}, {text c.destination}, p.{o.id},
+       CASE WHEN c.ending IS NULL THEN N'pending' ELSE N'sent' END, c.ending, @now
+  FROM OPENJSON(?4) WITH (parent UNIQUEIDENTIFIER '$[0]', id UNIQUEIDENTIFIER '$[1]', destination NVARCHAR(255) '$[2]',
+                          ending NVARCHAR(200) '$[3]') c
   JOIN @found f ON f.id = c.parent
   JOIN {outbox} p WITH (FORCESEEK) ON p.{o.id} = c.parent;
 SET IDENTITY_INSERT {outbox} OFF; --if identity
@@ -51,7 +55,10 @@ impl SqlServerStore {
                 Destinations::Each(each) => {
                     // Without this element, Babelfish would give the row the destination of the next one.
                     row.push(json!(null));
-                    children.extend(each.iter().map(|child| (routing.position.id, child.id, &child.destination)));
+                    let stored = Child::stored(each, self.deletes_sent());
+                    children.extend(
+                        stored.map(|child| (routing.position.id, child.id, &child.destination, child.last_error())),
+                    );
                 }
             }
             list.push(row);

@@ -36,7 +36,7 @@ async fn fans_out(w: &World<SqlServerHarness>) {
     w.h.execute(&w.insert_sql(&row).replace("[outbox]", "events")).await;
     let queue = w.queue(&fence, "café").await;
     assert_eq!(ids(&queue), [row.id]);
-    let children = ["a", "b"].map(|name| Child { id: Uuid::new_v4(), destination: name.into() });
+    let children = ["a", "b"].map(|name| Child::new(Uuid::new_v4(), name.into()));
     let to = Destinations::Each(children.into());
     let routing = Routing { position: queue[0].position(), version: queue[0].version(), to };
     assert!(w.store.route(&fence, &[routing]).await.unwrap().is_empty());

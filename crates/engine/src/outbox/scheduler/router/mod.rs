@@ -119,7 +119,10 @@ impl Router {
                 [] if self.has_outdated_routes => Ok(Way::Dropped),
                 [] => return Some(Stage::Drop(Outcome::NoSubscriber)),
                 columns => {
-                    let children = copies::children(columns, sent_before(row, after_crash), || self.rng.random());
+                    let mut children = copies::children(columns, sent_before(row, after_crash), || self.rng.random());
+                    children.extend(
+                        recipients.without_subscriber().map(|name| copies::without_subscriber(name, self.rng.random())),
+                    );
                     return Some(Stage::Route(Destinations::Each(children)));
                 }
             },
