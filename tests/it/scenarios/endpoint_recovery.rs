@@ -13,10 +13,13 @@ async fn a_disabled_endpoint_keeps_its_messages_for_a_week(kind: Kind) {
         let at = world.db.in_seconds(-days * 86_400);
         world.db.execute(&format!("UPDATE hooks SET disabled_at = {at} WHERE id = '{id}'")).await;
     }
-    world.db.insert_all([message("a", 0), message("a", 7)]).await;
+    // The first message is within the week of both endpoints.
+    let earlier = world.db.in_seconds(-2 * 86_400);
+    world.db.insert(message("a", 0).set("created_at", &earlier).set("scheduled_at", &earlier)).await;
+    world.db.insert(message("a", 7)).await;
     world.start().await;
     world.db.wait_row(OPEN, |row| row["n"] == 0).await;
-    assert_eq!(world.db.count("SELECT count(*) FROM outbox WHERE last_error LIKE 'endpoint_disabled:%'").await, 2);
+    assert_eq!(world.db.count("SELECT count(*) FROM outbox WHERE last_error LIKE 'endpoint_disabled:%'").await, 3);
     world.db.execute("UPDATE hooks SET disabled_at = NULL").await;
     world.printed(&["dead-letters", "replay", "--endpoint", "recent"]).await;
     world.receiver.wait_for(2, PATIENCE).await;

@@ -216,7 +216,11 @@ impl Directory {
             Class::Refused => no_tenant(format!("cannot look up its tenant: {fault}")),
             _ => Decision::Postponed,
         })?;
-        let current = found.iter().filter(|it| it.disabled_for.is_none_or(|time| time < self.settings.keep_missed_for));
+        // What counts is when the message came due, however long it has waited for a worker since.
+        let age_us = jiff::Timestamp::now().as_microsecond().saturating_sub(row.created_at_us);
+        let waited = Duration::from_micros(row.due_in_us.saturating_neg().min(age_us).try_into().unwrap_or(0));
+        let is_recent = |disabled_for: Duration| disabled_for.saturating_sub(waited) < self.settings.keep_missed_for;
+        let current = found.iter().filter(|it| it.disabled_for.is_none_or(is_recent));
         let mut subscribers: Vec<_> = current.filter(|it| it.topics.may_include(&row.topic)).cloned().collect();
         // A view may have an endpoint once for each of its subscriptions.
         subscribers.dedup_by(|a, b| a.id == b.id);
