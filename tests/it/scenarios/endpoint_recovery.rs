@@ -70,6 +70,21 @@ on_every_database!(
 );
 on_sqlserver!(a_disabled_endpoint_keeps_its_messages_for_a_week, retries_become_due_on_request_and_after_a_success);
 
+#[tokio::test]
+async fn a_dead_letter_that_holds_the_key_of_an_endpoint_is_named_on_sqlite() {
+    let settings = json!({ "onDeadLetter": "HoldKey", "http": { "endpointsFrom": { "maxAttempts": 1 } } });
+    let world = with_printed_table(World::on(Kind::Sqlite).await).await.destination("customers", settings);
+    add(&world, "1", "a").await;
+    world.receiver.answer_always(Answer::status(500));
+    world.db.insert(message("a", 0)).await;
+    let worker = world.start().await;
+    wait_count(&world, "queuebox_endpoint", 1).await;
+    world.db.insert(message("a", 7)).await;
+    let is_named = async || worker.get("/status").await.body.contains("to customers/1").then_some(());
+    testkit::eventually("the status names the dead letter", PATIENCE, is_named).await;
+    world.finish().await;
+}
+
 fn closed_port() -> String {
     format!("http://127.0.0.1:{}", testkit::free_port())
 }

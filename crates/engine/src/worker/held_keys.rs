@@ -128,14 +128,15 @@ impl HeldCounter {
                 if row.version.attempt > 0 && endpoint_of(row.destination.as_deref()).is_some() {
                     retrying_queues.extend(queue());
                 }
-                if row.destination.as_ref().is_some_and(|name| failing.contains(name))
-                    || (!retrying_queues.is_empty() && queue().is_some_and(|it| retrying_queues.contains(&it)))
-                {
-                    held.for_failing_endpoints += 1;
-                    continue;
-                }
+                // A dead letter counts first, because its key waits for a user even after the endpoint has recovered.
                 let Some((dead, key)) = holds.holder_of(row).zip(row.key.as_ref()) else {
-                    held.others_due_age_us = held.others_due_age_us.max(row.due_in_us.saturating_neg());
+                    if row.destination.as_ref().is_some_and(|name| failing.contains(name))
+                        || (!retrying_queues.is_empty() && queue().is_some_and(|it| retrying_queues.contains(&it)))
+                    {
+                        held.for_failing_endpoints += 1;
+                    } else {
+                        held.others_due_age_us = held.others_due_age_us.max(row.due_in_us.saturating_neg());
+                    }
                     continue;
                 };
                 held.messages += 1;
