@@ -85,6 +85,21 @@ async fn a_dead_letter_that_holds_the_key_of_an_endpoint_is_named_on_sqlite() {
     world.finish().await;
 }
 
+#[tokio::test]
+async fn topics_that_cannot_be_read_are_reported_until_they_are_corrected_on_sqlite() {
+    let world = with_printed_table(World::on(Kind::Sqlite).await).await;
+    add(&world, "17", "a").await;
+    world.db.execute("UPDATE hooks SET topics = 'order.created order.paid'").await;
+    assert!(world.command(&["doctor"]).await.1.contains(r#"(id "17")"#));
+    world.db.insert(message("a", 0)).await;
+    let worker = world.start().await;
+    let is_named = async || worker.get("/status").await.body.contains("EndpointsUnreadable").then_some(());
+    testkit::eventually("the status names the Destination", PATIENCE, is_named).await;
+    world.db.execute("UPDATE hooks SET topics = 'order.created, order.paid'").await;
+    world.receiver.wait_for(1, PATIENCE).await;
+    world.finish().await;
+}
+
 fn closed_port() -> String {
     format!("http://127.0.0.1:{}", testkit::free_port())
 }

@@ -9,7 +9,9 @@ use super::Cause;
 pub(super) fn causes(state: &LookupState) -> impl Iterator<Item = Cause> {
     let name = &state.destination;
     let unreadable = state.unreadable.map(|id| {
-        let why = format!("message {id} waits, and other tenants go on. The worker's log has the tenant and the error");
+        let why = format!(
+            "message {id} waits, and other tenants go on. The worker's log has the tenant or endpoint, and the error"
+        );
         Cause::new(CauseKind::EndpointsUnreadable, format!("Destination {name} unable to read an endpoint"), why)
     });
     let unmatched = state.without_subscriber.map(|id| {

@@ -1,5 +1,7 @@
 //! What `queuebox doctor` says about the tables of `endpointsFrom`.
 
+use std::collections::BTreeMap;
+
 use queuebox_api::checked::Relay;
 use queuebox_core::{
     Fault,
@@ -22,14 +24,24 @@ async fn warnings(relay: &Relay, store: &dyn Store) -> Result<Vec<String>, Fault
     let mut warnings = Vec::new();
     for from in relay.destinations.iter().filter_map(|destination| destination.endpoints()) {
         let (tables, table) = (store.endpoints()?, &from.table);
-        for (_, topics) in tables.sample(&tables.describe(table).await?).await? {
-            match topics {
-                Topics::Invalid(why) => warnings.push(format!("the topics of an endpoint in {table} {why}")),
-                Topics::Matching(patterns) if patterns.iter().any(|it| it.as_str() == "*") => warnings.push(format!(
+        let mut ids_by_warning = BTreeMap::<String, Vec<String>>::new();
+        for endpoint in tables.sample(&tables.describe(table).await?).await? {
+            let warning = match endpoint.topics {
+                Topics::Invalid(why) => format!("the topics of an endpoint in {table} {why}"),
+                Topics::Ambiguous(_) => format!(
+                    "the topics of an endpoint in {table} look like a number or a list without commas; use an array of strings"
+                ),
+                Topics::Matching(patterns) if patterns.iter().any(|it| it.as_str() == "*") => format!(
                     "an endpoint in {table} subscribes to *, which matches only topics without a dot; ** means all topics"
-                )),
-                _ => {}
-            }
+                ),
+                _ => continue,
+            };
+            ids_by_warning.entry(warning).or_default().push(endpoint.id);
+        }
+        for (warning, mut ids) in ids_by_warning {
+            ids.sort_unstable();
+            let others = if ids.len() > 1 { format!(" and {} more", ids.len() - 1) } else { String::new() };
+            warnings.push(format!("{warning} (id {:?}{others})", ids[0]));
         }
         if let Err(fault) = tables.failure_times(&[]).await {
             warnings.push(format!("disableAfter starts again whenever a worker does: {fault}"));

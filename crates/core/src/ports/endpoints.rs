@@ -118,8 +118,20 @@ pub enum Topics {
     All,
     /// Any of these patterns.
     Matching(Vec<Pattern>),
+    /// These patterns are from a text that may also be a number or a list with other separators than commas.
+    Ambiguous(Vec<Pattern>),
     /// The value cannot be read, for this reason.
     Invalid(String),
+}
+
+const FORMS_OF_TOPICS: &str = "must be an array of strings, or patterns separated by commas";
+
+fn is_other_separator(character: char) -> bool {
+    character.is_whitespace() || matches!(character, ';' | '|')
+}
+
+fn is_number(text: &str) -> bool {
+    text.parse::<i64>().is_ok()
 }
 
 impl Topics {
@@ -132,11 +144,15 @@ impl Topics {
             || column.contains('"')
             || matches!(column, "null" | "true" | "false");
         if !is_structured {
-            return Self::of(column.split(','));
+            let is_ambiguous = |it: &Pattern| it.as_str().contains(is_other_separator) || is_number(it.as_str());
+            return match Self::of(column.split(',')) {
+                Self::Matching(patterns) if patterns.iter().any(is_ambiguous) => Self::Ambiguous(patterns),
+                topics => topics,
+            };
         }
         match serde_json::from_str::<Vec<String>>(column) {
             Ok(texts) => Self::of(texts.iter().map(String::as_str)),
-            Err(_) => Self::Invalid("must be an array of strings, or patterns separated by commas".to_owned()),
+            Err(_) => Self::Invalid(FORMS_OF_TOPICS.to_owned()),
         }
     }
 
@@ -145,11 +161,40 @@ impl Topics {
         patterns.map_or_else(|error| Self::Invalid(format!("have an invalid pattern: {error}")), Self::Matching)
     }
 
-    /// Whether the endpoint gets a copy. With an invalid pattern it does, so that the copy can wait for a correction.
-    pub fn may_include(&self, topic: &str) -> bool {
-        let Self::Matching(patterns) = self else { return true };
-        patterns.iter().any(|pattern| pattern.matches(topic))
+    /// Whether the endpoint subscribes to a topic.
+    ///
+    /// # Errors
+    /// The value is invalid, or only its other reading could match.
+    pub fn includes(&self, topic: &str) -> Result<bool, &str> {
+        let may_mean = |text: &str| {
+            let mut parts = text.split(is_other_separator).filter_map(|part| Pattern::parse(part).ok());
+            parts.any(|part| part.matches(topic)) || (is_number(text) && !is_number(topic))
+        };
+        match self {
+            Self::All => Ok(true),
+            Self::Invalid(why) => Err(why),
+            Self::Matching(patterns) | Self::Ambiguous(patterns) if patterns.iter().any(|it| it.matches(topic)) => {
+                Ok(true)
+            }
+            Self::Ambiguous(patterns) if patterns.iter().any(|it| may_mean(it.as_str())) => Err(FORMS_OF_TOPICS),
+            Self::Matching(_) | Self::Ambiguous(_) => Ok(false),
+        }
     }
+
+    /// Whether the endpoint gets a copy. In doubt it does, so that the copy can wait for a correction.
+    pub fn may_include(&self, topic: &str) -> bool {
+        self.includes(topic).unwrap_or(true)
+    }
+}
+
+/// What [`Endpoints::sample`] reads of an endpoint.
+pub struct SampledEndpoint {
+    /// Its id as text.
+    pub id: String,
+    /// Where requests go.
+    pub url: String,
+    /// What it subscribes to.
+    pub topics: Topics,
 }
 
 /// A column by which endpoints are looked up.
@@ -205,8 +250,8 @@ pub trait Endpoints: Send + Sync {
     /// row-level security may hide rows.
     async fn describe(&self, table: &str) -> Result<EndpointTable, Fault>;
 
-    /// The URLs and topics of up to [`LIST_MAX`] enabled endpoints, chosen at random.
-    async fn sample(&self, table: &EndpointTable) -> Result<Vec<(String, Topics)>, Fault>;
+    /// Up to [`LIST_MAX`] enabled endpoints, chosen at random.
+    async fn sample(&self, table: &EndpointTable) -> Result<Vec<SampledEndpoint>, Fault>;
 
     /// The rows of `table` with one of these normalized values. A collation may add others, so the caller compares again.
     /// A value that the column cannot hold may fail the call with [`Class::Refused`](crate::Class::Refused).
@@ -250,6 +295,18 @@ pub const LIST_MAX: usize = 1_000;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn another_separator_is_an_error_only_where_it_would_hide_a_match() {
+        for column in ["a.b c.*", "a.b;c.*", "a.b\nc.*", "a.b|c.*"] {
+            let topics = Topics::parse(Some(column));
+            assert_eq!(["c.d", "e"].map(|topic| topics.includes(topic).ok()), [None, Some(false)], "{column}");
+        }
+        assert_eq!(Topics::parse(Some("Order Paid")).includes("Order Paid"), Ok(true));
+        assert_eq!(Topics::parse(Some(r#"["Order Paid"]"#)).includes("Order"), Ok(false));
+        let number = Topics::parse(Some("5"));
+        assert_eq!(["5", "6", "a"].map(|topic| number.includes(topic).ok()), [Some(true), Some(false), None]);
+    }
 
     #[test]
     fn topics_are_understood_or_invalid() {

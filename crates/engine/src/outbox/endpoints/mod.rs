@@ -21,7 +21,7 @@ use queuebox_core::{
     message::{DeadCode, OutboxRow},
     ports::{
         Store,
-        endpoints::{By, Endpoint, EndpointTable, Recipient, Topics, endpoint_of},
+        endpoints::{By, Endpoint, EndpointTable, Recipient, endpoint_of},
     },
     settings::EndpointsFrom,
     template::Template,
@@ -197,14 +197,16 @@ impl Directory {
         match &found {
             Ok(_) => self.reports.lock().lookup_succeeded(row.id),
             Err(fault) if matches!(fault.class, Class::Refused | Class::NotConnected) => {}
-            Err(fault) => {
-                if self.reports.lock().lookup_failed(row.id) {
-                    let (tenant, endpoint) = ((by == By::Tenant).then_some(value), (by == By::Id).then_some(value));
-                    tracing::warn!(destination = self.name, tenant, endpoint, "cannot read an endpoint: {fault}");
-                }
-            }
+            Err(fault) => self.report_unreadable(row, by, value, fault),
         }
         found
+    }
+
+    fn report_unreadable(&self, row: &OutboxRow, by: By, value: &str, fault: &Fault) {
+        if self.reports.lock().lookup_failed(row.id) {
+            let (tenant, endpoint) = ((by == By::Tenant).then_some(value), (by == By::Id).then_some(value));
+            tracing::warn!(destination = self.name, tenant, endpoint, "cannot read an endpoint: {fault}");
+        }
     }
 
     /// The endpoints that get a copy of a row, or what happens to the row instead. One that was disabled recently is among
@@ -250,7 +252,11 @@ impl Directory {
             return Ok(endpoint);
         }
         match self.look_up_for(row, By::Id, id).await {
-            Ok(found) => own(&found),
+            Ok(found) => own(&found).inspect_err(|failure| {
+                if let Failure::Attempt(fault) = failure {
+                    self.report_unreadable(row, By::Id, id, fault);
+                }
+            }),
             Err(fault) if matches!(fault.class, Class::Refused | Class::NotConnected) => Err(Failure::Attempt(fault)),
             Err(fault) => {
                 Err(Failure::Attempt(Fault::transient("endpoint_row", format!("cannot read its endpoint: {fault}"))))
@@ -281,12 +287,12 @@ fn choose<'a>(own: impl Iterator<Item = &'a Arc<Endpoint>>, topic: &str) -> Resu
     let Some(endpoint) = own.min_by_key(|row| (row.is_disabled(), !row.topics.may_include(topic))) else {
         return dead(DeadCode::Cancelled, NOT_FOUND);
     };
-    match &endpoint.topics {
+    match endpoint.topics.includes(topic) {
         _ if endpoint.is_disabled() => dead(DeadCode::EndpointDisabled, DISABLED),
-        Topics::Invalid(why) => Err(Failure::Attempt(
+        Err(why) => Err(Failure::Attempt(
             Fault::transient("endpoint_topics", format!("the topics of the endpoint {why}")).tripping(),
         )),
-        topics if topics.may_include(topic) => Ok(endpoint.clone()),
-        _ => dead(DeadCode::Cancelled, "its endpoint no longer subscribes to its topic"),
+        Ok(true) => Ok(endpoint.clone()),
+        Ok(false) => dead(DeadCode::Cancelled, "its endpoint no longer subscribes to its topic"),
     }
 }

@@ -107,11 +107,11 @@ impl Directory {
         }
         let mut sample = self.store.endpoints()?.sample(&self.table().await?).await?;
         let (mut hosts, mut unreachable) = (HashSet::default(), 0);
-        sample.retain(|(url, _)| hosts.len() < HOSTS_MAX && hosts.insert(host(url).to_lowercase()));
+        sample.retain(|it| hosts.len() < HOSTS_MAX && hosts.insert(host(&it.url).to_lowercase()));
         if sample.len() < HOSTS_MIN {
             return Ok(0);
         }
-        let mut checks: FuturesUnordered<_> = sample.into_iter().map(|(url, _)| self.reaches(url)).collect();
+        let mut checks: FuturesUnordered<_> = sample.into_iter().map(|it| self.reaches(it.url)).collect();
         while let Some(is_reachable) = checks.next().await {
             match is_reachable {
                 Some(true) => return Ok(0),

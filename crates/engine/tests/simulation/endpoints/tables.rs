@@ -7,7 +7,7 @@ use queuebox_core::{
     Fault, Uuid,
     message::State,
     ports::{
-        endpoints::{By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, Topics},
+        endpoints::{By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, SampledEndpoint},
         insert::NewMessage,
     },
 };
@@ -68,8 +68,14 @@ impl Endpoints for Connection<'_> {
         self.run(|_| EndpointTable::default()).await
     }
 
-    async fn sample(&self, _: &EndpointTable) -> Result<Vec<(String, Topics)>, Fault> {
-        let enabled = |it: &Endpoint| (!it.is_disabled()).then(|| (it.url.clone(), it.topics.clone()));
+    async fn sample(&self, _: &EndpointTable) -> Result<Vec<SampledEndpoint>, Fault> {
+        let enabled = |it: &Endpoint| {
+            (!it.is_disabled()).then(|| SampledEndpoint {
+                id: it.id.clone(),
+                url: it.url.clone(),
+                topics: it.topics.clone(),
+            })
+        };
         self.run(|tables| tables.rows.values().filter_map(enabled).collect()).await
     }
 

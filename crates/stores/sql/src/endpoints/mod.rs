@@ -12,7 +12,10 @@ use async_trait::async_trait;
 use queuebox_core::{
     Class, Fault, Uuid,
     ports::{
-        endpoints::{By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, KeyType, LIST_MAX, Topics},
+        endpoints::{
+            By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, KeyType, LIST_MAX, SampledEndpoint,
+            Topics,
+        },
         insert::{Insert, NewMessage},
     },
 };
@@ -183,18 +186,22 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
         describe::describe(self.0, self.1, table).await
     }
 
-    async fn sample(&self, table: &EndpointTable) -> Result<Vec<(String, Topics)>, Fault> {
+    async fn sample(&self, table: &EndpointTable) -> Result<Vec<SampledEndpoint>, Fault> {
         let random = match self.1 {
             Dialect::Postgres | Dialect::Sqlite => "random()",
             Dialect::Mysql => "RAND()",
             Dialect::SqlServer => "NEWID()",
         };
         let (url, topics, name) = (self.1.text("url"), self.1.topics(table), self.1.table(&table.name));
+        let id = self.1.key("id", table.id);
         let query = format!(
-            "SELECT {url}, COALESCE({topics}, '**') FROM {name} WHERE disabled_at IS NULL ORDER BY {random} {{limit {LIST_MAX}}}"
+            "SELECT {id}, {url}, COALESCE({topics}, '**') FROM {name} WHERE disabled_at IS NULL ORDER BY {random} {{limit {LIST_MAX}}}"
         );
         let rows = portable::texts(self.0, &query, &[]).await?;
-        Ok(rows.into_iter().map(|[url, topics]| (url, Topics::parse(Some(&topics)))).collect())
+        Ok(rows
+            .into_iter()
+            .map(|[id, url, topics]| SampledEndpoint { id, url, topics: Topics::parse(Some(&topics)) })
+            .collect())
     }
 
     async fn find(&self, table: &EndpointTable, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault> {
