@@ -58,6 +58,28 @@ async fn a_missing_subscriber_leaves_no_row_where_sent_rows_are_deleted(kind: Ki
     world.finish().await;
 }
 
+#[tokio::test]
+async fn a_filter_selects_the_same_rows_in_list_export_and_replay_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await;
+    let second = json!({ "http": { "url": world.receiver.url_for("/second") } });
+    let world = world.destination("second", second).routes(&[("both", &["receiver", "second"]), ("**", &["receiver"])]);
+    world.migrate().await;
+    world.db.insert_all([OutboxRow::new("both", 0), OutboxRow::new("one", 1), OutboxRow::new("one", 2)]).await;
+    world.start().await;
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+    let world = world.relay(json!({ "routes": [
+        { "topics": ["one"], "when": "n = 2", "destinations": ["second"] }, { "topics": ["**"], "destinations": ["receiver"] },
+    ] }));
+    for (filter, expected) in [("--topic both", 2), ("--topic one --destination second", 1)] {
+        let command = |verb: &str| format!("dead-letters {verb} --state sent {filter}");
+        assert_eq!(json_of(&world, &command("replay --dry-run")).await["matched"], expected, "{filter}");
+        assert_eq!(json_of(&world, &command("list")).await["items"].as_array().unwrap().len(), expected, "{filter}");
+        let exported = world.printed(&Vec::from_iter(command("export").split(' '))).await;
+        assert_eq!(exported.lines().filter(|line| line.starts_with('{')).count(), expected, "{filter}");
+    }
+    world.finish().await;
+}
+
 async fn a_message_is_never_older_than_its_row(kind: Kind) {
     let world = World::on(kind).await.destination("receiver", json!({ "maxAge": "1h" }));
     world.migrate().await;

@@ -21,7 +21,7 @@ use serde::{
 };
 use serde_json::{Value, value::RawValue};
 
-use super::{BATCH, Cursor, Request, RequestError, matching::Matcher, walk::add_copies};
+use super::{BATCH, Cursor, Request, RequestError, matching::Matcher, routing::Rerouting, walk::add_copies};
 
 /// Default number of rows of a page.
 const PAGE_DEFAULT: u64 = 100;
@@ -111,7 +111,7 @@ pub async fn list(
     // One more row than requested shows whether there is a next page.
     let read = if matcher.is_wider_in_database() { BATCH } else { u32::try_from(limit + 1).unwrap_or(BATCH) };
     let (mut items, mut looked_at) = (Vec::new(), 0_u64);
-    let mut after = request.cursor.map(Cursor::place);
+    let (mut after, mut rerouting) = (request.cursor.map(Cursor::place), Rerouting::new(routes));
     loop {
         let rows = history.page(table, &filter, Direction::NewestFirst, after, read).await?;
         let is_last = rows.len() < read as usize;
@@ -119,7 +119,7 @@ pub async fn list(
         let mut rows = rows.into_iter();
         while let Some(row) = rows.next() {
             after = Some(row.cursor);
-            if matcher.matches_list(&row) {
+            if matcher.matches_list(history, &mut rerouting, &row).await? {
                 items.push(Item(row));
             }
             if items.len() as u64 >= limit && !(is_last && rows.len() == 0) {

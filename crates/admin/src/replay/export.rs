@@ -9,7 +9,9 @@ use queuebox_core::{
     redact::redact,
 };
 
-use super::{Caller, Entry, Request, RequestError, matching::Matcher, pages::Pages};
+use super::{
+    Caller, Entry, Request, RequestError, matching::Matcher, pages::Pages, routing::Rerouting, walk::add_copies,
+};
 
 /// What to export.
 pub struct Export {
@@ -28,7 +30,8 @@ pub struct Export {
 struct Scan {
     export: Export,
     page: vec::IntoIter<HistoryRow>,
-    pages: Pages,
+    /// `None` until the first line is asked for.
+    pages: Option<Pages>,
     written: u64,
 }
 
@@ -37,9 +40,7 @@ impl Export {
     pub fn lines(self, caller: &Caller) -> impl Stream<Item = Result<String, RequestError>> + Send + use<> {
         let table = super::table_name(self.table);
         tracing::info!(caller = redact(&caller.0), filter = redact(&self.request.given), "export of the {table}");
-        let matcher = Matcher { filter: &self.request.filter, routes: &self.relay.routes };
-        let pages = Pages::new(self.table, matcher.in_database(self.request.states()), false);
-        let scan = Scan { export: self, page: Vec::new().into_iter(), pages, written: 0 };
+        let scan = Scan { export: self, page: Vec::new().into_iter(), pages: None, written: 0 };
         stream::try_unfold(scan, |mut scan| async move { Ok(scan.next().await?.map(|line| (line, scan))) })
     }
 }
@@ -48,12 +49,24 @@ impl Scan {
     async fn next(&mut self) -> Result<Option<String>, RequestError> {
         let Export { history, relay, table, request, with_payloads } = &self.export;
         let (matcher, states) = (Matcher { filter: &request.filter, routes: &relay.routes }, request.states());
+        let pages = match &mut self.pages {
+            Some(pages) => pages,
+            None => {
+                let mut filter = matcher.in_database(states.clone());
+                add_copies(history.as_ref(), *table, &mut filter.ids).await?;
+                self.pages.insert(Pages::new(*table, filter, false))
+            }
+        };
+        let mut rerouting = Rerouting::new(&relay.routes);
         while self.written < request.limit.unwrap_or(u64::MAX) {
-            let Some(row) = self.page.find(|row| matcher.matches_list(row)) else {
-                let Some(rows) = self.pages.next(history.as_ref()).await? else { break };
+            let Some(row) = self.page.next() else {
+                let Some(rows) = pages.next(history.as_ref()).await? else { break };
                 self.page = rows.into_iter();
                 continue;
             };
+            if !matcher.matches_list(history.as_ref(), &mut rerouting, &row).await? {
+                continue;
+            }
             // It may have been replayed or deleted since its page was read.
             let entry = history.entry(*table, row.id).await?;
             let Some(entry) = entry.filter(|entry| states.contains(&entry.row.state)) else { continue };

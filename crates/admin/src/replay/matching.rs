@@ -3,16 +3,20 @@
 
 use queuebox_api::checked::{Route, current_name};
 use queuebox_core::{
+    Fault,
     message::{DROPPED, State},
     pattern::Pattern,
-    ports::history::{HistoryFilter, HistoryRow},
+    ports::{
+        MessageHistory,
+        history::{HistoryFilter, HistoryRow},
+    },
 };
 
 pub(super) use super::routing::destinations;
 use super::{
     Filter,
     reason::{fingerprint, reason_of},
-    routing::without_evaluation,
+    routing::Rerouting,
 };
 
 /// A filter, and the routes that its `destination` needs.
@@ -50,7 +54,7 @@ impl Matcher<'_> {
             sources: filter.source.clone().map_or_else(|| filter.sources.clone(), |source| vec![source]),
             event_type: filter.event_type.clone(),
             consumption: filter.consumption,
-            code: filter.code.map(|code| code.as_str().to_owned()),
+            code: filter.code.or(filter.code_of_error).map(|code| code.as_str().to_owned()),
             created_after_us: filter.created_after_us,
             created_before_us: filter.created_before_us,
             parent_id: None,
@@ -65,6 +69,7 @@ impl Matcher<'_> {
         let is_pattern = |pattern: &Pattern| pattern.as_str().contains('*');
         filter.topic.as_ref().is_some_and(|topic| is_pattern(topic) || !filter.topics.is_empty())
             || filter.topics.iter().any(is_pattern)
+            || filter.states.contains(&State::Sent)
             || filter.destination.is_some()
             || filter.endpoint.is_some()
             || filter.error.is_some()
@@ -79,9 +84,23 @@ impl Matcher<'_> {
     }
 
     /// Whether a list shows this row. That includes the rows that a replay would send to the filter's destination.
-    pub fn matches_list(&self, row: &HistoryRow) -> bool {
-        let can_be_replayed = || row.ending().is_some() && !row.is_copied() && !row.is_erased();
-        self.matches(row) || (can_be_replayed() && self.matches_replay(row, without_evaluation(row, self.routes)))
+    /// As in a replay, copies stand for their original, unless the filter has its id.
+    pub async fn matches_list(
+        &self,
+        history: &dyn MessageHistory,
+        rerouting: &mut Rerouting<'_>,
+        row: &HistoryRow,
+    ) -> Result<bool, Fault> {
+        if row.is_copied() {
+            return Ok(self.filter.ids.contains(&row.id) && self.matches(row));
+        }
+        let matches = self.matches(row);
+        let can_be_rerouted = self.target().is_some() && row.ending().is_some() && !row.is_erased();
+        if matches || !can_be_rerouted || !self.matches_columns(row) {
+            return Ok(matches);
+        }
+        rerouting.evaluate(history, std::slice::from_ref(row)).await?;
+        Ok(self.matches_replay(row, rerouting.routed_to(row)))
     }
 
     /// Whether a replay selects this row. Unless it is a child, it goes where its route leads now, whatever its column says.

@@ -71,6 +71,8 @@ pub struct Filter {
     pub code: Option<DeadCode>,
     /// Rows that failed like another one: what its `last_error` has in common with theirs.
     pub error: Option<String>,
+    /// The code of that error, by which the database finds those rows.
+    pub code_of_error: Option<DeadCode>,
     /// Rows of a group: its `reason`.
     pub reason: Option<String>,
     /// Later than this, in microseconds since 1970.
@@ -205,9 +207,7 @@ impl Request {
             "code" => filter.code = Some(code(text(value)?)?),
             "error" => {
                 let error = text(value)?;
-                // The database finds rows by their code.
-                filter.code = filter.code.or_else(|| DeadCode::of(error));
-                filter.error = Some(reason(&redact(error)));
+                (filter.error, filter.code_of_error) = (Some(reason(&redact(error))), DeadCode::of(error));
             }
             "reason" => filter.reason = Some(group_reason(text(value)?)?),
             "createdAfter" => filter.created_after_us = Some(time_us(text(value)?)?),

@@ -1,4 +1,4 @@
-//! Where a row goes, by the rules of the workers. Only a replay evaluates conditions, since that needs each payload.
+//! Where a row goes, by the rules of the workers. Conditions need each payload, so only [`Rerouting`] evaluates them.
 
 use std::collections::HashMap;
 

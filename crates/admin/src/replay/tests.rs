@@ -450,6 +450,7 @@ async fn cancelled_and_expired_messages_are_replayed_only_by_code_or_id() {
     let memory = outbox([(1, "cancelled: by me"), (2, "expired: late"), (3, "refused: no")].map(dead));
     for (filter, expected) in [
         (json!({"topic": "a"}), json!({"moved": 1, "skipped": 2})),
+        (json!({"error": "cancelled: by me"}), json!({"moved": 0, "skipped": 1})),
         (json!({"code": "expired"}), json!({"moved": 1})),
         (json!({"ids": [id(1)]}), json!({"moved": 1})),
     ] {
