@@ -98,6 +98,8 @@ impl Memory {
             headers: "{}".to_owned(),
             trace_parent: None,
             failed_attempts: None,
+            aggregate_type: None,
+            headers_with_columns: None,
         };
         self.rows.lock().unwrap().push((table, entry));
     }

@@ -325,6 +325,30 @@ pub struct OutboxRow {
 }
 
 impl OutboxRow {
+    /// A message with a JSON payload that is due, and has no place in a table.
+    pub fn unstored(id: Uuid, topic: String, payload: Bytes) -> Self {
+        Self {
+            id,
+            sequence: 0,
+            lane: 0,
+            topic,
+            key: None,
+            destination: None,
+            parent_id: None,
+            payload: Payload::Loaded(payload),
+            format: Format::Json,
+            headers: "{}".to_owned(),
+            aggregate_type: None,
+            trace_parent: None,
+            attempt: 0,
+            max_attempts: None,
+            crashes: 0,
+            scheduled_at: 0,
+            due_in_us: 0,
+            created_at_us: 0,
+        }
+    }
+
     /// Where the row stands in the order.
     pub fn position(&self) -> Position {
         Position { sequence: self.sequence, id: self.id }

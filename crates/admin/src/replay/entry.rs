@@ -291,6 +291,9 @@ impl Serialize for Entry {
             Err(_) => map.serialize_entry("payload", &self.entry.payload)?,
         }
         map.serialize_entry("headers", &shown_headers(&self.entry.headers))?;
+        if let Some(aggregate_type) = &self.entry.aggregate_type {
+            map.serialize_entry("aggregateType", aggregate_type)?;
+        }
         if let Some(trace_parent) = &self.entry.trace_parent {
             map.serialize_entry("traceParent", trace_parent)?;
         }

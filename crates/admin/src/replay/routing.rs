@@ -2,11 +2,9 @@
 
 use std::collections::HashMap;
 
-use bytes::Bytes;
 use queuebox_api::checked::{Route, current_name};
 use queuebox_core::{
     Fault, Uuid,
-    message::Format,
     ports::{MessageHistory, Scope, history::HistoryRow},
 };
 use queuebox_engine::outbox::condition::{Condition, Subject, first_match};
@@ -73,15 +71,7 @@ impl<'a> Rerouting<'a> {
                 continue;
             }
             let Some(entry) = history.entry(Scope::Outbox, row.id).await? else { continue };
-            let subject = Subject {
-                id: row.id,
-                topic: row.topic.clone().unwrap_or_default(),
-                key: row.key.clone(),
-                headers: entry.headers,
-                payload: (entry.format.demand_json("the condition"))
-                    .map(|()| if entry.format == Format::Json { Bytes::from(entry.payload) } else { entry.bytes }),
-                created_at_us: row.created_at_us,
-            };
+            let subject = Subject::from(&entry.into_message());
             let compiled = |(index, route): (usize, &Route)| {
                 let compile = || Condition::compile(route.when.as_deref()?).ok();
                 (index, self.conditions.entry(index).or_insert_with(compile).clone())

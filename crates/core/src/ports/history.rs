@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     Fault,
-    message::{Consumption, State},
+    message::{Consumption, Format, OutboxRow, State},
 };
 
 /// What the database itself filters by. Patterns and routes are applied by the caller on the rows of a page.
@@ -120,7 +120,7 @@ pub struct HistoryEntry {
     /// JSON text; `null` unless `format` says JSON.
     pub payload: String,
     /// Whether the message has JSON, bytes or no payload.
-    pub format: crate::message::Format,
+    pub format: Format,
     /// The payload, if it is not JSON.
     pub bytes: bytes::Bytes,
     /// JSON text.
@@ -129,6 +129,30 @@ pub struct HistoryEntry {
     pub trace_parent: Option<String>,
     /// The column [`failed_attempts`](crate::attempts), empty for NULL. `None`: the table has no such column.
     pub failed_attempts: Option<String>,
+    /// Outbox: `aggregate_type`.
+    pub aggregate_type: Option<String>,
+    /// Outbox: `headers` together with the columns that are sent as headers, if those are not in it already.
+    pub headers_with_columns: Option<String>,
+}
+
+impl HistoryEntry {
+    /// The message of an outbox row, as a worker would read it if it were inserted again.
+    pub fn into_message(self) -> OutboxRow {
+        let payload = if self.format == Format::Json { self.payload.into() } else { self.bytes };
+        OutboxRow {
+            key: self.row.key.filter(|key| !key.is_empty()),
+            format: self.format,
+            headers: self.headers_with_columns.unwrap_or(self.headers),
+            aggregate_type: self.aggregate_type,
+            trace_parent: self.trace_parent,
+            created_at_us: self.row.created_at_us,
+            ..OutboxRow::unstored(
+                self.row.parent_id.unwrap_or(self.row.id),
+                self.row.topic.unwrap_or_default(),
+                payload,
+            )
+        }
+    }
 }
 
 /// Order of a page.

@@ -158,11 +158,14 @@ impl MysqlStore {
                 format!("SELECT {OUTBOX_ROW}, {{payload_format o}}, {{payload_bytes o}}, {{payload_text o}}, o.{{o.headers}}, o.{{o.trace_parent}}
        , COALESCE(o.{{o.failed_attempts}}, '') --if o.failed_attempts
        , NULL --unless o.failed_attempts
+       , CONCAT(o.{{o.aggregate_type}})
+       , {{copied_headers o}} --if header_columns
+       , NULL --unless header_columns
   FROM {{outbox}} o WHERE o.{{o.id}} = ?")
             }
             Scope::Inbox => {
                 format!(
-                    "SELECT {INBOX_ROW}, {{payload_format i}}, {{payload_bytes i}}, {{payload_text i}}, i.{{i.headers}}, i.{{i.trace_parent}}, NULL FROM {{inbox}} i WHERE i.{{i.id}} = ?"
+                    "SELECT {INBOX_ROW}, {{payload_format i}}, {{payload_bytes i}}, {{payload_text i}}, i.{{i.headers}}, i.{{i.trace_parent}}, NULL, NULL, NULL FROM {{inbox}} i WHERE i.{{i.id}} = ?"
                 )
             }
         };

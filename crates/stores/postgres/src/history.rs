@@ -79,9 +79,12 @@ SELECT {row}, {payload_format o}::text, {payload_bytes o}::bytea, convert_to({pa
        convert_to(o.{o.trace_parent}::text, {encoding})
        , coalesce(o.{o.failed_attempts}::text, '') --if o.failed_attempts
        , NULL::text --unless o.failed_attempts
+       , convert_to(o.{o.aggregate_type}::text, {encoding})
+       , convert_to(({copied_headers o})::text, {encoding}) --if header_columns
+       , NULL::text --unless header_columns
   FROM {outbox} o WHERE o.{o.id} = $1";
 
-const INBOX_ENTRY: &str = "SELECT {row}, {payload_format i}::text, {payload_bytes i}::bytea, i.{i.payload}::text, i.{i.headers}::text, i.{i.trace_parent}::text, NULL::text FROM {inbox} i WHERE i.{i.id} = $1";
+const INBOX_ENTRY: &str = "SELECT {row}, {payload_format i}::text, {payload_bytes i}::bytea, i.{i.payload}::text, i.{i.headers}::text, i.{i.trace_parent}::text, NULL::text, NULL::text, NULL::text FROM {inbox} i WHERE i.{i.id} = $1";
 
 /// Locked in the order of `sequence`, like every write. A parent that was expanded stays: its id stands for its children.
 const OUTBOX_REQUEUE: &str = "

@@ -227,13 +227,16 @@ pub fn history_entry<C: Cells>(cells: &mut C) -> Result<HistoryEntry, C::Error> 
         None => (text, Vec::new()),
     };
     Ok(HistoryEntry {
-        row,
         payload: text.unwrap_or_else(|| "null".to_owned()),
         format,
         bytes: bytes.into(),
         headers: cells.text()?.unwrap_or_else(|| "{}".to_owned()),
         trace_parent: cells.text()?,
         failed_attempts: cells.text()?,
+        aggregate_type: cells.text()?,
+        // A copy has the columns of its parent in its headers, and only defaults in its own columns.
+        headers_with_columns: cells.text()?.filter(|_| row.parent_id.is_none()),
+        row,
     })
 }
 

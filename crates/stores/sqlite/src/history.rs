@@ -44,10 +44,12 @@ const OUTBOX_ENTRY: &str =
     "{payload_format o | t}, {payload_bytes o | t}, {payload_text o | t}, t.{o.headers}, t.{o.trace_parent}
   , coalesce(t.{o.failed_attempts}, '') --if o.failed_attempts
   , NULL --unless o.failed_attempts
+  , CAST(t.{o.aggregate_type} AS TEXT)
+  , {copied_headers t} --if header_columns
+  , NULL --unless header_columns
 ";
 
-const INBOX_ENTRY: &str =
-    "{payload_format i | t}, {payload_bytes i | t}, {payload_text i | t}, t.{i.headers}, t.{i.trace_parent}, NULL";
+const INBOX_ENTRY: &str = "{payload_format i | t}, {payload_bytes i | t}, {payload_text i | t}, t.{i.headers}, t.{i.trace_parent}, NULL, NULL, NULL";
 
 /// `?2` ids, `?3` states, `?1` now. An expanded parent (`?4`) is never moved: its id stands for its children.
 const REQUEUE_OUTBOX: &str = "

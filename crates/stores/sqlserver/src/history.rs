@@ -165,12 +165,16 @@ impl SqlServerStore {
                     "SELECT {OUTBOX_ROW}, {{payload_format o}}, {{bytes o}}, CONVERT(NVARCHAR(MAX), {{payload_text o}}), o.{{o.headers}}, o.{{o.trace_parent}}
        , COALESCE(o.{{o.failed_attempts}}, N'') --if o.failed_attempts
        , CONVERT(NVARCHAR(1), NULL) --unless o.failed_attempts
+       , o.{{o.aggregate_type}}
+       , CONVERT(NVARCHAR(MAX), {{copied_headers o}}) --if header_columns
+       , CONVERT(NVARCHAR(1), NULL) --unless header_columns
   FROM {{outbox}} o {{read}} WHERE o.{{o.id}} = ?1"
                 )
             }
             Scope::Inbox => {
                 format!(
-                    "SELECT {INBOX_ROW}, {{payload_format i}}, {{bytes i}}, CONVERT(NVARCHAR(MAX), {{payload_text i}}), i.{{i.headers}}, i.{{i.trace_parent}}, CONVERT(NVARCHAR(1), NULL)
+                    "SELECT {INBOX_ROW}, {{payload_format i}}, {{bytes i}}, CONVERT(NVARCHAR(MAX), {{payload_text i}}), i.{{i.headers}}, i.{{i.trace_parent}},
+       CONVERT(NVARCHAR(1), NULL), CONVERT(NVARCHAR(1), NULL), CONVERT(NVARCHAR(1), NULL)
   FROM {{inbox}} i {{read}} WHERE i.{{i.id}} = ?1"
                 )
             }
