@@ -22,6 +22,7 @@ mod cause_log;
 mod causes;
 mod console;
 mod database_check;
+pub mod diff;
 pub mod erase;
 mod flow;
 mod health;

@@ -414,8 +414,12 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
 }
 
 fn print_dry_run(found: &DryRun, word: &str) {
-    let keys = if found.keys == 0 { "without a key".to_owned() } else { format!("with {}", count(found.keys, "key")) };
-    outln!("{} {keys} would be {word}. Nothing was changed.", count(found.matched, "message"));
+    let keys = match (found.matched, found.keys) {
+        (0, _) => String::new(),
+        (_, 0) => " without a key".to_owned(),
+        (_, keys) => format!(" with {}", count(keys, "key")),
+    };
+    outln!("{}{keys} would be {word}. Nothing was changed.", count(found.matched, "message"));
     for id in &found.sample {
         outln!("  {id}");
     }

@@ -1,6 +1,6 @@
 //! The program `queuebox`. `queuebox help` lists its commands.
 //!
-//! Exit codes of every command: 0 success, 1 failure, 2 wrong arguments (contract 2.5.8).
+//! Exit codes of every command: 0 success, 1 failure, 2 wrong arguments (contract 2.5.8). For `diff`, 1 means differences.
 
 #[macro_use]
 extern crate queuebox;
@@ -10,6 +10,7 @@ mod bench;
 mod caller;
 mod check;
 mod dead_letters;
+mod diff;
 mod doctor;
 mod erase;
 mod generate;
@@ -53,6 +54,10 @@ enum Command {
     Operator(operator::Options),
     /// Check manifests without running them, and list all problems.
     Check(check::Options),
+    /// Show what a change of the manifests would do to recent messages. Sends and writes nothing.
+    ///
+    /// Exits with 0 for no difference, 1 for differences, and 2 for an error.
+    Diff(diff::Options),
     /// Create or update the tables of QueueBox.
     Migrate(migrate::Options),
     /// Print the SQL that lets QueueBox deliver from an outbox table that you already have.
@@ -114,6 +119,7 @@ async fn run() -> anyhow::Result<()> {
         Command::Run(options) => serve::run(&options).await,
         Command::Operator(options) => operator::run(options).await,
         Command::Check(options) => check::run(&options).await,
+        Command::Diff(options) => diff::run(&options).await,
         Command::Migrate(options) => migrate::run(&options).await,
         Command::Takeover(options) => takeover::run(&options).await,
         Command::Trigger(options) => trigger::run(&options).await,

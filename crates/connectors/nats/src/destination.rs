@@ -15,7 +15,7 @@ use queuebox_connect::{Caller, MessageIds, Reconnecting, Session, locate_outage}
 use queuebox_core::{
     Fault, headers,
     message::Format,
-    ports::{Delivery, Destination},
+    ports::{Delivery, Destination, destination::Outgoing, endpoints::Endpoint},
     template::{Address, TemplateContext},
 };
 use tokio::time::{Instant, timeout_at};
@@ -131,6 +131,12 @@ impl Destination for NatsDestination {
 
     fn part_of(&self, delivery: &Delivery) -> Option<String> {
         Some(self.config.subject.render(&TemplateContext::from(delivery)).unwrap_or_default())
+    }
+
+    async fn preview(&self, _: Option<&Endpoint>, delivery: &Delivery) -> Result<Outgoing, Fault> {
+        delivery.demand_json_if(|| self.config.subject.needs_payload())?;
+        let message = prepare(&self.config, delivery, None).map_err(|error| classify(&error))?;
+        Ok(Outgoing { address: format!("subject {}", message.subject), body: message.payload })
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {

@@ -22,7 +22,7 @@ use queuebox_connect::{Caller, Reconnecting, locate_outage};
 use queuebox_core::{
     Class, Fault, headers,
     message::Format,
-    ports::{Delivery, Destination},
+    ports::{Delivery, Destination, destination::Outgoing, endpoints::Endpoint},
     template::TemplateContext,
 };
 use tokio::{
@@ -193,6 +193,15 @@ impl RabbitDestination {
 impl Destination for RabbitDestination {
     fn kind(&self) -> &'static str {
         "rabbitmq"
+    }
+
+    async fn preview(&self, _: Option<&Endpoint>, delivery: &Delivery) -> Result<Outgoing, Fault> {
+        let routing_key = delivery.routing_key.as_deref().unwrap_or(&self.config.routing_key);
+        delivery.demand_json_if(|| self.config.exchange.needs_payload() || routing_key.needs_payload())?;
+        let message = self.prepare(delivery).map_err(|error| classify(&error))?;
+        let address =
+            format!("exchange {:?}, routing key {:?}", message.exchange.as_str(), message.routing_key.as_str());
+        Ok(Outgoing { address, body: delivery.payload.clone() })
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {

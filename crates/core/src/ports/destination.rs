@@ -60,6 +60,15 @@ impl Delivery {
     }
 }
 
+/// What a connector would send for a message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Outgoing {
+    /// Where it would go, such as a URL, or a topic and a key. It has neither the server of a broker nor a secret URL.
+    pub address: String,
+    /// The body, if the message is sent alone.
+    pub body: Bytes,
+}
+
 /// Something that takes messages.
 ///
 /// Laws (tested by `queuebox_conformance::destination`):
@@ -87,6 +96,14 @@ pub trait Destination: Send + Sync + 'static {
     /// endpoint is `NotConnected`, because that would hold the other endpoints.
     async fn publish_to(&self, _endpoint: &Endpoint, _delivery: Delivery) -> Result<u16, Fault> {
         Err(Fault::refused("endpoint", "this destination has no endpoints"))
+    }
+
+    /// Builds a message as a publish does, but connects to nothing and reads no secret of the manifest.
+    ///
+    /// # Errors
+    /// Why the publish would fail before anything is sent.
+    async fn preview(&self, _endpoint: Option<&Endpoint>, delivery: &Delivery) -> Result<Outgoing, Fault> {
+        Ok(Outgoing { address: String::new(), body: delivery.payload.clone() })
     }
 
     /// Whether the host of an endpoint's URL can be reached. It sends no request. `None` if the URL is not allowed.

@@ -31,7 +31,7 @@ impl Condition {
 
     /// Whether it gives a message the same result each time.
     pub fn is_repeatable(&self) -> bool {
-        !["$now", "$millis", "$random", "$shuffle"].iter().any(|function| self.source().contains(function))
+        is_repeatable(self.source())
     }
 
     /// Tests it as `successWhen`, on the response of a receiver.
@@ -57,6 +57,11 @@ impl Condition {
     pub fn source(&self) -> &str {
         self.0.source()
     }
+}
+
+/// Whether an expression has the same result each time.
+pub(super) fn is_repeatable(source: &str) -> bool {
+    !["$now", "$millis", "$random", "$shuffle"].iter().any(|function| source.contains(function))
 }
 
 /// What a condition sees of a message.

@@ -167,7 +167,7 @@ impl Publisher {
         Some(span)
     }
 
-    async fn prepare(&self, row: Box<OutboxRow>, route: &Route) -> Result<Delivery, Failure> {
+    pub(super) async fn prepare(&self, row: Box<OutboxRow>, route: &Route) -> Result<Delivery, Failure> {
         let (id, scheduled_at) = (copies::message_id(row.id, row.parent_id), copies::scheduled_at(&row));
         let (mut format, payload) = (row.format, row.payload);
         let mut payload = match payload {
@@ -251,7 +251,7 @@ impl Publisher {
 
     /// Removes the matching headers on the way to an endpoint, except those of `headerTemplates`.
     fn hide_from_customers(&self, delivery: &mut Delivery, matches: fn(&str) -> bool) {
-        if self.directory.is_some() {
+        if self.destination.endpoints.is_some() {
             let is_named = |name: &str| self.destination.header_templates.iter().any(|(named, _)| named == name);
             delivery.headers.retain(|(name, _)| !matches(name) || is_named(name));
         }

@@ -214,7 +214,8 @@ pub fn history_row<C: Cells>(cells: &mut C) -> Result<HistoryRow, C::Error> {
     })
 }
 
-/// The columns of [`history_row`], then `{payload_format}`, `{payload_bytes}`, `{payload_text}`, `headers`, `trace_parent` and `failed_attempts`.
+/// The columns of [`history_row`], then `{payload_format}`, `{payload_bytes}`, `{payload_text}`, `headers`, `trace_parent`,
+/// `failed_attempts`, `aggregate_type` and `{copied_headers}`.
 pub fn history_entry<C: Cells>(cells: &mut C) -> Result<HistoryEntry, C::Error> {
     let row = history_row(cells)?;
     let (declared, bytes, text) = (payload::declared(cells.text()?), cells.binary()?, cells.text()?);

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use queuebox_connect::{Caller, MessageIds, Reconnecting};
 use queuebox_core::{
     Fault,
-    ports::{Delivery, Destination},
+    ports::{Delivery, Destination, destination::Outgoing, endpoints::Endpoint},
 };
 use tokio::time::Instant;
 
@@ -66,6 +66,11 @@ impl Destination for AwsDestination {
             Target::Queue(_) => "sqs",
             Target::Topic(_) => "sns",
         }
+    }
+
+    async fn preview(&self, _: Option<&Endpoint>, delivery: &Delivery) -> Result<Outgoing, Fault> {
+        Message::new(&self.config, delivery, None).map_err(|error| error.fault(&self.config.target))?;
+        Ok(Outgoing { address: String::new(), body: delivery.payload.clone() })
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {

@@ -6,14 +6,14 @@ use parking_lot::Mutex;
 use queuebox_core::{Class, Fault, Signal, ports::endpoints};
 use queuebox_tls::SystemRoots;
 use tokio::sync::Semaphore;
-use url::{Position, Url};
+use url::{Host, Position, Url};
 
 use super::{HttpDestinationConfig, Signing, endpoint::Endpoint};
 use crate::{
     Secret,
     client::{
-        Client, ClientConfig, SendError, UrlError, lookups::BoundedLookups, progress::Progress, proxy::LOGIN_REFUSED,
-        tls::Tls,
+        Client, ClientConfig, SendError, UrlError, address::is_private, lookups::BoundedLookups, progress::Progress,
+        proxy::LOGIN_REFUSED, tls::Tls,
     },
     signature,
 };
@@ -90,6 +90,19 @@ impl Customers {
         let endpoint = Endpoint::with_client(&self.config, client, url, true)
             .map_err(|error| Fault::refused("header", error.to_string()))?;
         Ok(Endpoint { signing: Some(signing), shows_host: true, ..endpoint })
+    }
+
+    /// Names an endpoint, unless it would be refused. Its host is not looked up.
+    pub(super) fn preview(&self, row: &endpoints::Endpoint) -> Result<String, Fault> {
+        let has_private_host = match self.open(row)?.url.host() {
+            Some(Host::Ipv4(address)) => is_private(address.into()),
+            Some(Host::Ipv6(address)) => is_private(address.into()),
+            host => host == Some(Host::Domain("localhost")),
+        };
+        if has_private_host && self.config.block_private_addresses {
+            return Err(Fault::transient("private_address", "the url of the endpoint has a private address"));
+        }
+        Ok(format!("endpoint {}", row.id))
     }
 
     fn parse(&self, text: &str) -> Result<Url, &'static str> {

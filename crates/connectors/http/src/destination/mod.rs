@@ -26,7 +26,7 @@ use hyper::body::Body as _;
 pub use queuebox_core::settings::StatusRule;
 use queuebox_core::{
     Class, Fault, Signal,
-    ports::{Delivery, Destination, endpoints},
+    ports::{Delivery, Destination, destination::Outgoing, endpoints},
     settings::{BatchSettings, HttpMethod},
 };
 use tokio::time::{Instant, timeout_at};
@@ -341,6 +341,26 @@ impl HttpDestination {
 impl Destination for HttpDestination {
     fn kind(&self) -> &'static str {
         "http"
+    }
+
+    async fn preview(&self, row: Option<&endpoints::Endpoint>, delivery: &Delivery) -> Result<Outgoing, Fault> {
+        let deliveries = std::slice::from_ref(delivery);
+        let url = match (&self.endpoints, row) {
+            (Endpoints::Fixed(endpoint), _) => {
+                if self.batch.is_none() {
+                    endpoint.headers.of(delivery, None).map_err(header_fault)?;
+                }
+                format!("{}{}", endpoint.url.origin().ascii_serialization(), endpoint.common_target(deliveries)?)
+            }
+            (Endpoints::Customers(customers), Some(row)) => customers.preview(row)?,
+            _ => String::new(),
+        };
+        let body = match &self.batch {
+            _ if self.method == Method::GET => Bytes::new(),
+            Some(settings) => batch::body(deliveries, settings)?,
+            None => delivery.payload.clone(),
+        };
+        Ok(Outgoing { address: format!("{} {url}", self.method), body })
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {

@@ -32,7 +32,7 @@ use parking_lot::RwLock;
 use queuebox_connect::locate_outage;
 use queuebox_core::{
     Fault,
-    ports::{Delivery, Destination},
+    ports::{Delivery, Destination, destination::Outgoing, endpoints::Endpoint},
 };
 use rdkafka::types::RDKafkaErrorCode;
 use tokio::time::Instant;
@@ -199,6 +199,12 @@ impl KafkaDestination {
     fn current(&self) -> Option<Arc<Producers>> {
         self.producers.read().clone()
     }
+
+    fn record<'a>(&'a self, delivery: &'a Delivery) -> Result<Record<'a>, Fault> {
+        let key = delivery.routing_key.as_deref().unwrap_or(&self.config.key);
+        delivery.demand_json_if(|| self.config.topic.needs_payload() || key.needs_payload())?;
+        Record::of(&self.config, self.declared.as_deref(), delivery).map_err(|fault| classify(&fault))
+    }
 }
 
 #[async_trait]
@@ -207,10 +213,14 @@ impl Destination for KafkaDestination {
         "kafka"
     }
 
+    async fn preview(&self, _: Option<&Endpoint>, delivery: &Delivery) -> Result<Outgoing, Fault> {
+        let record = self.record(delivery)?;
+        let address = format!("topic {}, key {:?}", record.topic, record.key.unwrap_or_default());
+        Ok(Outgoing { address, body: delivery.payload.clone() })
+    }
+
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
-        let key = delivery.routing_key.as_deref().unwrap_or(&self.config.key);
-        delivery.demand_json_if(|| self.config.topic.needs_payload() || key.needs_payload())?;
-        let record = Record::of(&self.config, self.declared.as_deref(), &delivery).map_err(|fault| classify(&fault))?;
+        let record = self.record(&delivery)?;
         self.deliver(&delivery, &record).await.map_err(|fault| locate_outage(self, &delivery, fault))
     }
 

@@ -182,15 +182,6 @@ impl Directory {
         &self.relay.destinations[&self.name]
     }
 
-    fn tenant_of(&self, row: &OutboxRow) -> Result<String, String> {
-        let is_valid =
-            |tenant: &String| (1..=CHARACTERS_MAX).contains(&tenant.chars().count()) && !tenant.contains('\0');
-        render_with(&self.settings.tenant, row, Template::render_exact).filter(is_valid).ok_or_else(|| {
-            let template = self.settings.tenant.as_str();
-            format!("{template} gives no tenant of 1 to {CHARACTERS_MAX} characters; correct the message")
-        })
-    }
-
     /// Looks up a value for a message, and reports a failure that concerns only that value.
     async fn look_up_for(&self, row: &OutboxRow, by: By, value: &str) -> Result<Found, Fault> {
         let found = self.look_up(by, value).await;
@@ -211,9 +202,9 @@ impl Directory {
 
     /// The endpoints that get a copy of a row, or what happens to the row instead. One that was disabled recently is among
     /// them. Its copy becomes a dead letter, which users can replay.
-    async fn subscribers(&self, row: &OutboxRow) -> Result<Vec<Arc<Endpoint>>, Decision> {
+    pub(super) async fn subscribers(&self, row: &OutboxRow) -> Result<Vec<Arc<Endpoint>>, Decision> {
         let no_tenant = |why: String| Decision::Dead(DeadCode::NoTenant.because(&why));
-        let tenant = self.tenant_of(row).map_err(no_tenant)?;
+        let tenant = tenant_of(&self.settings, row).map_err(no_tenant)?;
         let found = self.look_up_for(row, By::Tenant, &tenant).await.map_err(|fault| match fault.class {
             Class::Refused => no_tenant(format!("cannot look up its tenant: {fault}")),
             _ => Decision::Postponed,
@@ -243,7 +234,7 @@ impl Directory {
 
     /// The endpoint for an attempt. Only a new lookup can end a copy, because a replay may follow a correction at once.
     pub async fn endpoint_for(&self, row: &OutboxRow) -> Result<Arc<Endpoint>, Failure> {
-        let tenant = self.tenant_of(row).map_err(|why| Failure::Dead(DeadCode::NoTenant, why))?;
+        let tenant = tenant_of(&self.settings, row).map_err(|why| Failure::Dead(DeadCode::NoTenant, why))?;
         let id = endpoint_of(row.destination.as_deref()).filter(|id| !id.is_empty());
         let id = id.ok_or_else(|| Failure::Dead(DeadCode::Refused, BAD_ID.to_owned()))?;
         let cached = self.cache.lock().get(id).filter(|(_, at)| at.elapsed() < CACHED_FOR).map(|(it, _)| it.clone());
@@ -281,8 +272,17 @@ impl Directory {
     }
 }
 
+/// The tenant of a message, or why it has none.
+pub(super) fn tenant_of(settings: &EndpointsFrom, row: &OutboxRow) -> Result<String, String> {
+    let is_valid = |tenant: &String| (1..=CHARACTERS_MAX).contains(&tenant.chars().count()) && !tenant.contains('\0');
+    render_with(&settings.tenant, row, Template::render_exact).filter(is_valid).ok_or_else(|| {
+        let template = settings.tenant.as_str();
+        format!("{template} gives no tenant of 1 to {CHARACTERS_MAX} characters; correct the message")
+    })
+}
+
 /// Decides which of the rows with a copy's id and tenant may get that copy.
-fn choose<'a>(own: impl Iterator<Item = &'a Arc<Endpoint>>, topic: &str) -> Result<Arc<Endpoint>, Failure> {
+pub(super) fn choose<'a>(own: impl Iterator<Item = &'a Arc<Endpoint>>, topic: &str) -> Result<Arc<Endpoint>, Failure> {
     let dead = |code, why: &str| Err(Failure::Dead(code, why.to_owned()));
     let Some(endpoint) = own.min_by_key(|row| (row.is_disabled(), !row.topics.may_include(topic))) else {
         return dead(DeadCode::Cancelled, NOT_FOUND);
