@@ -21,13 +21,9 @@ pub const HOST: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
 /// Namespace of the operator.
 pub const SYSTEM: &str = "queuebox";
 
-/// How the Dockerfile's release profile is compiled in no time.
-static QUICK: [(&str, &str); 4] = [
-    ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0"),
-    ("CARGO_PROFILE_RELEASE_LTO", "off"),
-    ("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "256"),
-    ("CARGO_PROFILE_RELEASE_DEBUG", "0"),
-];
+/// Compiles the Dockerfile's release profile without optimisation. Only flags override what it sets for single packages.
+static QUICK: [(&str, &str); 3] =
+    [("CARGO_BUILD_RUSTFLAGS", "-Copt-level=0"), ("CFLAGS", "-O0 -g0"), ("CXXFLAGS", "-O0 -g0")];
 
 /// The running node.
 #[derive(Debug, Clone)]
