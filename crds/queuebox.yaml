@@ -858,6 +858,13 @@ spec:
                     - Manual
                     - "Off"
                     type: string
+                  movedFrom:
+                    description: |-
+                      The database whose tables this change leaves, as DATABASE or HOST/DATABASE. It lets the rollout pass. Waiting
+                      messages stay there.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
                   mysql:
                     description: MySQL 8.0.17 and later, MariaDB 10.6 and later.
                     x-kubernetes-validations:
@@ -3578,7 +3585,11 @@ spec:
                 type: array
               service:
                 description: The Service that receives webhooks. It exists if the Relay has an http Source.
-                type: object
+                x-kubernetes-validations:
+                - message: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer
+                  rule: "!(has(self.loadBalancerClass) || has(self.loadBalancerSourceRanges)) || (has(self.type) && self.type == 'LoadBalancer')"
+                - message: externalTrafficPolicy requires type NodePort or LoadBalancer
+                  rule: "!has(self.externalTrafficPolicy) || (has(self.type) && self.type != 'ClusterIP')"
                 properties:
                   annotations:
                     additionalProperties:
@@ -3587,6 +3598,18 @@ spec:
                     description: Annotations of the Service, such as those of a cloud's load balancer.
                     type: object
                     maxProperties: 64
+                  externalTrafficPolicy:
+                    description: Which workers get the requests that arrive at a node.
+                    enum:
+                    - Cluster
+                    - Local
+                    type: string
+                  internalTrafficPolicy:
+                    description: Which workers get the requests that arrive at a node.
+                    enum:
+                    - Cluster
+                    - Local
+                    type: string
                   labels:
                     additionalProperties:
                       type: string
@@ -3594,6 +3617,17 @@ spec:
                     description: Additional labels of the Service.
                     type: object
                     maxProperties: 64
+                  loadBalancerClass:
+                    description: Implementation of the load balancer. Kubernetes refuses to change it later.
+                    type: string
+                    maxLength: 2048
+                  loadBalancerSourceRanges:
+                    description: "Ranges of the addresses that may reach the load balancer, such as 192.0.2.0/24. Default: all."
+                    items:
+                      type: string
+                      maxLength: 2048
+                    maxItems: 256
+                    type: array
                   type:
                     description: How a Service is exposed.
                     enum:
@@ -3601,6 +3635,32 @@ spec:
                     - NodePort
                     - LoadBalancer
                     type: string
+                type: object
+              strategy:
+                description: >-
+                  How worker pods are replaced. The rollout check needs an old pod that keeps
+                  running.
+                x-kubernetes-validations:
+                - message: rollingUpdate requires type RollingUpdate
+                  rule: "!has(self.rollingUpdate) || !has(self.type) || self.type == 'RollingUpdate'"
+                properties:
+                  rollingUpdate:
+                    description: Limits of a rolling update.
+                    type: object
+                    properties:
+                      maxSurge:
+                        description: Number or percentage of additional pods. Default 25%.
+                        x-kubernetes-int-or-string: true
+                      maxUnavailable:
+                        description: Number or percentage of pods that may stop before new ones are ready. Default 0.
+                        x-kubernetes-int-or-string: true
+                  type:
+                    description: Whether old and new pods run at the same time.
+                    enum:
+                    - RollingUpdate
+                    - Recreate
+                    type: string
+                type: object
               wakeUp:
                 description: How idle workers notice new messages.
                 type: object
@@ -4171,7 +4231,9 @@ spec:
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
               batch:
                 description: Sends several messages in one HTTP request. {} uses the defaults.
-                type: object
+                x-kubernetes-validations:
+                - message: maxWait must be at most 5s
+                  rule: "!has(self.maxWait) || self.maxWait.contains('d') || duration(self.maxWait) <= duration('5s')"
                 properties:
                   element:
                     description: "Message: each element has id, topic, key, headers and payload. Payload: it is the payload alone. Default Message."
@@ -4200,6 +4262,7 @@ spec:
                     maxLength: 32
                     type: string
                     pattern: ^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))+$
+                type: object
               breaker:
                 description: Pauses a destination after many failures in a row.
                 type: object
@@ -4298,6 +4361,10 @@ spec:
                 x-kubernetes-validations:
                 - message: set exactly one of url, urlFrom, endpointsFrom
                   rule: "[has(self.url), has(self.urlFrom), has(self.endpointsFrom)].filter(x, x).size() == 1"
+                - message: auth and signing are unsupported with endpointsFrom
+                  rule: "!has(self.endpointsFrom) || !(has(self.auth) || has(self.signing))"
+                - message: proxy requires endpointsFrom.allowPrivateAddresses
+                  rule: "!has(self.endpointsFrom) || !has(self.proxy) || (has(self.endpointsFrom.allowPrivateAddresses) && self.endpointsFrom.allowPrivateAddresses)"
                 properties:
                   auth:
                     description: Credentials that are sent.
@@ -6065,6 +6132,10 @@ spec:
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
                 has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.sns) == has(oldSelf.sns)
+            - message: batch is unsupported with endpointsFrom
+              rule: "!has(self.batch) || !has(self.http) || !has(self.http.endpointsFrom)"
+            - message: batch requires a body, and GET sends none
+              rule: "!has(self.batch) || !has(self.http) || !has(self.http.method) || self.http.method != 'GET'"
           status:
             description: Status of a Destination.
             type: object

@@ -3,7 +3,7 @@
 --     queuebox.io/*:
 --       health.lua: |
 --         (this file)
--- Delivery is no part of it: a receiver that is down must not turn a deployment red. The alerts watch that.
+-- Deliveries count only if a rollout has broken them: a receiver that is down must not turn a deployment red.
 local metadata = obj.metadata or {}
 local status = obj.status or {}
 
@@ -30,11 +30,14 @@ end
 if is("Ready", "False") and found.Ready.reason == "NoReadyWorkers" then
   return { status = "Degraded", message = found.Ready.message }
 end
+if is("Warning", "True") and found.Warning.reason == "FailingSinceRollout" then
+  return { status = "Degraded", message = found.Warning.message }
+end
 if is("Paused", "True") then
   return { status = "Suspended", message = found.Paused.message }
 end
 if is("Ready", "True") then
-  return { status = "Healthy", message = found.Ready.message }
+  return { status = "Healthy", message = is("Warning", "True") and found.Warning.message or found.Ready.message }
 end
 if found.Ready ~= nil then
   return { status = "Progressing", message = found.Ready.message }

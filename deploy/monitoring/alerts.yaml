@@ -38,6 +38,25 @@ groups:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxstalled
           summary: "{{ $labels.kind }} {{ $labels.name }} in {{ $labels.namespace }} needs a change: {{ $labels.reason }}"
           description: "What ran before goes on. The condition Stalled says what to change."
+      - alert: QueueBoxFailingSinceRollout
+        expr: max by (namespace, name) (queuebox_condition{kind="Relay", type="Warning", status="True", reason="FailingSinceRollout"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxfailingsincerollout
+          summary: "Deliveries of Relay {{ $labels.name }} in {{ $labels.namespace }} have failed since its rollout"
+          description: "The workers before it were delivering. Revert the change."
+      - alert: QueueBoxRelayWarning
+        # A Relay without workers cannot prove its manifests.
+        expr: |
+          max by (namespace, name, reason) (queuebox_condition{kind="Relay", type="Warning", status="True", reason=~"Unproven|WorkerImpaired|SecretDeleted"}) == 1
+          unless on (namespace, name) queuebox_condition{kind="Relay", type="Delivering", status="Unknown"}
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxrelaywarning
+          summary: "Relay {{ $labels.name }} in {{ $labels.namespace }} has the warning {{ $labels.reason }}"
+          description: "`kubectl queuebox explain {{ $labels.name }} -n {{ $labels.namespace }}` names the cause."
   - name: queuebox-operator
     rules:
       - alert: QueueBoxOperatorDown

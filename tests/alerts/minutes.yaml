@@ -199,6 +199,8 @@ tests:
       - {series: 'queuebox_condition{kind="Relay",type="Delivering",status="False",reason="DestinationFailing"}', values: 1x40}
       - {series: 'queuebox_condition{kind="Relay",type="Delivering",status="Unknown",reason="NotReporting"}', values: 1x40}
       - {series: 'queuebox_condition{kind="Relay",type="Stalled",status="True",reason="RolloutBlocked"}', values: 1x40}
+      - {series: 'queuebox_condition{kind="Relay",name="a",type="Warning",status="True",reason="FailingSinceRollout"}', values: 1x40}
+      - {series: 'queuebox_condition{kind="Relay",name="b",type="Warning",status="True",reason="Unproven"}', values: 1x40}
       - {series: 'queuebox_operator_reconciles_total{outcome="error"}', values: 0+1x40}
     promql_expr_test:
       - {eval_time: 1m, expr: *firing, exp_samples: []}
@@ -209,6 +211,8 @@ tests:
           - {labels: '{alertname="QueueBoxRelayNotDelivering"}', value: 1}
           - {labels: '{alertname="QueueBoxWorkersNotReporting"}', value: 1}
           - {labels: '{alertname="QueueBoxStalled"}', value: 1}
+          - {labels: '{alertname="QueueBoxFailingSinceRollout"}', value: 1}
+          - {labels: '{alertname="QueueBoxRelayWarning"}', value: 1}
           - {labels: '{alertname="QueueBoxOperatorFails"}', value: 1}
   - name: a Relay may stand by or have no workers
     interval: 1m
@@ -216,5 +220,6 @@ tests:
       - *leader
       - {series: 'queuebox_condition{kind="Relay",type="Delivering",status="False",reason="StandingBy"}', values: 1x40}
       - {series: 'queuebox_condition{kind="Relay",type="Delivering",status="Unknown",reason="NoWorkers"}', values: 1x40}
+      - {series: 'queuebox_condition{kind="Relay",type="Warning",status="True",reason="Unproven"}', values: 1x40}
     promql_expr_test:
       - {eval_time: 35m, expr: *firing, exp_samples: []}

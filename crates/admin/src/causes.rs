@@ -153,6 +153,7 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
     if !found.iter().any(|cause| cause.is_timed) {
         found.extend(late(state));
     }
+    found.extend(state.lease.health.unproven.iter().map(|name| watched::rollout_unproven(name, state)));
     found.extend(held::keys_held(&state.backlog.held));
     found.extend(failing_endpoints(state));
     found.extend(inbox(&parts.relay, state));

@@ -39,26 +39,28 @@ enum Obstacle {
     RefusedLogin,
     /// Something fails that works for the running workers.
     Rollout,
+    /// The running workers use other tables.
+    OtherTables,
 }
 
 impl Waiting {
     fn message(&self) -> String {
         let (lasted, why) = (words(self.since.elapsed()), &self.why);
         match self.obstacle {
-            Obstacle::Rollout => format!("Rollout blocked for {lasted}: {why}"),
+            Obstacle::Rollout | Obstacle::OtherTables => format!("Rollout blocked for {lasted}: {why}"),
             _ => format!("Database unreachable for {lasted} since the start: {why}"),
         }
     }
 
     fn component(&self) -> &'static str {
-        if self.obstacle == Obstacle::Rollout { "process" } else { "database" }
+        if matches!(self.obstacle, Obstacle::Rollout | Obstacle::OtherTables) { "process" } else { "database" }
     }
 
     fn status(&self) -> WorkerStatus {
         let (kind, missing) = match &self.obstacle {
             Obstacle::Database(missing) if !missing.is_empty() => (CauseKind::SecretMissing, missing.clone()),
             Obstacle::Database(_) | Obstacle::RefusedLogin => (CauseKind::DatabaseUnavailable, Vec::new()),
-            Obstacle::Rollout => (CauseKind::RolloutBlocked, Vec::new()),
+            Obstacle::Rollout | Obstacle::OtherTables => (CauseKind::RolloutBlocked, Vec::new()),
         };
         let cause = Cause {
             kind,
@@ -68,12 +70,13 @@ impl Waiting {
             components: vec![self.component().to_owned()],
             name: None,
         };
-        let failing = (self.obstacle != Obstacle::Rollout).then(|| self.why.clone());
+        let failing = (kind != CauseKind::RolloutBlocked).then(|| self.why.clone());
+        let other_tables = self.obstacle == Obstacle::OtherTables;
         let login_refused = Some(self.obstacle == Obstacle::RefusedLogin);
         WorkerStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             causes: vec![cause],
-            database: DatabaseStatus { failing, login_refused, missing, ..Default::default() },
+            database: DatabaseStatus { failing, login_refused, missing, other_tables, ..Default::default() },
             ..WorkerStatus::default()
         }
     }
@@ -116,6 +119,11 @@ impl StartupRouter {
     /// The same while something fails for this worker that works for the running ones.
     pub fn block_rollout(&self, why: &str) {
         self.wait_for(Obstacle::Rollout, why);
+    }
+
+    /// The same while the running workers use other tables.
+    pub fn block_other_tables(&self, why: &str) {
+        self.wait_for(Obstacle::OtherTables, why);
     }
 
     fn wait_for(&self, obstacle: Obstacle, why: &str) {

@@ -52,6 +52,7 @@ pub(crate) async fn status(parts: &ManagementParts, database: &DatabaseCheck, co
             notes: schema.map(|report| report.notes.iter().filter(|_| !is_migrated).map(|note| redact(note)).collect()),
             failing: failing.map(|cause| cause.why.clone()),
             failing_for_seconds: failing.and_then(Cause::lasted).map_or(0.0, rounded),
+            other_tables: false,
             login_refused: Some(fault.is_some_and(|fault| fault.code == "login")),
             missing: missing_of(&missing, Kind::Relay, &relay.name),
         },
@@ -147,6 +148,7 @@ fn destinations(parts: &ManagementParts, state: &WorkerState, missing: &[UsedRef
         let failing = found.and_then(|found| found.failing);
         let held = found.and_then(causes::held_because).as_deref().map(redact);
         let last_error = found.and_then(|found| Some(found.last_failure.as_ref()?.0.clone()));
+        let delivered_before = state.lease.health.delivered_before.contains(&destination.name);
         let unproven = state.lease.health.unproven.contains(&destination.name);
         let state = causes::destination_state(destination, found);
         let is_held = matches!(state, DestinationState::Down | DestinationState::Throttled | DestinationState::Paused);
@@ -171,6 +173,7 @@ fn destinations(parts: &ManagementParts, state: &WorkerState, missing: &[UsedRef
             window: found.map(|found| crate::flow::window(&found.flow)).unwrap_or_default(),
             recent: Some(parts.rates.recent(&destination.name, &parts.metrics)),
             unproven,
+            delivered_before,
         }
     };
     parts.relay.destinations.iter().map(view).collect()

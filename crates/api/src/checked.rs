@@ -136,6 +136,8 @@ pub struct Database {
     pub header_columns: BTreeMap<String, String>,
     /// Renamed columns of the inbox: column of contract 2.2 → name.
     pub inbox_columns: BTreeMap<String, String>,
+    /// The database that a rollout may leave.
+    pub moved_from: Option<String>,
 }
 
 /// A kind of database.

@@ -82,6 +82,8 @@ pub const RESTARTED_AT_ANNOTATION: &str = "queuebox.io/restartedAt";
 pub const FORCE_ROLLOUT_ANNOTATION: &str = "queuebox.io/force-rollout";
 /// The environment variable that tells these workers so. Workers of earlier releases would refuse an option.
 pub const FORCE_ROLLOUT_VARIABLE: &str = "QUEUEBOX_FORCE_ROLLOUT";
+/// The environment variable that tells new workers that a pod of their rollout has found the running ones on other tables.
+pub const OTHER_TABLES_VARIABLE: &str = "QUEUEBOX_OTHER_TABLES";
 /// Annotation with the value `"true"`: the workers keep their image when the operator is upgraded.
 pub const HOLD_UPGRADE_ANNOTATION: &str = "queuebox.io/hold-upgrade";
 /// Label with the value `"true"`: this Relay is upgraded first.

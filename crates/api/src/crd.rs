@@ -165,11 +165,16 @@ pub(crate) fn source_rules() -> Rules {
 }
 
 pub(crate) fn destination_rules() -> Rules {
-    exactly_one(DestinationConnector::KINDS).and(same_member(
-        "",
-        DestinationConnector::KINDS,
-        "the kind of a Destination",
-    ))
+    exactly_one(DestinationConnector::KINDS)
+        .and(same_member("", DestinationConnector::KINDS, "the kind of a Destination"))
+        .and(rule(
+            "!has(self.batch) || !has(self.http) || !has(self.http.endpointsFrom)",
+            "batch is unsupported with endpointsFrom",
+        ))
+        .and(rule(
+            "!has(self.batch) || !has(self.http) || !has(self.http.method) || self.http.method != 'GET'",
+            "batch requires a body, and GET sends none",
+        ))
 }
 
 pub(crate) fn relay_rules() -> Rules {

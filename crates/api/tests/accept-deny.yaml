@@ -156,3 +156,21 @@
 - {name: repeated variable, kind: Relay, decides: check, spec: {database: {postgres: {host: h, database: d, username: u}}, pod: {env: [{name: A, value: b}, {name: A, value: c}]}}}
 - {name: volume with a reserved name, kind: Relay, decides: check, spec: {database: {postgres: {host: h, database: d, username: u}}, pod: {extraVolumes: [{name: tmp, emptyDir: {}}]}}}
 - {name: volume of the host, kind: Relay, decides: check, spec: {database: {postgres: {host: h, database: d, username: u}}, pod: {extraVolumes: [{name: a, hostPath: {path: /}}]}}}
+
+# ---- Fields that depend on each other ----------------------------------------------------------------------------------
+- {name: endpoints with batch, kind: Destination, decides: cel, spec: {batch: {}, http: {endpointsFrom: {table: t, tenant: "{{ key }}"}}}}
+- {name: endpoints with auth, kind: Destination, decides: cel, spec: {http: {endpointsFrom: {table: t, tenant: "{{ key }}"}, auth: {bearer: {tokenFrom: {secretKeyRef: {name: s, key: k}}}}}}}
+- {name: endpoints with signing, kind: Destination, decides: cel, spec: {http: {endpointsFrom: {table: t, tenant: "{{ key }}"}, signing: {standardWebhooks: {secretFrom: {secretKeyRef: {name: s, key: k}}}}}}}
+- {name: endpoints with a proxy, kind: Destination, decides: cel, spec: {http: {endpointsFrom: {table: t, tenant: "{{ key }}"}, proxy: {url: "http://p:3128"}}}}
+- {name: private endpoints with a proxy, kind: Destination, decides: accept, spec: {http: {endpointsFrom: {table: t, tenant: "{{ key }}", allowPrivateAddresses: true}, proxy: {url: "http://p:3128"}}}}
+- {name: batch with GET, kind: Destination, decides: cel, spec: {batch: {}, http: {url: "https://a.example", method: GET}}}
+- {name: batch that waits too long, kind: Destination, decides: cel, spec: {batch: {maxWait: 10s}, http: {url: "https://a.example"}}}
+- {name: batch with the longest wait, kind: Destination, decides: accept, spec: {batch: {maxWait: 4.5s500ms}, http: {url: "https://a.example"}}}
+- {name: no spare pod, kind: Relay, decides: accept, spec: {strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 50%}}, database: {postgres: {host: h, database: d, username: u}}}}
+- {name: no way to replace a pod, kind: Relay, decides: check, spec: {strategy: {rollingUpdate: {maxSurge: 0%}}, database: {postgres: {host: h, database: d, username: u}}}}
+- {name: surge that is no amount, kind: Relay, decides: check, spec: {strategy: {rollingUpdate: {maxSurge: many}}, database: {postgres: {host: h, database: d, username: u}}}}
+- {name: Recreate with limits, kind: Relay, decides: cel, spec: {strategy: {type: Recreate, rollingUpdate: {maxSurge: 1}}, database: {postgres: {host: h, database: d, username: u}}}}
+- {name: load balancer, kind: Relay, decides: accept, spec: {service: {type: LoadBalancer, loadBalancerClass: a.example/b, loadBalancerSourceRanges: [192.0.2.0/24, "2001:db8::/32"], externalTrafficPolicy: Local}, database: {postgres: {host: h, database: d, username: u}}}}
+- {name: ranges without a load balancer, kind: Relay, decides: cel, spec: {service: {loadBalancerSourceRanges: [192.0.2.0/24]}, database: {postgres: {host: h, database: d, username: u}}}}
+- {name: range without its length, kind: Relay, decides: check, spec: {service: {type: LoadBalancer, loadBalancerSourceRanges: [192.0.2.1]}, database: {postgres: {host: h, database: d, username: u}}}}
+- {name: external policy of an internal Service, kind: Relay, decides: cel, spec: {service: {externalTrafficPolicy: Local}, database: {postgres: {host: h, database: d, username: u}}}}

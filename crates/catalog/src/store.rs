@@ -69,6 +69,17 @@ pub fn connection_string_problem(relay: &checked::Relay, secrets: &Arc<dyn Secre
     (is_read && fault.code == "url_from").then_some(fault.detail)
 }
 
+/// `HOST:PORT/DATABASE` of the Relay's server, even if these come from a Secret. Connects to nothing.
+pub fn database_address(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Option<String> {
+    let Target { host, port, database, .. } = match &relay.database.server {
+        checked::DatabaseServer::Postgres(server) => postgres(relay, server, secrets).ok()?.target,
+        checked::DatabaseServer::Mysql(server) => mysql(relay, server, secrets).ok()?.target,
+        checked::DatabaseServer::SqlServer(server) => sqlserver(relay, server, secrets).ok()?.target,
+        _ => return None,
+    };
+    Some(format!("{host}:{port}/{database}"))
+}
+
 /// Opens the Relay's database. A server is reached only if its URL may lead to two places; SQLite's file is made if need be.
 ///
 /// # Errors

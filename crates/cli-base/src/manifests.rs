@@ -91,6 +91,11 @@ pub struct RunOptions {
     /// Become ready without a comparison with the other workers.
     #[arg(long, env = queuebox_api::condition::FORCE_ROLLOUT_VARIABLE)]
     pub force_rollout: bool,
+
+    /// Wait until the other workers are found in this one's tables. The operator sets it once a rollout has found them
+    /// elsewhere.
+    #[arg(long, env = queuebox_api::condition::OTHER_TABLES_VARIABLE)]
+    pub other_tables: bool,
 }
 
 fn host_and_port(text: &str) -> Result<String, String> {

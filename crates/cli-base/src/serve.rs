@@ -130,20 +130,24 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
     let parts = Parts::build(&loaded, &ports)?;
     let refusing = ports.refuse_while_starting()?;
     let others = other_workers(options, relay).map(|address| OtherWorkers::new(&address, relay)).transpose()?;
-    let tables = others.as_ref().map(|others| TableCheck::new(others, parts.worker.relay.relay_uid.clone()));
+    let mut tables = others.as_ref().map(|others| {
+        let (own, moved_from) = (&parts.worker.relay, relay.database.moved_from.clone());
+        TableCheck::new(others, own.relay_uid.clone(), rollout::verdicts(own), moved_from, options.other_tables)
+    });
     let opening = async {
         if *waits_for_secrets {
             secrets::wait(relay, references, secrets, &ports.startup).await;
         }
-        database::open(relay, secrets, &ports.startup, *waits_for_secrets, tables).await
+        database::open(relay, secrets, &ports.startup, *waits_for_secrets, tables.as_mut()).await
     };
     let database = tokio::select! {
         database = opening => database?,
         () = signals.next() => bail!(STOPPED_EARLY),
     };
     let prepared = Prepared { loaded, parts, database };
+    let left_workers = tables.and_then(|it| it.left_workers);
     let worker = match others {
-        Some(others) => Some(rollout::prove(&prepared, &others, &ports.startup, signals).await?),
+        Some(others) => Some(rollout::prove(&prepared, &others, left_workers, &ports.startup, signals).await?),
         None => None,
     };
     drop(refusing);
@@ -200,10 +204,10 @@ struct Prepared {
 }
 
 impl Prepared {
-    fn start_worker(&self, is_candidate: bool) -> Worker {
+    fn start_worker(&self, is_candidate: bool, remote_workers: Vec<String>) -> Worker {
         let Self { loaded, parts, database } = self;
         let template = loaded.waits_for_secrets.then(|| rollout::template(&host_name(), &loaded.version));
-        let health = HealthOptions { check: Some(parts.checks.clone()), template, is_candidate };
+        let health = HealthOptions { check: Some(parts.checks.clone()), template, is_candidate, remote_workers };
         let store = database.database.store.clone();
         Worker::start_with(parts.worker.clone(), health, store, parts.metrics.clone(), fresh_seed())
     }
@@ -240,9 +244,13 @@ impl Server {
     /// Fails only for two sources with one path, which the check of the manifests refuses. `started` is the worker of
     /// a rollout check.
     fn launch(prepared: Prepared, started: Option<Worker>, ports: &Ports) -> anyhow::Result<Self> {
-        let worker = started.unwrap_or_else(|| prepared.start_worker(false));
+        let worker = started.unwrap_or_else(|| prepared.start_worker(false, Vec::new()));
         let Prepared { loaded, parts, database } = prepared;
-        let checks = if loaded.waits_for_secrets { parts.checks.clone().router() } else { axum::Router::new() };
+        let checks = if loaded.waits_for_secrets {
+            parts.checks.clone().router().merge(rollout::moving::router(&loaded, worker.watch()))
+        } else {
+            axum::Router::new()
+        };
         let Loaded { relay, secrets, references, version, .. } = loaded;
         let Parts { mut sources, listener, admin_auth, metrics, traces, .. } = parts;
         let database::Usable { database, schema, shared_inbox, migration } = database;

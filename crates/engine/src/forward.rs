@@ -47,6 +47,7 @@ use crate::{
     inbox_observer::{InboxEvent, InboxObserver},
     outbox::dispatcher::GATHER,
     spans::{self, Begin, Span, Step, Tracer},
+    worker::{health::Admission, lease_manager::LeaseState},
 };
 
 mod direct;
@@ -139,6 +140,8 @@ const FAILING_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Parked rows are looked at again after this time, unless their retry comes earlier.
 const PARKED_FOR: Duration = Duration::from_secs(30);
+/// The same for a row that a worker on trial must leave as it is.
+const PARKED_ON_TRIAL: Duration = Duration::from_secs(2);
 
 /// The relay of one worker. Run it with [`Relay::run`].
 pub struct Relay {
@@ -156,6 +159,8 @@ pub struct Relay {
     last_read: Option<(Uuid, Uuid)>,
     /// While that holds, only this worker stores push rows, and it says so.
     rests_alone: watch::Receiver<bool>,
+    /// Tells whether the worker has passed its rollout check.
+    lease: watch::Receiver<LeaseState>,
 }
 
 /// How a pass went.
@@ -187,12 +192,18 @@ impl Relay {
             unknown_sources: HashMap::new(),
             last_read: None,
             rests_alone: watch::channel(false).1,
+            lease: watch::channel(LeaseState::default()).1,
         }
     }
 
     /// Lets it rest whenever the outbox of the only worker does.
     pub(crate) fn rest_with(self, rests_alone: watch::Receiver<bool>) -> Self {
         if self.config.may_rest { Self { rests_alone, ..self } } else { self }
+    }
+
+    /// Keeps it from making dead letters until the worker has passed its rollout check.
+    pub(crate) fn on_trial_by(self, lease: watch::Receiver<LeaseState>) -> Self {
+        Self { lease, ..self }
     }
 
     /// The lanes of the batch under way, empty between batches. Who wants to give a lane away first takes it out of the
@@ -472,6 +483,10 @@ impl Relay {
         row: &PushRow,
         error: Option<&str>,
     ) -> Result<bool, Fault> {
+        if self.lease.borrow().health.admission != Admission::Admitted {
+            self.park(row, Instant::now() + PARKED_ON_TRIAL);
+            return Ok(false);
+        }
         match self.parts.inbox.set_aside(&holding.fence, row.id, error).await {
             Err(fault) if fault.is_fenced() => Ok(false),
             Err(fault) if fault.is_of_one_row() => {

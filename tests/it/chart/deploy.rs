@@ -189,6 +189,15 @@ fn argo_health_of_every_state() {
 }
 
 #[test]
+fn argo_shows_warnings_and_is_degraded_by_a_rollout_that_fails() {
+    for (reason, expected) in [("Unproven", "Healthy"), ("FailingSinceRollout", "Degraded")] {
+        let warning = json!({"type": "Warning", "status": "True", "reason": reason, "message": "why"});
+        let status = json!({"observedGeneration": 3, "conditions": [{"type": "Ready", "status": "True"}, warning]});
+        assert_eq!(health(json!({"generation": 3}), status), (expected.to_owned(), "why".to_owned()));
+    }
+}
+
+#[test]
 fn the_plugin_is_a_posix_script() {
     let script = testkit::workspace_root().join("deploy/kubectl/kubectl-queuebox");
     run(Command::new("sh").arg("-n").arg(&script)).unwrap();

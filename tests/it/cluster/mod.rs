@@ -13,4 +13,5 @@ mod plugin;
 mod prober;
 mod relays;
 mod rollouts;
+mod stalled;
 mod team;

@@ -68,7 +68,7 @@ async fn connections_are_compared_without_the_column_health_on_postgres() {
 }
 
 #[tokio::test]
-async fn a_worker_on_other_tables_waits_until_the_old_database_is_gone_on_postgres() {
+async fn only_a_rollout_that_begins_without_the_old_database_leaves_it_on_postgres() {
     let (world, other) = (world().await, world().await);
     let database = behind_a_proxy(&world).await;
     let old = pod(&world, None, &[]);
@@ -79,7 +79,37 @@ async fn a_worker_on_other_tables_waits_until_the_old_database_is_gone_on_postgr
     assert_eq!(other.db.count("SELECT count(*) FROM pg_tables WHERE tablename = 'outbox'").await, 0);
     database.lead_to(testkit::free_port());
     database.cut();
-    new.ready().await;
+    cause(&old, "DatabaseUnavailable").await;
+    let successor = pod(&other, Some(&old), &["--other-tables"]);
+    let waits = || async { successor.process.output().contains("use other tables").then_some(()) };
+    testkit::eventually("the successor of a blocked pod waits too", PATIENCE, waits).await;
+    assert_eq!(new.get("/status").await.json()["database"]["otherTables"], true);
+    pod(&other, Some(&old), &[]).ready().await;
+    world.finish().await;
+    other.finish().await;
+}
+
+#[tokio::test]
+async fn a_relay_leaves_the_database_that_it_names_and_is_still_checked_on_postgres() {
+    let (world, mut other) = (world().await, world().await);
+    let old = pod(&world, None, &[]);
+    old.ready().await;
+    world.db.insert(OutboxRow::new("order", 1)).await;
+    let knows_topic = || async { old.get("/rollout/record").await.json().to_string().contains("**").then_some(()) };
+    testkit::eventually("the old worker has delivered", PATIENCE, knows_topic).await;
+    let name = reqwest::Url::parse(&world.db.address).unwrap().path()[1..].to_owned();
+    for (moved_from, token, topics, expected) in [
+        ("another", "token", "**", "use other tables"),
+        (&name, "typo", "**", "typo has no value"),
+        (&name, "token", "orders", "no route for topic"),
+        (&name, "token", "**", "ready: inbox on"),
+    ] {
+        other = other.relay(json!({"database": {"movedFrom": moved_from}})).source("hooks", auth(token));
+        other = other.routes(&[(topics, &["receiver"])]);
+        let new = pod(&other, Some(&old), &[]);
+        testkit::eventually(expected, PATIENCE, || async { new.process.output().contains(expected).then_some(()) })
+            .await;
+    }
     world.finish().await;
     other.finish().await;
 }

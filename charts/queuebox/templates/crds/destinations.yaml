@@ -67,7 +67,9 @@ spec:
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
               batch:
                 description: Sends several messages in one HTTP request. {} uses the defaults.
-                type: object
+                x-kubernetes-validations:
+                - message: maxWait must be at most 5s
+                  rule: "!has(self.maxWait) || self.maxWait.contains('d') || duration(self.maxWait) <= duration('5s')"
                 properties:
                   element:
                     description: "Message: each element has id, topic, key, headers and payload. Payload: it is the payload alone. Default Message."
@@ -96,6 +98,7 @@ spec:
                     maxLength: 32
                     type: string
                     pattern: ^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))+$
+                type: object
               breaker:
                 description: Pauses a destination after many failures in a row.
                 type: object
@@ -194,6 +197,10 @@ spec:
                 x-kubernetes-validations:
                 - message: set exactly one of url, urlFrom, endpointsFrom
                   rule: "[has(self.url), has(self.urlFrom), has(self.endpointsFrom)].filter(x, x).size() == 1"
+                - message: auth and signing are unsupported with endpointsFrom
+                  rule: "!has(self.endpointsFrom) || !(has(self.auth) || has(self.signing))"
+                - message: proxy requires endpointsFrom.allowPrivateAddresses
+                  rule: "!has(self.endpointsFrom) || !has(self.proxy) || (has(self.endpointsFrom.allowPrivateAddresses) && self.endpointsFrom.allowPrivateAddresses)"
                 properties:
                   auth:
                     description: Credentials that are sent.
@@ -1961,6 +1968,10 @@ spec:
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
                 has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.sns) == has(oldSelf.sns)
+            - message: batch is unsupported with endpointsFrom
+              rule: "!has(self.batch) || !has(self.http) || !has(self.http.endpointsFrom)"
+            - message: batch requires a body, and GET sends none
+              rule: "!has(self.batch) || !has(self.http) || !has(self.http.method) || self.http.method != 'GET'"
           status:
             description: Status of a Destination.
             type: object

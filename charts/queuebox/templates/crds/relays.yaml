@@ -862,6 +862,13 @@ spec:
                     - Manual
                     - "Off"
                     type: string
+                  movedFrom:
+                    description: |-
+                      The database whose tables this change leaves, as DATABASE or HOST/DATABASE. It lets the rollout pass. Waiting
+                      messages stay there.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
                   mysql:
                     description: MySQL 8.0.17 and later, MariaDB 10.6 and later.
                     x-kubernetes-validations:
@@ -3582,7 +3589,11 @@ spec:
                 type: array
               service:
                 description: The Service that receives webhooks. It exists if the Relay has an http Source.
-                type: object
+                x-kubernetes-validations:
+                - message: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer
+                  rule: "!(has(self.loadBalancerClass) || has(self.loadBalancerSourceRanges)) || (has(self.type) && self.type == 'LoadBalancer')"
+                - message: externalTrafficPolicy requires type NodePort or LoadBalancer
+                  rule: "!has(self.externalTrafficPolicy) || (has(self.type) && self.type != 'ClusterIP')"
                 properties:
                   annotations:
                     additionalProperties:
@@ -3591,6 +3602,18 @@ spec:
                     description: Annotations of the Service, such as those of a cloud's load balancer.
                     type: object
                     maxProperties: 64
+                  externalTrafficPolicy:
+                    description: Which workers get the requests that arrive at a node.
+                    enum:
+                    - Cluster
+                    - Local
+                    type: string
+                  internalTrafficPolicy:
+                    description: Which workers get the requests that arrive at a node.
+                    enum:
+                    - Cluster
+                    - Local
+                    type: string
                   labels:
                     additionalProperties:
                       type: string
@@ -3598,6 +3621,17 @@ spec:
                     description: Additional labels of the Service.
                     type: object
                     maxProperties: 64
+                  loadBalancerClass:
+                    description: Implementation of the load balancer. Kubernetes refuses to change it later.
+                    type: string
+                    maxLength: 2048
+                  loadBalancerSourceRanges:
+                    description: "Ranges of the addresses that may reach the load balancer, such as 192.0.2.0/24. Default: all."
+                    items:
+                      type: string
+                      maxLength: 2048
+                    maxItems: 256
+                    type: array
                   type:
                     description: How a Service is exposed.
                     enum:
@@ -3605,6 +3639,32 @@ spec:
                     - NodePort
                     - LoadBalancer
                     type: string
+                type: object
+              strategy:
+                description: >-
+                  How worker pods are replaced. The rollout check needs an old pod that keeps
+                  running.
+                x-kubernetes-validations:
+                - message: rollingUpdate requires type RollingUpdate
+                  rule: "!has(self.rollingUpdate) || !has(self.type) || self.type == 'RollingUpdate'"
+                properties:
+                  rollingUpdate:
+                    description: Limits of a rolling update.
+                    type: object
+                    properties:
+                      maxSurge:
+                        description: Number or percentage of additional pods. Default 25%.
+                        x-kubernetes-int-or-string: true
+                      maxUnavailable:
+                        description: Number or percentage of pods that may stop before new ones are ready. Default 0.
+                        x-kubernetes-int-or-string: true
+                  type:
+                    description: Whether old and new pods run at the same time.
+                    enum:
+                    - RollingUpdate
+                    - Recreate
+                    type: string
+                type: object
               wakeUp:
                 description: How idle workers notice new messages.
                 type: object

@@ -37,6 +37,19 @@ pub(super) fn routes_outdated(state: &WorkerState) -> Option<Cause> {
     Some(Cause::new(CauseKind::RoutesOutdated, "Routes outdated", why))
 }
 
+/// A quiet Relay has this after every rollout, so it makes no worker unhealthy.
+pub(super) fn rollout_unproven(name: &str, state: &WorkerState) -> Cause {
+    let fails = state.dispatcher.destinations.iter().any(|it| it.name == name && it.failing.is_some());
+    let why = if fails && state.lease.health.delivered_before.contains(name) {
+        "every attempt has failed, and the workers before it were delivering; revert the change"
+    } else {
+        "no message has reached it yet"
+    };
+    Cause::new(CauseKind::RolloutUnproven, format!("Destination {name} unproven since the rollout"), why)
+        .about(name)
+        .counted()
+}
+
 pub(super) fn database_blocked(state: &WorkerState) -> Option<Cause> {
     let why = format!("statements wait for {}", state.waits.blocker.as_ref()?);
     Some(Cause::new(CauseKind::DatabaseBlocked, "Database blocked", why).down(&["outbox-poller"]))

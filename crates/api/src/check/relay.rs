@@ -7,6 +7,7 @@ mod ports;
 mod routes;
 mod sidecars;
 mod tables;
+mod workload;
 
 use std::time::Duration;
 
@@ -61,6 +62,8 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
         case.error("spec.drainTimeout", "must be at most 15m");
     }
     check_scaling(case, &spec);
+    spec.strategy.iter().for_each(|it| workload::check_strategy(case, it));
+    spec.service.iter().for_each(|it| workload::check_service(case, it));
     check_pod(case, spec.pod.as_ref());
     if case.target == super::Target::Cluster && spec.database.as_ref().is_some_and(|it| it.startup_timeout.is_some()) {
         case.warning("spec.database.startupTimeout", "has no effect in a cluster, where workers wait without a limit");

@@ -97,6 +97,10 @@ pub struct DestinationSpec {
 #[skip_serializing_none]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
+// CEL cannot read days.
+#[schemars(extend("x-kubernetes-validations" = rule(
+    "!has(self.maxWait) || self.maxWait.contains('d') || duration(self.maxWait) <= duration('5s')",
+    "maxWait must be at most 5s")))]
 pub struct BatchSpec {
     /// Most messages in a request. Default 100.
     #[schemars(range(min = 1, max = 1_000))]

@@ -6,6 +6,7 @@ mod database;
 mod pod;
 mod ports;
 mod service;
+mod strategy;
 mod tables;
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
@@ -14,7 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-pub use self::{database::*, pod::*, ports::*, service::*, tables::*};
+pub use self::{database::*, pod::*, ports::*, service::*, strategy::*, tables::*};
 use super::{common::TransformSpec, status::RelayStatus};
 use crate::{
     crd::{relay_rules, rule},
@@ -63,6 +64,8 @@ pub struct RelaySpec {
     pub autoscaling: Option<AutoscalingSpec>,
     /// Stops all workers after they have finished their deliveries. Default false.
     pub paused: Option<bool>,
+    /// How worker pods are replaced. The rollout check needs an old pod that keeps running.
+    pub strategy: Option<StrategySpec>,
     /// The PodDisruptionBudget of the worker pods.
     pub disruption: Option<DisruptionSpec>,
     /// The NetworkPolicy of the worker pods.

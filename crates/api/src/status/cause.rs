@@ -38,6 +38,8 @@ pub enum CauseKind {
     WorkerStopping,
     /// The worker does not become ready, because something fails for it that works for the running workers.
     RolloutBlocked,
+    /// No message has reached a Destination since the rollout.
+    RolloutUnproven,
     /// The database has not confirmed the worker's registration.
     WorkerNotRegistered,
     /// The database does not respond.

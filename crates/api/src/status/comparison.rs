@@ -13,8 +13,6 @@ use super::{DestinationState, DestinationStatus, SourceState, WorkerStatus};
 pub const CONFIRMED_AFTER: Duration = Duration::from_secs(15);
 /// How long running workers are looked for. The DNS of a cluster usually caches their addresses for 30 seconds.
 const SEARCH_MAX: Duration = Duration::from_secs(35);
-/// The same after a confirmed difference, so that Kubernetes can replace an evicted pod with one that works.
-const RETURN_MAX: Duration = Duration::from_secs(120);
 
 /// A Source or Destination.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -96,10 +94,9 @@ pub struct Comparison {
 impl Comparison {
     /// One round. Returns those of its `failures` that keep the new worker waiting. `now` counts from the first round.
     pub fn obstacles(&mut self, failures: &[Failure], running: &[RunningWorker], now: Duration) -> Vec<Failure> {
-        let patience = if self.is_confirmed() { RETURN_MAX } else { SEARCH_MAX };
         if !running.is_empty() {
             self.running_seen_at = now;
-        } else if now.saturating_sub(self.running_seen_at) >= patience {
+        } else if !self.is_confirmed() && now.saturating_sub(self.running_seen_at) >= SEARCH_MAX {
             // A worker that does a part of the work is better than none.
             return Vec::new();
         }
@@ -167,13 +164,12 @@ mod tests {
     }
 
     #[test]
-    fn a_confirmed_obstacle_outlasts_an_outage_and_an_eviction_but_not_the_loss_of_all_workers() {
+    fn a_confirmed_obstacle_outlasts_an_outage_and_the_loss_of_all_workers() {
         let with = |state: &str| running(json!({"name": "out", "state": state}), Some(Vec::new()));
         let mut comparison = Comparison::default();
         assert!(waits(&mut comparison, &with("Up"), 0) && !comparison.is_confirmed());
         assert!(waits(&mut comparison, &with("Up"), 15) && comparison.is_confirmed());
         assert!(waits(&mut comparison, &with("Down"), 20) && waits(&mut comparison, &with("Down"), 100));
-        assert!(waits(&mut comparison, &[], 219));
-        assert!(!waits(&mut comparison, &[], 220));
+        assert!(waits(&mut comparison, &[], 200_000));
     }
 }

@@ -161,6 +161,9 @@ pub struct DatabaseStatus {
     pub failing_for_seconds: f64,
     /// Whether it fails because of the login. Read it with [`WorkerStatus::is_login_refused`].
     pub login_refused: Option<bool>,
+    /// The rollout is blocked because the running workers use other tables.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub other_tables: bool,
     /// Missing keys of Secrets that the connection needs.
     pub missing: Vec<String>,
 }
@@ -359,6 +362,9 @@ pub struct DestinationStatus {
     /// No message has reached it since the rollout that started this worker.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unproven: bool,
+    /// It is unproven, and the workers before that rollout were delivering to it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub delivered_before: bool,
 }
 
 /// Numbers of attempts at one Destination.

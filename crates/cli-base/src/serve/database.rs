@@ -25,7 +25,7 @@ use tokio::time::Instant;
 
 use super::{
     migration::{self, Migration},
-    rollout::tables::TableCheck,
+    rollout::tables::{Finding, TableCheck},
 };
 use crate::last_relay;
 
@@ -44,6 +44,8 @@ const LOGIN_PAUSE: Duration = Duration::from_secs(10);
 /// The code of the fault while the running workers use other tables, and the pause after it.
 const OTHER_TABLES: &str = "other_tables";
 const OTHER_TABLES_PAUSE: Duration = Duration::from_secs(3);
+/// The code while they have not returned from an outage.
+const AWAITS_OTHERS: &str = "awaits_others";
 
 /// Opens the database, waiting up to `startupTimeout` for it. Then migrates and checks it.
 ///
@@ -54,12 +56,12 @@ pub(super) async fn open(
     secrets: &Arc<dyn SecretResolver>,
     startup: &StartupRouter,
     is_pod: bool,
-    mut tables: Option<TableCheck<'_>>,
+    mut tables: Option<&mut TableCheck<'_>>,
 ) -> anyhow::Result<Usable> {
     let (begun, mut differs_since) = (Instant::now(), None);
     let mut backoff = BACKOFF;
     loop {
-        let fault = match try_open(relay, secrets, startup, tables.as_mut()).await {
+        let fault = match try_open(relay, secrets, startup, tables.as_deref_mut()).await {
             Ok(opened) => return Ok(opened),
             Err(fault) => fault,
         };
@@ -74,10 +76,15 @@ pub(super) async fn open(
                 tracing::warn!("not ready, leaving the work to the running workers: {}", fault.detail);
             }
             if differs_since.get_or_insert_with(Instant::now).elapsed() >= CONFIRMED_AFTER {
-                startup.block_rollout(&fault.detail);
+                startup.block_other_tables(&fault.detail);
             } else {
                 startup.report_step(&fault.detail);
             }
+            tokio::time::sleep(OTHER_TABLES_PAUSE).await;
+            continue;
+        }
+        if fault.code == AWAITS_OTHERS {
+            startup.report_step(&fault.detail);
             tokio::time::sleep(OTHER_TABLES_PAUSE).await;
             continue;
         }
@@ -92,6 +99,7 @@ pub(super) async fn open(
                 fault.detail
             );
         }
+        tables.iter_mut().for_each(|tables| tables.note_outage());
         startup.wait_for_database(&fault.detail, &[]);
         let what = match fault.code.as_ref() {
             "read_only" => "read-only",
@@ -114,11 +122,16 @@ pub(super) async fn try_open(
     let store = database.store.clone();
     let opened = async {
         store.ping().await?;
-        if let Some(tables) = tables
-            && tables.differs(&*store).await
-        {
-            let why = "the running workers use other tables, whose messages would stay behind: check spec.database";
-            return Err(Fault::transient(OTHER_TABLES, why));
+        if let Some(tables) = tables {
+            let why =
+                "the running workers use other tables: check spec.database, or name their database in its movedFrom";
+            match tables.compare(&*store).await {
+                Finding::Usable => {}
+                Finding::OtherTables => return Err(Fault::transient(OTHER_TABLES, why)),
+                Finding::Unknown => {
+                    return Err(Fault::transient(AWAITS_OTHERS, "it waits for the running workers to reconnect"));
+                }
+            }
         }
         if let Some(server) = store.unsupported_server().await {
             tracing::warn!("{}", server.detail);

@@ -4,13 +4,20 @@
 //! only where the database cannot tell: if they use other [`tables`], or keep no record there ([`unrecorded`]).
 
 pub(super) mod checks;
+pub(super) mod moving;
 pub(super) mod others;
 pub(super) mod tables;
 mod unrecorded;
 
 use anyhow::bail;
 use queuebox_admin::StartupRouter;
-use queuebox_engine::worker::{Worker, health::Admission};
+use queuebox_engine::{
+    config::RelayConfig,
+    worker::{
+        Worker,
+        health::{Admission, Verdicts},
+    },
+};
 
 use self::others::OtherWorkers;
 use super::{Prepared, STOPPED_EARLY};
@@ -18,18 +25,20 @@ use crate::signals::Signals;
 
 const COMPARING: &str = "it compares itself with the running workers";
 
-/// Starts the engine, and returns it when this worker may be ready.
+/// Starts the engine, and returns it when this worker may be ready. `left_workers` are the records of those whose
+/// tables it leaves.
 pub(super) async fn prove(
     prepared: &Prepared,
     others: &OtherWorkers,
+    left_workers: Option<Vec<String>>,
     startup: &StartupRouter,
     signals: &mut Signals,
 ) -> anyhow::Result<Worker> {
     tokio::select! {
-        () = unrecorded::compare(prepared, others, startup) => {}
+        () = unrecorded::compare(prepared, others, left_workers.is_some(), startup) => {}
         () = signals.next() => bail!(STOPPED_EARLY),
     }
-    let worker = prepared.start_worker(true);
+    let worker = prepared.start_worker(true, left_workers.unwrap_or_default());
     let admitted = worker.admitted(|lease| match (&lease.health.admission, &lease.failing) {
         (Admission::Blocked(why), _) => startup.block_rollout(why),
         (_, Some(fault)) => startup.wait_for_database(&fault.detail, &[]),
@@ -43,6 +52,10 @@ pub(super) async fn prove(
         }
     }
     Ok(worker)
+}
+
+pub(super) fn verdicts(own: &RelayConfig) -> Verdicts {
+    Verdicts::new(own, &template(&own.worker_name, &own.config_version))
 }
 
 /// Identifies the template of a pod. The names of a ReplicaSet's pods differ only in their last five characters.

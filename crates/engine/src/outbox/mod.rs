@@ -16,6 +16,7 @@ pub(crate) mod routing;
 mod scheduler;
 mod survey;
 mod trail;
+pub(crate) mod trial;
 
 pub use endpoints::LookupState;
 pub(crate) use scheduler::DueRow;

@@ -113,7 +113,8 @@ impl Maintenance {
         if lanes.is_empty() {
             return;
         }
-        match self.store.recover(&fence, lanes, self.relay.outbox.max_crashes).await {
+        let max_crashes = self.lease.borrow().health.max_crashes(&self.relay);
+        match self.store.recover(&fence, lanes, max_crashes).await {
             Ok(recovered) => {
                 self.metrics.recovered(&recovered);
                 if !recovered.dead.is_empty() {

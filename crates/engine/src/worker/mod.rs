@@ -336,6 +336,7 @@ impl Worker {
         ];
         side_tasks
             .extend(forward_watchdog.map(|watchdog| spawn_watcher("forward watchdog", &stop_tasks, watchdog.run())));
+        let relay = relay.map(|relay| relay.on_trial_by(spine.lease.clone()));
         side_tasks.extend(relay.map(|relay| spawn_until("forward", &stop_tasks, relay.run())));
         for directory in directories.all() {
             let task = once_admitted(spine.lease.clone(), directory.clone().track_failures(ids.clone()));

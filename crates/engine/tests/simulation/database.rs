@@ -86,6 +86,7 @@ pub struct Tables {
     workers: BTreeMap<String, Worker>,
     /// By their scope.
     lanes: BTreeMap<String, Lanes>,
+    pub positions: BTreeMap<String, String>,
     next_sequence: i64,
     /// Numbers that open transactions have drawn.
     uncommitted: BTreeSet<i64>,

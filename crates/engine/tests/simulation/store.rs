@@ -398,11 +398,13 @@ impl Inbox for Line {
         Ok(())
     }
 
-    async fn position(&self, _: &str) -> Result<Option<String>, Fault> {
-        Ok(None)
+    async fn position(&self, name: &str) -> Result<Option<String>, Fault> {
+        Ok(self.database.lock().positions.get(name).cloned())
     }
 
-    async fn save_position(&self, _: &str, _: &str) -> Result<(), Fault> {
+    async fn save_position(&self, name: &str, position: &str) -> Result<(), Fault> {
+        assert!(position.len() <= 255, "{position}");
+        self.database.lock().positions.insert(name.to_owned(), position.to_owned());
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use queuebox_api::condition::ConditionType;
 use serde_json::Value;
 
-use super::{cause::Cause, object_view::from_json};
+use super::{cause::Cause, object_view::from_json, reason};
 
 /// Size limit of a condition's message. The API server accepts 32 KiB.
 const MESSAGE_BYTES_MAX: usize = 1_000;
@@ -120,6 +120,9 @@ impl Conditions {
             find_in_state(&self.list, kind, state).map(|it| it.message.split_whitespace().collect::<Vec<_>>().join(" "))
         };
         let worst = WORST_FIRST.iter().filter_map(|(kind, state)| message(*kind, *state)).find(|it| !it.is_empty());
+        // The warnings of `queuebox check` may stay for good, and would hide whether messages move.
+        let warning = find(&self.list, ConditionType::Warning).filter(|it| it.reason != reason::CHECK_WARNINGS);
+        let worst = worst.or_else(|| warning.and(message(ConditionType::Warning, State::True)));
         let works = [ConditionType::Delivering, ConditionType::Receiving].into_iter();
         let works = works.filter(|kind| message(*kind, State::True).is_some()).map(ConditionType::as_str).next();
         shortened(worst.as_deref().or(works).unwrap_or("Ready"), SUMMARY_BYTES_MAX)

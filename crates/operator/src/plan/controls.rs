@@ -3,7 +3,7 @@
 
 use queuebox_api::spec::{
     common::NameRef,
-    relay::{AutoscalingSpec, DisruptionSpec, NetworkPolicySpec, ServiceSpec},
+    relay::{AutoscalingSpec, DisruptionSpec, NetworkPolicySpec, ServiceSpec, StrategySpec},
 };
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
@@ -30,6 +30,9 @@ pub struct Controls {
     /// Of a Relay.
     #[serde(deserialize_with = "or_default")]
     pub service: ServiceSpec,
+    /// Of a Relay.
+    #[serde(deserialize_with = "or_default")]
+    pub strategy: StrategySpec,
     #[serde(deserialize_with = "or_default")]
     admin: Admin,
     #[serde(deserialize_with = "or_default")]

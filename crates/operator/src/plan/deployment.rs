@@ -4,6 +4,7 @@ use k8s_openapi::api::{
     apps::v1::{DeploymentCondition, DeploymentSpec, DeploymentStatus},
     core::v1::{Pod, PodSpec},
 };
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use queuebox_api::condition::FORCE_ROLLOUT_VARIABLE;
 use serde_json::Value;
 
@@ -58,9 +59,19 @@ impl<'a> DeploymentView<'a> {
         self.status.ready_replicas.unwrap_or(0)
     }
 
+    /// Number of its pods with the current template.
+    pub fn updated_pods(&self) -> i32 {
+        self.status.updated_replicas.unwrap_or(0)
+    }
+
+    /// `maxSurge` of its strategy.
+    pub fn max_surge(&self) -> Option<IntOrString> {
+        self.spec.strategy.as_ref()?.rolling_update.as_ref()?.max_surge.clone()
+    }
+
     /// Whether pods of an earlier template exist.
     pub fn has_old_pods(&self) -> bool {
-        self.pods() > self.status.updated_replicas.unwrap_or(0)
+        self.pods() > self.updated_pods()
     }
 
     /// Whether its status describes its current spec.
@@ -111,9 +122,14 @@ impl<'a> DeploymentView<'a> {
 
     /// Whether its pods start without a comparison with the running workers.
     pub fn is_forced(&self) -> bool {
+        self.has_flag(FORCE_ROLLOUT_VARIABLE)
+    }
+
+    /// Whether its workers have this variable with the value `true`.
+    pub fn has_flag(&self, variable: &str) -> bool {
         let variables = self.pod_spec().and_then(names::worker).and_then(|worker| worker.env.as_ref());
         let mut variables = variables.into_iter().flatten();
-        variables.any(|it| it.name == FORCE_ROLLOUT_VARIABLE && it.value.as_deref() == Some("true"))
+        variables.any(|it| it.name == variable && it.value.as_deref() == Some("true"))
     }
 
     /// An annotation of its pod template.

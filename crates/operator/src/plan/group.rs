@@ -33,7 +33,8 @@ pub const FILE: &str = "manifests.yaml";
 /// Maximum size. etcd accepts 1.5 MiB, and the API server 1 MiB for a ConfigMap.
 const RENDERED_BYTES_MAX: usize = 900 << 10;
 /// Members of a Relay's spec that only the operator needs.
-const NOT_FOR_WORKERS: [&str; 6] = ["replicas", "autoscaling", "paused", "disruption", "networkPolicy", "service"];
+const NOT_FOR_WORKERS: [&str; 7] =
+    ["replicas", "strategy", "autoscaling", "paused", "disruption", "networkPolicy", "service"];
 
 /// Kind and name within the namespace.
 pub type Key = (Kind, String);

@@ -213,7 +213,8 @@ fn objects(
     };
     let configuration = &*configured(settings);
     let pod = workload::pod(settings, &configuration.relay.pod);
-    let wanted = Workload { seen, configuration, pod, replicas, settings, deployment, choice: None };
+    let wanted =
+        Workload { seen, configuration, pod, replicas, settings, deployment, block: view.block(now), choice: None };
     let choice = upgrade::choose(view, &wanted, written, timers, now);
 
     let settings = &choice.release.within(settings);

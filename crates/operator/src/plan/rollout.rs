@@ -90,13 +90,14 @@ impl RelayView<'_> {
             && self.deployment.as_ref().is_some_and(|it| it.replicas() == 0)
     }
 
-    /// Names the Destinations that no message has reached since the last rollout, or those of them that have failed.
+    /// Names the Destinations that no message has reached since the last rollout, or those of them that fail only since then.
     pub fn unproven_deliveries(&self, now: Timestamp) -> Option<Cause> {
         let id = self.deployment.as_ref()?.annotation(names::TEMPLATE_ANNOTATION)?;
         let is_new = |name: &String| self.new_pods.iter().any(|pod| pod.metadata.name.as_ref() == Some(name));
         let reports = self.fresh(now).filter(|it| is_new(&it.pod)).flat_map(|it| &it.status.destinations);
-        let (failing, untried): (Vec<_>, Vec<_>) =
-            reports.filter(|it| it.unproven).partition(|it| it.failures > 0 || it.state == DestinationState::Down);
+        let (failing, untried): (Vec<_>, Vec<_>) = reports
+            .filter(|it| it.unproven)
+            .partition(|it| it.delivered_before && (it.failures > 0 || it.state == DestinationState::Down));
         let (reason, what, found) = if failing.is_empty() {
             (reason::UNPROVEN, "no message has reached", untried)
         } else {

@@ -316,7 +316,10 @@ async fn only_the_service_for_webhooks_becomes_public() {
     let world = World::new().await;
     world.shop().await;
     let labels = json!({"team": "shop", "queuebox.io/relay": "other"});
-    let service = json!({"type": "LoadBalancer", "labels": labels, "annotations": {"lb.example/scheme": "public"}});
+    let service = json!({
+        "type": "LoadBalancer", "labels": labels, "annotations": {"lb.example/scheme": "public"},
+        "loadBalancerSourceRanges": ["192.0.2.0/24"], "loadBalancerClass": "lb.example/a", "externalTrafficPolicy": "Local",
+    });
     let aliases = json!([{"ip": "192.0.2.7", "hostnames": ["erp.example"]}]);
     world.apply("Relay", "shop", shop_relay(json!({"service": service, "pod": {"hostAliases": aliases}}))).await;
     let _operator = world.operator().await;
@@ -326,6 +329,9 @@ async fn only_the_service_for_webhooks_becomes_public() {
         [it["spec"]["type"] == "LoadBalancer", has_label, annotations.contains_key("lb.example/scheme")]
     };
     let data = world.existing("services", "shop-relay").await;
+    for field in ["loadBalancerSourceRanges", "loadBalancerClass", "externalTrafficPolicy"] {
+        assert_eq!(data["spec"][field], service[field]);
+    }
     assert_eq!((is_public(&data), &data["metadata"]["labels"]["queuebox.io/relay"]), ([true; 3], &json!("shop")));
     assert_eq!(Vec::from_iter(data["spec"]["ports"].as_array().unwrap().iter().map(|it| &it["targetPort"])), ["data"]);
     assert_eq!(is_public(&world.existing("services", "shop-relay-management").await), [false; 3]);

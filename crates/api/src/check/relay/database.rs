@@ -137,6 +137,7 @@ fn with_defaults(server: DatabaseServer, spec: &DatabaseSpec) -> Database {
         inbox_table: spec.inbox_table_name.clone().unwrap_or_else(|| "inbox".to_owned()),
         outbox_columns: mapping.outbox.as_ref().map(|it| renamed(it.entries())).unwrap_or_default(),
         header_columns: spec.header_columns.clone().unwrap_or_default(),
+        moved_from: spec.moved_from.clone(),
         inbox_columns: mapping.inbox.as_ref().map(|it| renamed(it.entries())).unwrap_or_default(),
     }
 }

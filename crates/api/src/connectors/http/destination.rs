@@ -17,7 +17,7 @@ use crate::{
     check::{Case, endpoints, http, variables},
     checked::{OutboundAuth, Signing, Tls},
     connectors::definition::{DestinationDefinition, PUBLISH_TIMEOUT},
-    crd::{exactly_one, together},
+    crd::{exactly_one, rule, together},
     secret::Reference,
     spec::{
         auth::{OutboundAuthSpec, SigningSpec},
@@ -30,7 +30,12 @@ use crate::{
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = exactly_one(&["url", "urlFrom", "endpointsFrom"])))]
+#[schemars(extend("x-kubernetes-validations" = exactly_one(&["url", "urlFrom", "endpointsFrom"])
+    .and(rule("!has(self.endpointsFrom) || !(has(self.auth) || has(self.signing))",
+        "auth and signing are unsupported with endpointsFrom"))
+    .and(rule("!has(self.endpointsFrom) || !has(self.proxy) || \
+        (has(self.endpointsFrom.allowPrivateAddresses) && self.endpointsFrom.allowPrivateAddresses)",
+        "proxy requires endpointsFrom.allowPrivateAddresses"))))]
 pub struct HttpDestinationSpec {
     /// URL that begins with http:// or https://, without credentials. Path and query may contain placeholders, such as
     /// {{ key }}.

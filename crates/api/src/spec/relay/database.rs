@@ -32,6 +32,10 @@ pub struct DatabaseSpec {
     pub mysql: Option<ServerSpec>,
     /// A SQLite file. Only for local runs.
     pub sqlite: Option<SqliteSpec>,
+    /// The database whose tables this change leaves, as DATABASE or HOST/DATABASE. It lets the rollout pass. Waiting
+    /// messages stay there.
+    #[schemars(length(min = 1, max = 1024))]
+    pub moved_from: Option<String>,
     /// Who updates the tables to the newest version: the workers when they start (Auto), or you (Manual). Default Auto.
     pub migrate: Option<MigrateMode>,
     /// Whether PostgreSQL is behind a connection pooler in transaction mode: Transaction, None or Auto, which finds out

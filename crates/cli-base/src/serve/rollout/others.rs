@@ -64,7 +64,7 @@ impl OtherWorkers {
         Some(status)
     }
 
-    async fn get(&self, address: SocketAddr, path: &str) -> Option<String> {
+    pub async fn get(&self, address: SocketAddr, path: &str) -> Option<String> {
         let response = self.http.get(format!("http://{address}{path}")).send().await.ok()?;
         response.error_for_status().ok()?.text().await.ok()
     }

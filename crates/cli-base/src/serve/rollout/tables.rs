@@ -1,52 +1,84 @@
 //! Keeps a new worker from leaving the tables that the running workers use. This comes before the migration, which would
-//! create tables in the wrong place.
+//! create tables in the wrong place. So this verdict cannot be stored there, and the operator keeps it instead.
 
 use std::time::Duration;
 
 use queuebox_api::status::WorkerStatus;
 use queuebox_core::ports::{Scope, Store, lanes::LaneOwnership};
+use queuebox_engine::worker::health::Verdicts;
 use tokio::time::Instant;
 
-use super::others::OtherWorkers;
+use super::{moving, others::OtherWorkers};
 
-/// The running workers must be without their database for this long before a waiting worker moves on.
-const OUTAGE_MAX: Duration = Duration::from_secs(20);
-/// The same if none of them responds, so that Kubernetes can replace an evicted pod.
-const ABSENCE_MAX: Duration = Duration::from_secs(120);
+/// After an outage that may have hit all workers, the running ones get this long to reconnect.
+const RECONNECT_MAX: Duration = Duration::from_secs(20);
+
+pub enum Finding {
+    /// The worker may use its tables.
+    Usable,
+    /// The running workers use other tables.
+    OtherTables,
+    /// They have yet to return from an outage.
+    Unknown,
+}
 
 pub struct TableCheck<'a> {
     others: &'a OtherWorkers,
     relay_uid: String,
-    /// When the running workers were last seen on other tables.
-    differed_at: Option<Instant>,
+    verdicts: Verdicts,
+    moved_from: Option<String>,
+    /// A pod of this template has seen the running workers on other tables.
+    has_differed: bool,
+    outage_at: Option<Instant>,
+    /// The records of the running workers, if the Relay leaves their tables on purpose.
+    pub left_workers: Option<Vec<String>>,
 }
 
 impl<'a> TableCheck<'a> {
-    pub fn new(others: &'a OtherWorkers, relay_uid: String) -> Self {
-        Self { others, relay_uid, differed_at: None }
+    pub fn new(
+        others: &'a OtherWorkers,
+        relay_uid: String,
+        verdicts: Verdicts,
+        moved_from: Option<String>,
+        has_differed: bool,
+    ) -> Self {
+        Self { others, relay_uid, verdicts, moved_from, has_differed, outage_at: None, left_workers: None }
     }
 
-    /// Whether the running workers use other tables than those of `store`.
-    pub async fn differs(&mut self, store: &dyn Store) -> bool {
-        // A survey fails where there are no tables yet.
+    /// Notes that this worker has not reached its database.
+    pub fn note_outage(&mut self) {
+        self.outage_at = Some(Instant::now());
+    }
+
+    /// Compares the tables of `store` with those of the running workers.
+    pub async fn compare(&mut self, store: &dyn Store) -> Finding {
+        // These statements fail where there are no tables yet.
         let outbox = store.survey(Scope::Outbox).await.unwrap_or_default();
         let inbox = store.survey(Scope::Inbox).await.unwrap_or_default();
-        if self.owns_lanes(&outbox) && self.owns_lanes(&inbox) {
-            return false;
+        if (self.owns_lanes(&outbox) && self.owns_lanes(&inbox))
+            || self.verdicts.has_passed(store).await.unwrap_or(false)
+        {
+            return Finding::Usable;
         }
-        let running = self.others.running().await;
-        let working: Vec<_> =
-            running.values().map(|it| &it.status).filter(|it| it.without_database().is_none()).collect();
-        if working.is_empty() {
-            let patience = if running.is_empty() { ABSENCE_MAX } else { OUTAGE_MAX };
-            return self.differed_at.is_some_and(|at| at.elapsed() < patience);
-        }
-        let stands_by_here = |status: &&WorkerStatus| {
+        let mut working = self.others.running().await;
+        let may_reconnect = !working.is_empty() && self.outage_at.is_some_and(|at| at.elapsed() < RECONNECT_MAX);
+        working.retain(|_, it| it.status.without_database().is_none());
+        let stands_by_here = |status: &WorkerStatus| {
             status.lanes.outbox == 0
                 && outbox.workers.iter().any(|it| it.live && Some(&it.worker) == status.worker.as_ref())
         };
-        self.differed_at = (!working.iter().all(stands_by_here)).then(Instant::now);
-        self.differed_at.is_some()
+        if !working.is_empty() {
+            self.has_differed = !working.values().all(|it| stands_by_here(&it.status));
+            if let Some(name) = self.moved_from.as_ref().filter(|_| self.has_differed) {
+                self.left_workers = moving::workers_on(name, self.others, &working).await;
+                self.has_differed = self.left_workers.is_none();
+            }
+        }
+        match self.has_differed {
+            true => Finding::OtherTables,
+            false if working.is_empty() && may_reconnect => Finding::Unknown,
+            false => Finding::Usable,
+        }
     }
 
     fn owns_lanes(&self, survey: &LaneOwnership) -> bool {

@@ -1,5 +1,5 @@
 //! Compares connections with running workers that keep no record in the database, by asking them. Those are workers of
-//! earlier releases, and all workers on tables without the column `health`.
+//! earlier releases, workers on the tables that the Relay leaves, and all workers on tables without the column `health`.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use queuebox_api::{
 use queuebox_core::ports::Scope;
 use tokio::time::{Instant, sleep};
 
-use super::{COMPARING, others::OtherWorkers, template};
+use super::{COMPARING, others::OtherWorkers, template, verdicts};
 use crate::serve::Prepared;
 
 /// Pause between two comparisons.
@@ -20,9 +20,12 @@ const PAUSE: Duration = Duration::from_secs(2);
 const LONG_PAUSE: Duration = Duration::from_secs(10);
 
 /// Returns when no connection fails that works for such a worker.
-pub(super) async fn compare(prepared: &Prepared, others: &OtherWorkers, startup: &StartupRouter) {
+pub(super) async fn compare(prepared: &Prepared, others: &OtherWorkers, is_moving: bool, startup: &StartupRouter) {
+    if verdicts(&prepared.parts.worker.relay).has_passed(&*prepared.database.database.store).await.unwrap_or(false) {
+        return;
+    }
     let (mut comparison, begun, mut logged) = (Comparison::default(), Instant::now(), String::new());
-    while comparison.is_confirmed() || is_needed(prepared).await {
+    while is_moving || comparison.is_confirmed() || is_needed(prepared).await {
         let failures = prepared.parts.checks.failures().await;
         if failures.is_empty() {
             return;

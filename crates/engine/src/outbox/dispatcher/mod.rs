@@ -7,6 +7,7 @@
 //! ```
 
 mod database;
+mod evidence;
 mod pace;
 mod processor;
 mod report;
@@ -39,6 +40,7 @@ use super::{
     publish::Publisher,
     scheduler::{Action, Decision, DueRow, Evaluation, Failure, Published, Scheduler},
     trail::Trail,
+    trial::Terms,
 };
 use crate::{
     config::RelayConfig,
@@ -66,6 +68,8 @@ pub(crate) enum Command {
     DeadLetters(Vec<DeadLetter>),
     /// Whether no live worker has a newer configuration.
     NewestConfig(bool),
+    /// What limits the worker until it has passed its rollout check. Comes before the first lanes.
+    Trial(Option<Terms>),
     /// Whether no other worker is alive, of any Relay.
     Alone(bool),
     /// What users paused. Comes before the first lanes, so that nothing of it is sent after a restart.
@@ -271,7 +275,11 @@ impl Dispatcher {
                 self.report_availability(destination, held_because, now)
             }
             Action::Throttled { destination, until } => self.report_throttling(destination, until, now),
-            Action::Written(message) => self.report_written(&message),
+            Action::Written(message) => {
+                self.record_stage(&message.row, &message.stage, message.destination == self.publishers.len(), now);
+                self.report_written(&message);
+            }
+            Action::Withheld { row, stage, is_in_router } => self.record_stage(&row, &stage, is_in_router, now),
             Action::Changed(message) => self.note_changed(&message),
             Action::Lost(message) => self.report_lost(message.row.position.id, message.may_have_arrived),
             Action::Refused(refusal) => self.report_refused(refusal),
@@ -312,6 +320,7 @@ impl Dispatcher {
             Command::Recovered => self.pace.look_now(now),
             Command::DeadLetters(rows) => self.report_dead_letters(rows),
             Command::NewestConfig(is_newest) => self.scheduler.set_newest_config(is_newest),
+            Command::Trial(terms) => self.scheduler.set_trial(terms),
             Command::Alone(is_alone) => self.is_alone = is_alone,
             Command::Pauses(pauses) => self.on_pauses(&pauses, now),
             Command::Expire { rows, answer } => drop(answer.send(self.scheduler.expire(rows, now))),
@@ -332,8 +341,8 @@ impl Dispatcher {
             if !matches!(published.result, Err(Failure::Dead(DeadCode::Cancelled | DeadCode::EndpointDisabled, _))) {
                 self.report_publish(message, published.result.as_ref().err(), now);
             }
-            self.record_attempt(message, &published.result, now);
         }
+        self.record_request(&published, now);
         self.scheduler.published(published, now);
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Class, Fault, Uuid,
+    Uuid,
     ending::Ending,
     message::DeadCode,
     ports::{
@@ -120,24 +120,6 @@ impl Dispatcher {
         }
     }
 
-    /// Records a result for the comparison with other workers.
-    pub(super) fn record_attempt(&self, message: &Message, result: &Result<Option<u16>, Failure>, now: Instant) {
-        let (mut attempts, to, row) = (self.parts.attempts.lock(), message.destination, &message.row);
-        match result {
-            Ok(_) => attempts.delivered(to, row, now),
-            // A customer's failure says nothing about this worker.
-            Err(Failure::Attempt(fault))
-                if self.publishers[to].directory.is_some()
-                    && fault.class != Class::NotConnected
-                    && fault.code != "transform" => {}
-            Err(Failure::Attempt(fault)) => attempts.failed(to, row, fault, now),
-            Err(Failure::Dead(code @ (DeadCode::Transform | DeadCode::Condition), _)) => {
-                attempts.failed(to, row, &Fault::refused(code.as_str(), ""), now);
-            }
-            Err(_) => {}
-        }
-    }
-
     pub(super) fn report_written(&mut self, message: &Message) {
         let (id, destination) = (message.row.position.id, self.name(message.destination));
         let endpoint = endpoint_of(message.row.destination.as_deref());
@@ -181,9 +163,6 @@ impl Dispatcher {
         self.tell_tail(message, status, error);
         if ending == Ending::Dead(Some(DeadCode::NoRoute)) {
             self.no_route.0 += 1;
-            if message.row.parent_id.is_none() {
-                self.parts.attempts.lock().found_no_route(&message.row.topic, Instant::now());
-            }
         }
     }
 

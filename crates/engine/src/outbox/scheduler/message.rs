@@ -32,6 +32,8 @@ pub enum Action {
     Throttled { destination: usize, until: Instant },
     /// The last [`Stage`] of the message is in the database.
     Written(Message),
+    /// This stage is not written, because the worker is on trial.
+    Withheld { row: FoundRow, stage: Stage, is_in_router: bool },
     /// Its outcome was not written, because another process has changed or deleted its row.
     Changed(Message),
     /// Its outcome was not written, because another worker gets its lane.

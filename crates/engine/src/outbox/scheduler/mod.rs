@@ -37,6 +37,7 @@ mod position;
 mod queues;
 mod router;
 mod search;
+mod trial;
 mod writes;
 
 use std::{
@@ -92,6 +93,7 @@ pub struct Scheduler {
     flows: Vec<Flow>,
     router: Router,
     postponed: Postponed,
+    trial: trial::Trial,
     writes: Writes,
     actions: VecDeque<Action>,
     rng: StdRng,
@@ -109,6 +111,7 @@ impl Scheduler {
             flows: config.destinations.values().map(|config| Flow::new(config.clone(), now)).collect(),
             router: Router::new(config.clone(), rng.random()),
             postponed: Postponed::default(),
+            trial: Default::default(),
             writes: Writes::new(&config.outbox),
             actions: VecDeque::new(),
             rng,
@@ -122,6 +125,7 @@ impl Scheduler {
         (self.flows, self.router, self.rng) = (old.flows, old.router, old.rng);
         self.flows.iter_mut().for_each(Flow::clear);
         self.router.clear();
+        self.set_trial(old.trial.into_terms());
         self.share_lanes(now);
         old.queues.into_messages().filter(|message| message.published_at.is_some())
     }
@@ -179,6 +183,7 @@ impl Scheduler {
 impl Scheduler {
     /// Does what is due. `may_start` says that the lease is long enough to start messages.
     pub fn advance(&mut self, may_start: bool, now: Instant) {
+        self.release_withheld(now);
         if !self.lanes.draining().is_empty() {
             self.release_drained_lanes();
         }
@@ -233,7 +238,7 @@ impl Scheduler {
 
     /// Makes dead letters of rows that have expired or lost their endpoint. Returns those for which there is no room yet.
     pub fn expire(&mut self, mut rows: Vec<(FoundRow, String)>, now: Instant) -> Vec<(FoundRow, String)> {
-        rows.retain(|(row, error)| !self.queues.expire(&mut self.flows, row, error, now));
+        rows.retain(|(row, error)| !self.trial.is_on() && !self.queues.expire(&mut self.flows, row, error, now));
         self.apply_effects(now);
         rows
     }
@@ -274,6 +279,7 @@ impl Scheduler {
                     self.actions.push_back(Action::Publish { messages, is_probe })
                 }
                 Effect::Claim(id) => self.writes.add_claim(id),
+                Effect::Settle(id) if self.trial.is_on() => self.settle_on_trial(id, now),
                 Effect::Settle(id) => self.writes.add_outcome(id),
                 Effect::Revisit { row, .. } if self.postponed.contains(row) => {}
                 Effect::Revisit { reader, row } => self.search.revisit(reader, row),
@@ -311,7 +317,7 @@ impl Scheduler {
     }
 
     fn write_stage(&mut self, row: FoundRow, stage: Option<Stage>, now: Instant) {
-        let Some(stage) = stage else { return };
+        let Some(stage) = stage.and_then(|stage| self.unless_withheld(&row, stage, now)) else { return };
         match &stage {
             Stage::Route(_) | Stage::Drop(_) => self.writes.add_routing(row.position.id, &stage),
             _ => self.writes.add_outcome(row.position.id),
@@ -604,6 +610,11 @@ impl Scheduler {
     /// A message between its start and the write of its outcome.
     pub fn message(&self, id: Uuid) -> Option<&Message> {
         self.queues.messages().get(&id)
+    }
+
+    /// The value of `groupBy` for the first message of a request.
+    pub fn group_of(&self, message: &Message) -> Option<&str> {
+        self.flows[message.destination].group_value(message.ticket.as_ref()?)
     }
 
     /// The deliveries that are not written yet, for a later registration to write.

@@ -11,7 +11,11 @@ use std::{
 use queuebox_core::{Class, Fault, LaneSet, Signal, ports::outbox::FoundRow};
 use tokio::time::Instant;
 
-use super::record::{Deliveries, Evidence, Refusal};
+use super::{
+    endings::Endings,
+    record::{Deliveries, Digest, Evidence, Refusal, digest},
+};
+use crate::outbox::trial::NonDelivery;
 
 /// Failures are a [`Refusal`] after this many attempts.
 const REFUSAL_ATTEMPTS: u32 = 3;
@@ -20,12 +24,14 @@ const GRACE: Duration = Duration::from_secs(4);
 /// Failures in up to this many lanes may be the fault of their messages.
 const DOUBTFUL_LANES: u32 = 2;
 const WIDESPREAD_LANES: u32 = 6;
+/// Fewer groups than this may fail on their own, unless another worker delivers to them.
+const WIDESPREAD_GROUPS: usize = 6;
 /// A [`Refusal`] names up to this many messages.
 const MESSAGES_MAX: usize = 8;
 const RELIABLE_FOR: Duration = Duration::from_secs(60);
 const IN_USE_FOR: Duration = Duration::from_secs(600);
 const TOPIC_KEPT_FOR: Duration = Duration::from_secs(3_600);
-const TOPICS_MAX: usize = 100;
+pub const TOPICS_MAX: usize = 100;
 const TOPIC_BYTES_MAX: usize = 255;
 
 #[derive(Default)]
@@ -33,8 +39,8 @@ pub struct Attempts {
     /// In the order of the Relay's destinations.
     pub(super) destinations: Vec<DestinationAttempts>,
     pub(super) delivered_topics: RecentTopics,
-    pub(super) unrouted_topics: RecentTopics,
-    /// The messages that have failed for new workers, each with whether it has failed here too.
+    pub endings: Endings,
+    /// The messages that have failed for other workers, each with whether it has failed here too.
     pub(super) watched: BTreeMap<String, bool>,
 }
 
@@ -44,6 +50,8 @@ pub(super) struct DestinationAttempts {
     pub failed_at: Option<Instant>,
     /// An attempt has got no response since the last check of the connection.
     pub needs_check: bool,
+    /// The groups that fail for other workers, each with whether this one has delivered to it since.
+    pub watched_groups: BTreeMap<Digest, bool>,
     /// The lanes whose latest message was delivered, and those whose latest message failed.
     good_lanes: LaneSet,
     bad_lanes: LaneSet,
@@ -57,6 +65,7 @@ struct Failures {
     attempts: u32,
     lanes: LaneSet,
     messages: BTreeSet<String>,
+    groups: BTreeSet<Digest>,
     reason: String,
 }
 
@@ -64,22 +73,38 @@ struct Failures {
 pub(super) struct RecentTopics(foldhash::HashMap<String, Instant>);
 
 impl Attempts {
-    pub fn delivered(&mut self, destination: usize, row: &FoundRow, now: Instant) {
+    pub fn delivered(&mut self, destination: usize, row: &FoundRow, group: Option<&str>, now: Instant) {
         let Some(attempts) = self.destinations.get_mut(destination) else { return };
         (attempts.delivered_at, attempts.failures, attempts.needs_check) = (Some(now), None, false);
         attempts.good_lanes.insert(row.lane);
         attempts.bad_lanes.remove(row.lane);
+        if let Some(group) = group.filter(|_| !attempts.watched_groups.is_empty()) {
+            attempts.watched_groups.entry(digest(group)).and_modify(|has_delivered| *has_delivered = true);
+        }
         self.delivered_topics.add(&row.topic, now);
+        self.endings.note_result(row, true);
     }
 
-    pub fn failed(&mut self, destination: usize, row: &FoundRow, fault: &Fault, now: Instant) {
+    /// Notes the failure of a message that may have failed for another worker before.
+    pub fn failed_too(&mut self, row: &FoundRow) {
+        self.watched.entry(row.position.id.to_string()).and_modify(|has_failed| *has_failed = true);
+        self.endings.answer(row, NonDelivery::Undeliverable);
+    }
+
+    /// Counts a failure against this worker. It is no attempt if the message has only shared the request that failed.
+    pub fn failed(
+        &mut self,
+        destination: usize,
+        row: &FoundRow,
+        group: Option<&str>,
+        fault: &Fault,
+        is_attempt: bool,
+        now: Instant,
+    ) {
         // All workers share a rate limit, so it says nothing about the one that meets it.
         let attempts = self.destinations.get_mut(destination).filter(|_| fault.signal != Signal::RateLimited);
         let Some(attempts) = attempts else { return };
         let id = row.position.id.to_string();
-        if let Some(has_failed) = self.watched.get_mut(&id) {
-            *has_failed = true;
-        }
         attempts.failed_at = Some(now);
         attempts.needs_check |= matches!(fault.class, Class::NotConnected | Class::Ambiguous);
         // A message that already failed while others succeeded is probably a bad one.
@@ -93,17 +118,17 @@ impl Attempts {
             attempts: 0,
             lanes: LaneSet::EMPTY,
             messages: BTreeSet::new(),
+            groups: BTreeSet::new(),
             reason: format!("every attempt failed: {}", fault.public_detail()),
         });
         failures.attempts = failures.attempts.saturating_add(1);
         failures.lanes.insert(row.lane);
-        if failures.messages.len() < MESSAGES_MAX {
+        if failures.groups.len() < WIDESPREAD_GROUPS {
+            failures.groups.extend(group.map(digest));
+        }
+        if is_attempt && failures.messages.len() < MESSAGES_MAX {
             failures.messages.insert(id);
         }
-    }
-
-    pub fn found_no_route(&mut self, topic: &str, now: Instant) {
-        self.unrouted_topics.add(topic, now);
     }
 }
 
@@ -112,7 +137,11 @@ impl DestinationAttempts {
         (self.failures, self.bad_lanes) = (None, LaneSet::EMPTY);
     }
 
-    pub fn evidence(&self, now: Instant) -> Evidence {
+    /// `delivered_elsewhere` has those of its failing groups to which other workers deliver.
+    pub fn evidence(&self, owned: LaneSet, delivered_elsewhere: &BTreeSet<Digest>, now: Instant) -> Evidence {
+        let is_of_groups = |groups: &BTreeSet<Digest>| {
+            (1..WIDESPREAD_GROUPS).contains(&groups.len()) && groups.is_disjoint(delivered_elsewhere)
+        };
         let delivered_within = |limit| self.delivered_at.is_some_and(|at| now - at < limit);
         let lasting = self.failures.as_ref().filter(|it| now - it.since >= GRACE);
         let (good, bad) = (self.good_lanes.len(), self.bad_lanes.len());
@@ -126,11 +155,17 @@ impl DestinationAttempts {
             deliveries,
             has_delivered: self.delivered_at.is_some(),
             is_in_use: delivered_within(IN_USE_FOR),
-            is_reliable: lasting.is_none() && delivered_within(RELIABLE_FOR) && good > 2 * bad,
-            refusal: lasting.filter(|it| it.attempts >= REFUSAL_ATTEMPTS).map(|failures| Refusal {
-                reason: failures.reason.clone(),
-                messages: failures.messages.clone(),
-                is_widespread: failures.lanes.len() >= WIDESPREAD_LANES,
+            is_reliable: lasting.is_none()
+                && delivered_within(RELIABLE_FOR)
+                && self.good_lanes.intersect(owned).len() > 2 * self.bad_lanes.intersect(owned).len(),
+            delivered_groups: confirmed(&self.watched_groups),
+            refusal: lasting.filter(|it| it.attempts >= REFUSAL_ATTEMPTS && !it.messages.is_empty()).map(|failures| {
+                Refusal {
+                    reason: failures.reason.clone(),
+                    messages: failures.messages.clone(),
+                    groups: failures.groups.clone(),
+                    is_widespread: failures.lanes.len() >= WIDESPREAD_LANES && !is_of_groups(&failures.groups),
+                }
             }),
             ..Evidence::default()
         }
@@ -138,7 +173,7 @@ impl DestinationAttempts {
 }
 
 impl RecentTopics {
-    fn add(&mut self, topic: &str, now: Instant) {
+    pub fn add(&mut self, topic: &str, now: Instant) {
         if let Some(seen_at) = self.0.get_mut(topic) {
             *seen_at = now;
         } else if self.0.len() < TOPICS_MAX && topic.len() <= TOPIC_BYTES_MAX {
@@ -150,4 +185,14 @@ impl RecentTopics {
         self.0.retain(|_, seen_at| now - *seen_at < TOPIC_KEPT_FOR);
         self.0.keys().cloned().collect()
     }
+}
+
+/// Replaces what other workers ask about, and keeps the answers that are known.
+pub(super) fn watch<'a, T: Ord + Clone + 'a>(watched: &mut BTreeMap<T, bool>, asked: impl Iterator<Item = &'a T>) {
+    *watched = asked.map(|it| (it.clone(), watched.get(it) == Some(&true))).collect();
+}
+
+/// What has happened here, of all that other workers ask about.
+pub(super) fn confirmed<T: Ord + Clone>(watched: &BTreeMap<T, bool>) -> BTreeSet<T> {
+    watched.iter().filter(|(_, has_happened)| **has_happened).map(|(it, _)| it.clone()).collect()
 }

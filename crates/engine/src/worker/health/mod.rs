@@ -11,31 +11,44 @@
 mod attempts;
 mod candidate;
 mod connections;
+mod endings;
+mod obstacles;
 mod peers;
 mod record;
+mod routes;
 mod serving;
+mod verdicts;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use queuebox_core::ports::{Scope, lanes::LaneOwnership};
+use queuebox_core::{
+    Fault, LaneSet,
+    ports::{Scope, Store, lanes::LaneOwnership},
+};
 use tokio::{sync::watch, time::Instant};
 
-pub(crate) use self::attempts::Attempts;
+pub(crate) use self::{attempts::Attempts, routes::RouteChange};
 use self::{
     attempts::DestinationAttempts,
     candidate::{Candidate, Situation},
     connections::Connections,
+    endings::TrialResults,
     peers::Peers,
     record::{Connection, Evidence, Health},
     serving::Serving,
+    verdicts::Verdict,
 };
 pub use self::{
     connections::{CHECK_MAX, ConnectionCheck},
     record::Connector,
+    verdicts::Verdicts,
 };
 use super::lease_manager::SURVEY_AT_REST;
-use crate::{config::RelayConfig, outbox::dispatcher::DispatcherState};
+use crate::{
+    config::RelayConfig,
+    outbox::{dispatcher::DispatcherState, trial::Terms},
+};
 
 /// A difference counts after a lease, but not before all workers can have noticed a common outage.
 const PATIENCE_MIN: Duration = Duration::from_secs(15);
@@ -53,6 +66,8 @@ pub struct HealthOptions {
     pub template: Option<String>,
     /// The worker has to pass the rollout check.
     pub is_candidate: bool,
+    /// The [`HealthState::summary`] of each running worker on the tables that the Relay leaves.
+    pub remote_workers: Vec<String>,
 }
 
 /// The state of a worker's rollout check.
@@ -76,6 +91,10 @@ pub struct HealthState {
     pub impaired: Vec<ImpairedWorker>,
     /// The Destinations that no message has reached since the rollout of this worker's template.
     pub unproven: BTreeSet<String>,
+    /// Those of them to which the workers before that rollout were delivering.
+    pub delivered_before: BTreeSet<String>,
+    /// Its record for new workers on other tables. It needs no login, so it has the patterns of routes instead of topics.
+    pub summary: Arc<str>,
 }
 
 /// A worker for which a destination fails that works for another one.
@@ -106,7 +125,12 @@ pub(super) struct HealthMonitor {
     peers: Peers,
     own: Health,
     text: String,
+    summary: Arc<str>,
     candidate: Candidate,
+    remote_workers: Vec<Health>,
+    terms: Terms,
+    /// `None` outside of Kubernetes, and once the database knows that this worker's template has passed.
+    verdicts: Option<Verdicts>,
     admission: Admission,
     serving: Serving,
     /// `None` until the first survey.
@@ -116,9 +140,17 @@ pub(super) struct HealthMonitor {
     assessed_at: Instant,
 }
 
+impl HealthState {
+    /// The crashes after which a message is a dead letter. A worker on trial makes none.
+    pub(super) fn max_crashes(&self, config: &RelayConfig) -> i32 {
+        if self.admission == Admission::Admitted { config.outbox.max_crashes } else { i32::MAX }
+    }
+}
+
 impl HealthMonitor {
     pub fn new(config: Arc<RelayConfig>, options: HealthOptions, dispatcher: watch::Receiver<DispatcherState>) -> Self {
-        let HealthOptions { check, template, is_candidate } = options;
+        let HealthOptions { check, template, is_candidate, remote_workers } = options;
+        let verdicts = template.as_ref().map(|template| Verdicts::new(&config, template));
         let own = Health { template, is_candidate, is_aside: is_candidate, ..Health::default() };
         let destinations = vec![DestinationAttempts::default(); config.destinations.len()];
         Self {
@@ -128,7 +160,11 @@ impl HealthMonitor {
             peers: Peers::default(),
             text: own.to_text(),
             own,
+            summary: Arc::default(),
             candidate: Candidate::default(),
+            remote_workers: remote_workers.iter().filter_map(|text| peers::parse_remote(text, &config)).collect(),
+            terms: Terms { routes: RouteChange::new(config.clone()), new_destinations: BTreeSet::new() },
+            verdicts,
             admission: if is_candidate { Admission::Checking } else { Admission::Admitted },
             serving: Serving::default(),
             unproven: None,
@@ -148,32 +184,66 @@ impl HealthMonitor {
         &self.text
     }
 
-    /// Renews the record and the decision of the worker that is registered as `name`.
-    pub fn assess(&mut self, survey: &LaneOwnership, name: &str) {
+    /// What limits this worker until it has passed its rollout check.
+    pub fn terms(&self) -> Option<Terms> {
+        self.own.is_candidate.then(|| self.terms.clone())
+    }
+
+    /// Renews the record and the decision of the worker that is registered as `name`, and the verdict on its template.
+    pub async fn renew(&mut self, store: &dyn Store, survey: &LaneOwnership, name: &str) -> Result<(), Fault> {
+        let mut stored = None;
+        if let Some(verdicts) = self.verdicts.filter(|_| self.own.is_candidate) {
+            stored = verdicts.load(store).await?;
+            if verdicts.has_passed(store).await? {
+                self.admission = Admission::Admitted;
+            }
+        }
+        self.assess(survey, name, stored.as_ref());
+        let Some(verdicts) = self.verdicts else { return Ok(()) };
+        if !self.own.is_candidate {
+            verdicts.record_pass(store).await?;
+            self.verdicts = None;
+        } else if let Some(verdict) = self.candidate.verdict() {
+            verdicts.save(store, verdict, stored).await?;
+        }
+        Ok(())
+    }
+
+    fn assess(&mut self, survey: &LaneOwnership, name: &str, stored: Option<&Verdict>) {
         let now = Instant::now();
         self.clock += (now - std::mem::replace(&mut self.assessed_at, now)).min(SURVEY_AT_REST);
         let lacked_column = self.peers.lacks_column;
-        self.peers.read(survey, name, &self.config);
+        self.peers.read(survey, name, &self.config, self.terms.routes.digest());
         if self.peers.lacks_column && !lacked_column {
             tracing::info!("a worker that cannot deliver keeps its lanes until queuebox_worker has the column health");
         }
         let attempts = self.attempts.clone();
         let attempts = &mut *attempts.lock();
-        let mut own = self.gather(attempts, now);
+        let lanes = survey.lanes.iter().filter(|it| it.worker.as_deref() == Some(name)).map(|it| it.lane).collect();
+        let mut own = self.gather(attempts, lanes, now);
         self.mark_unproven(&mut own);
-        let has_lanes = survey.lanes.iter().any(|lane| lane.worker.as_deref() == Some(name));
-        let decision = if own.is_candidate {
-            self.decide_as_candidate(&own, &attempts.unrouted_topics.current(now), has_lanes)
-        } else {
+        let mut results = attempts.endings.trial.take().unwrap_or_default();
+        let decision = if self.admission == Admission::Admitted {
             self.decide_as_ready_worker(&own, attempts, now)
+        } else {
+            results
+                .used_routes
+                .extend(self.peers.all().filter(|it| it.has_template_of(&own)).flat_map(|it| &it.used_routes));
+            self.decide_as_candidate(&own, &results, stored, !lanes.is_empty())
         };
         if decision.tries_again {
             attempts.destinations.iter_mut().for_each(DestinationAttempts::forget_failures);
         }
         (own.is_aside, own.trouble) = (decision.is_aside, decision.trouble);
         own.is_candidate = self.admission != Admission::Admitted;
+        if own.is_candidate {
+            results.withheld.clear();
+            own.used_routes.clone_from(&results.used_routes);
+            (attempts.endings.trial, own.withheld) = (Some(results), self.candidate.withheld());
+        }
         if own != self.own {
             self.log_change(&own);
+            self.summary = self.summarize(&own).to_text().into();
             (self.text, self.own) = (own.to_text(), own);
         }
     }
@@ -192,12 +262,30 @@ impl HealthMonitor {
             let trouble = health.trouble.clone()?;
             Some(ImpairedWorker { worker: worker.to_owned(), trouble, is_aside: aside.contains(&worker) })
         });
-        let unproven = self.own.destinations().filter(|(_, it)| it.is_unproven).map(|(it, _)| it.name().to_owned());
-        HealthState { admission: self.admission.clone(), impaired: impaired.collect(), unproven: unproven.collect() }
+        let names = |test: fn(&Evidence) -> bool| {
+            self.own.destinations().filter(|(_, it)| test(it)).map(|(it, _)| it.name().to_owned()).collect()
+        };
+        HealthState {
+            admission: self.admission.clone(),
+            impaired: impaired.collect(),
+            unproven: names(|it| it.is_unproven),
+            delivered_before: names(|it| it.delivered_before),
+            summary: self.summary.clone(),
+        }
+    }
+
+    fn summarize(&self, own: &Health) -> Health {
+        let topics: BTreeSet<String> =
+            own.delivered_topics().flat_map(|it| self.terms.routes.patterns_of(it)).collect();
+        let connectors = own.connectors.iter().map(|(connector, it)| {
+            (connector.clone(), Evidence { deliveries: it.deliveries, is_in_use: it.is_in_use, ..Evidence::default() })
+        });
+        let routes = self.terms.routes.digests(topics.iter());
+        Health { connectors: connectors.collect(), routes, topics, ..Health::default() }
     }
 
     /// The record with the present evidence, and without a decision.
-    fn gather(&mut self, attempts: &mut Attempts, now: Instant) -> Health {
+    fn gather(&mut self, attempts: &mut Attempts, lanes: LaneSet, now: Instant) -> Health {
         let (template, is_candidate) = (self.own.template.clone(), self.own.is_candidate);
         let mut own = Health { template, is_candidate, ..Health::default() };
         for source in self.connections.check.sources().into_iter().map(Connector::Source) {
@@ -207,10 +295,18 @@ impl HealthMonitor {
         for (index, (name, config)) in self.config.clone().destinations.iter().enumerate() {
             let seen = self.dispatcher.borrow().destinations.get(index).map(|it| (it.is_paused, it.silent_since));
             let (is_paused, silent_since) = seen.unwrap_or((config.paused, None));
+            let (destination, attempts) = (Connector::Destination(name.clone()), &mut attempts.destinations[index]);
+            let elsewhere = || self.peers.all().filter_map(|it| it.connectors.get(&destination));
+            let delivered_groups = elsewhere().flat_map(|it| it.delivered_groups.iter().copied()).collect();
+            attempts::watch(
+                &mut attempts.watched_groups,
+                elsewhere().flat_map(|it| &it.refusal).flat_map(|it| &it.groups),
+            );
             if is_paused {
+                own.paused
+                    .extend((!config.paused).then(|| (destination, attempts.evidence(lanes, &delivered_groups, now))));
                 continue;
             }
-            let (destination, attempts) = (Connector::Destination(name.clone()), &mut attempts.destinations[index]);
             let was_cut_off = self.own.shows(&destination, Evidence::cannot_connect);
             let has_doubt = attempts.needs_check
                 || was_cut_off
@@ -221,14 +317,21 @@ impl HealthMonitor {
             if was_cut_off && connection == Connection::Works {
                 attempts.forget_failures();
             }
-            own.connectors.insert(destination, Evidence { connection, ..attempts.evidence(now) });
+            own.connectors
+                .insert(destination, Evidence { connection, ..attempts.evidence(lanes, &delivered_groups, now) });
         }
-        let of_candidates = self.peers.all().filter(|it| it.is_candidate).flat_map(|it| it.connectors.values());
-        let failed = of_candidates.filter_map(|it| it.refusal.as_ref()).flat_map(|it| &it.messages);
-        attempts.watched = failed.map(|id| (id.clone(), attempts.watched.get(id) == Some(&true))).collect();
-        own.also_failed = attempts.watched.iter().filter(|(_, failed)| **failed).map(|(id, _)| id.clone()).collect();
+        let handing_back = self.peers.all().filter(|it| it.is_candidate || it.is_aside);
+        let refusals =
+            handing_back.flat_map(|it| it.connectors.values().chain(it.paused.values())).flat_map(|it| &it.refusal);
+        let endings = &mut attempts.endings;
+        attempts::watch(&mut attempts.watched, refusals.flat_map(|it| &it.messages));
+        attempts::watch(&mut endings.watched, self.peers.all().flat_map(|it| &it.withheld));
+        (own.also_failed, own.also_ended) =
+            (attempts::confirmed(&attempts.watched), attempts::confirmed(&endings.watched));
         if own.template.is_some() {
-            own.topics = &attempts.delivered_topics.current(now) - &attempts.unrouted_topics.current(now);
+            let (delivered, unrouted) = (attempts.delivered_topics.current(now), endings.unrouted_topics.current(now));
+            own.routes = self.terms.routes.digests(delivered.union(&endings.topics.current(now)));
+            (own.topics, own.partly_routed_topics) = (&delivered - &unrouted, &delivered & &unrouted);
         }
         own
     }
@@ -241,7 +344,8 @@ impl HealthMonitor {
         delivered_at: Option<Instant>,
         now: Instant,
     ) -> Connection {
-        if self.peers.all().next().is_none() && !matches!(self.admission, Admission::Blocked(_)) {
+        let is_checked = self.own.is_candidate && self.candidate.verdict().is_some();
+        if self.peers.all().next().is_none() && !is_checked {
             return Connection::Unknown;
         }
         let is_in_question = has_doubt || self.own.is_candidate || self.peers.ask_about(to);
@@ -256,25 +360,42 @@ impl HealthMonitor {
         for worker in self.peers.all().filter(|it| it.has_template_of(own)).chain([&*own]) {
             unproven.retain(|destination| !worker.shows(destination, |it| it.has_delivered));
         }
-        own.connectors.iter_mut().for_each(|(connector, it)| it.is_unproven = unproven.contains(connector));
+        for (connector, evidence) in
+            own.connectors.iter_mut().chain(&mut own.paused).filter(|it| unproven.contains(it.0))
+        {
+            let known = self.own.evidence(connector).is_some_and(|it| it.delivered_before);
+            evidence.is_unproven = true;
+            evidence.delivered_before = self.peers.delivered_before(&self.own, connector).unwrap_or(known);
+        }
     }
 
-    /// `unrouted` has the topics of this worker's dead letters without a route. Only they show a wrong condition.
-    fn decide_as_candidate(&mut self, own: &Health, unrouted: &BTreeSet<String>, has_lanes: bool) -> Decision {
-        let routes = &self.config.routes;
-        let has_no_route = |topic: &&String| {
-            unrouted.contains(*topic) || !routes.iter().flat_map(|route| &route.topics).any(|it| it.matches(topic))
-        };
-        let is_known = |name: &String| {
-            let destination = Connector::Destination(name.clone());
-            self.peers.running().all(|other| other.shows(&destination, |it| !it.is_renamed))
-        };
+    fn decide_as_candidate(
+        &mut self,
+        own: &Health,
+        results: &TrialResults,
+        stored: Option<&Verdict>,
+        has_lanes: bool,
+    ) -> Decision {
+        let running = || self.peers.running().chain(&self.remote_workers);
+        if running().next().is_some() {
+            let is_new = |name: &&String| {
+                let destination = Connector::Destination((*name).clone());
+                running().any(|other| other.evidence(&destination).is_none_or(|it| it.is_renamed))
+            };
+            self.terms = Terms {
+                routes: self.terms.routes.since(running().flat_map(|it| it.routes.iter().copied()).collect()),
+                new_destinations: self.config.destinations.keys().filter(is_new).cloned().collect(),
+            };
+        }
+        let fan_outs = self.config.routes.iter().map(|route| &route.destinations).filter(|names| names.len() > 1);
         let (decision, admission) = self.candidate.decide(&Situation {
             own,
-            others: &Vec::from_iter(self.peers.all()),
-            unrouted: self.peers.running().flat_map(|it| &it.topics).find(has_no_route).map(String::as_str),
-            // Running workers could only make dead letters of the copies for a destination that they do not have.
-            may_try: routes.iter().all(|route| route.destinations.len() < 2 || route.destinations.iter().all(is_known)),
+            others: &Vec::from_iter(self.peers.all().chain(&self.remote_workers)),
+            routes: &self.terms.routes,
+            results,
+            stored,
+            is_interrupted: self.peers.has_lost_one || !self.remote_workers.is_empty(),
+            may_deliver: fan_outs.flatten().all(|name| !self.terms.new_destinations.contains(name)),
             has_lanes,
             have_secrets_changed: self.connections.check.have_secrets_changed(),
             now: self.clock,

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use queuebox_core::ports::lanes::LaneOwnership;
+use queuebox_core::ports::lanes::{LaneOwnership, WorkerRow};
 
-use super::record::{Connector, Evidence, Health};
+use super::record::{Connection, Connector, Deliveries, Digest, Evidence, Health};
 use crate::config::RelayConfig;
 
 #[derive(Default)]
@@ -15,20 +15,39 @@ pub struct Peers {
     pub lacks_records: bool,
     /// There are other workers, and none at all has a record, so the table cannot store them.
     pub lacks_column: bool,
+    /// A running worker of the last survey is gone.
+    pub has_lost_one: bool,
 }
 
 impl Peers {
-    pub fn read(&mut self, survey: &LaneOwnership, own_name: &str, config: &RelayConfig) {
+    /// `own_routes` is the digest of all routes of this worker.
+    pub fn read(&mut self, survey: &LaneOwnership, own_name: &str, config: &RelayConfig, own_routes: Digest) {
         let mut before = std::mem::take(self).records;
+        let own_version = survey.workers.iter().find(|it| it.worker == own_name).map_or("", |it| &it.config);
+        let record_of = |row: &WorkerRow| {
+            let mut health = parse(row.health.as_ref()?, config)?;
+            // Earlier releases have only the hashes of their manifests and of their routes. The second lacks the tenants.
+            let mut hashes = row
+                .config
+                .split('/')
+                .zip(own_version.split('/'))
+                .skip(1)
+                .take(if config.has_endpoints() { 1 } else { 2 });
+            if health.routes.is_empty() && hashes.any(|(theirs, ours)| theirs == ours) {
+                health.routes.insert(own_routes);
+            }
+            Some((row.health.clone()?, health))
+        };
         for row in
             survey.workers.iter().filter(|it| it.live && it.relay_uid == config.relay_uid && it.worker != own_name)
         {
             let known = before.remove(&row.worker).filter(|(text, _)| Some(text) == row.health.as_ref());
-            match known.or_else(|| Some((row.health.clone()?, parse(row.health.as_ref()?, config)?))) {
+            match known.or_else(|| record_of(row)) {
                 Some(record) => _ = self.records.insert(row.worker.clone(), record),
                 None => self.lacks_records = true,
             }
         }
+        self.has_lost_one = before.values().any(|(_, it)| !it.is_candidate);
         self.lacks_column = self.lacks_records && survey.workers.iter().all(|it| it.health.is_none());
     }
 
@@ -54,6 +73,18 @@ impl Peers {
         })
     }
 
+    /// Whether the workers before this worker's template deliver to a destination, or did. `None` if no worker knows.
+    pub fn delivered_before(&self, own: &Health, destination: &Connector) -> Option<bool> {
+        let (same, earlier): (Vec<&Health>, Vec<&Health>) = self.running().partition(|it| it.has_template_of(own));
+        let delivers = |it: &Evidence| match it.deliveries {
+            Deliveries::Succeed => !it.cannot_connect(),
+            Deliveries::None => it.delivered_before,
+            Deliveries::Doubtful | Deliveries::Fail => false,
+        };
+        let of_earlier = earlier.iter().filter_map(|it| it.evidence(destination)).map(delivers).max();
+        of_earlier.or_else(|| same.iter().filter_map(|it| it.evidence(destination)).map(|it| it.delivered_before).min())
+    }
+
     /// The destinations that the rollout of a starting worker has yet to prove: those in use before it, and new ones.
     pub fn unproven_for(&self, own: &Health) -> BTreeSet<Connector> {
         let (same, earlier): (Vec<&Health>, Vec<&Health>) = self.running().partition(|it| it.has_template_of(own));
@@ -66,6 +97,14 @@ impl Peers {
         };
         own.destinations().map(|(destination, _)| destination).filter(is_unproven).cloned().collect()
     }
+}
+
+/// Reads the record of a worker on other tables. It is never renewed, so it must not decide about connections.
+pub fn parse_remote(text: &str, config: &RelayConfig) -> Option<Health> {
+    let mut health = parse(text, config)?;
+    health.connectors.values_mut().for_each(|it| it.connection = Connection::Fails(String::new()));
+    health.paused.clear();
+    Some(health)
 }
 
 /// A renamed Destination must still connect. Its deliveries are not compared, because workers with the former name could

@@ -10,6 +10,15 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+/// Stands for a value that workers only compare.
+pub type Digest = u32;
+
+/// FNV-1a of the value's JSON. Digests are stored, so it must be the same in all releases.
+pub fn digest(value: impl Serialize) -> Digest {
+    let bytes = serde_json::to_vec(&value).unwrap_or_default();
+    bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ Digest::from(*byte)).wrapping_mul(0x0100_0193))
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Health {
@@ -23,8 +32,20 @@ pub struct Health {
     pub trouble: Option<String>,
     /// Its Sources and Destinations, without those that are paused.
     pub connectors: BTreeMap<Connector, Evidence>,
-    /// Topics that it has delivered recently.
+    /// The Destinations that `queuebox pause` has paused.
+    pub paused: BTreeMap<Connector, Evidence>,
+    /// Topics that it has delivered recently, without those of the next field.
     pub topics: BTreeSet<String>,
+    /// Topics that it has delivered recently, and of which other messages had no route.
+    pub partly_routed_topics: BTreeSet<String>,
+    /// The [digests of its routes](super::routes). Earlier releases have none.
+    pub routes: BTreeSet<Digest>,
+    /// The indexes of the routes that have sent a message on in its trial.
+    pub used_routes: BTreeSet<usize>,
+    /// Messages that it would have ended in its trial.
+    pub withheld: BTreeSet<Digest>,
+    /// Such messages of another worker that this one has not delivered either.
+    pub also_ended: BTreeSet<Digest>,
     /// Messages of another worker's [`Refusal`] that have failed for this one too.
     pub also_failed: BTreeSet<String>,
 }
@@ -53,6 +74,10 @@ pub struct Evidence {
     pub is_reliable: bool,
     /// No worker of its template has delivered since their rollout.
     pub is_unproven: bool,
+    /// It is unproven, and the workers before that rollout were delivering.
+    pub delivered_before: bool,
+    /// The groups of another worker's [`Refusal`] to which it has delivered since.
+    pub delivered_groups: BTreeSet<Digest>,
     pub refusal: Option<Refusal>,
     /// The worker knows the destination by a former name. Only readers of the record set this.
     #[serde(skip)]
@@ -86,7 +111,9 @@ pub struct Refusal {
     pub reason: String,
     /// The ids of the first messages.
     pub messages: BTreeSet<String>,
-    /// They were in so many lanes that a few bad keys cannot explain it.
+    /// The first of their groups, for a destination with `groupBy`.
+    pub groups: BTreeSet<Digest>,
+    /// A few bad keys or tenants cannot explain it.
     pub is_widespread: bool,
 }
 
@@ -112,6 +139,15 @@ impl Health {
         self.connectors.get(connector).is_some_and(test)
     }
 
+    /// What it knows about a connector, even if a user has paused that.
+    pub fn evidence(&self, connector: &Connector) -> Option<&Evidence> {
+        self.connectors.get(connector).or_else(|| self.paused.get(connector))
+    }
+
+    pub fn delivered_topics(&self) -> impl Iterator<Item = &String> {
+        self.topics.iter().chain(&self.partly_routed_topics)
+    }
+
     pub fn destinations(&self) -> impl Iterator<Item = (&Connector, &Evidence)> {
         self.connectors.iter().filter(|(connector, _)| matches!(connector, Connector::Destination(_)))
     }
@@ -120,6 +156,10 @@ impl Health {
 impl Evidence {
     pub fn connects(&self) -> bool {
         self.connection == Connection::Works
+    }
+
+    pub fn delivers(&self) -> bool {
+        matches!(self.deliveries, Deliveries::Succeed | Deliveries::Doubtful)
     }
 
     pub fn cannot_connect(&self) -> bool {
@@ -167,6 +207,11 @@ impl From<String> for Connector {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn digests_stay_the_same() {
+        assert_eq!(digest(1), 0x340c_a71c);
+    }
 
     #[test]
     fn a_stored_record_is_read_and_written_as_ascii() {

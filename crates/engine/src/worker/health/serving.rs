@@ -23,6 +23,8 @@ pub struct Serving {
     reason_since: Option<Duration>,
     returned_at: Option<Duration>,
     doublings: u32,
+    /// When the messages for which it had stepped aside have failed for their next worker too.
+    excused_at: Option<Duration>,
 }
 
 /// A destination that fails here and works for another worker.
@@ -51,14 +53,21 @@ impl Serving {
         let serving: Vec<&Health> = others.iter().copied().filter(|it| !it.is_aside && !it.is_candidate).collect();
         if let Some(cause) = &self.aside_for {
             let (delay, trouble) = (self.delay_of_return(cause, own, &serving, patience), cause.describe());
-            if !self.has_lasted(delay, now) {
+            let fails_too = |id: &String| serving.iter().any(|it| it.also_failed.contains(id));
+            let is_of_messages =
+                |it: &Evidence| it.refusal.as_ref().is_some_and(|it| it.messages.iter().all(fails_too));
+            if cause.is_refusal && own.shows(&cause.destination, is_of_messages) {
+                self.excused_at = Some(now);
+            } else if !self.has_lasted(delay, now) {
                 return Decision { is_aside: true, trouble: Some(trouble), ..Decision::default() };
             }
             (self.aside_for, self.reason_since, self.returned_at) = (None, None, Some(now));
             return Decision { tries_again: true, ..Decision::default() };
         }
-        let trouble = serving.iter().find_map(|other| disadvantage(own, other)).map(|it| it.describe());
-        let cause = serving.iter().filter(|other| is_no_worse(other, own)).find_map(|other| disadvantage(own, other));
+        let is_excused = self.excused_at.is_some_and(|at| now < at + RETRY_REFUSED_AFTER);
+        let against = |other: &&Health| disadvantage(own, other).filter(|it| !(it.is_refusal && is_excused));
+        let trouble = serving.iter().find_map(against).map(|it| it.describe());
+        let cause = serving.iter().filter(|other| is_no_worse(other, own)).find_map(against);
         // Old failures may be those of an outage that has ended for all workers.
         let is_current = cause.as_ref().is_some_and(|it| !it.is_refusal || has_just_failed(&it.destination));
         if self.has_lasted(cause.is_some().then_some(patience), now) && is_current {

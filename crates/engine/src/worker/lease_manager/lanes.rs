@@ -108,7 +108,8 @@ impl LeaseManager {
         if lanes.is_empty() {
             return Ok(());
         }
-        let recovered = self.parts.store.recover(&live.fence, lanes, self.parts.config.outbox.max_crashes).await?;
+        let max_crashes = self.parts.state.borrow().health.max_crashes(&self.parts.config);
+        let recovered = self.parts.store.recover(&live.fence, lanes, max_crashes).await?;
         self.parts.metrics.recovered(&recovered);
         if !recovered.dead.is_empty() {
             let _ = self.parts.commands.send(Command::DeadLetters(recovered.dead));

@@ -9,7 +9,10 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 use super::{LeaseManager, holding};
-use crate::worker::health::HealthState;
+use crate::{
+    outbox::dispatcher::Command,
+    worker::health::{Admission, HealthState},
+};
 
 /// What users see of the registration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -87,7 +90,10 @@ impl LeaseManager {
     /// Compares this worker with the others, and writes its record if that has changed.
     pub(super) async fn record_health(&mut self, fence: &Fence, survey: &LaneOwnership) -> Result<(), Fault> {
         let monitor = &mut self.parts.health;
-        monitor.assess(survey, &fence.worker);
+        monitor.renew(&*self.parts.store, survey, &fence.worker).await?;
+        if self.parts.state.borrow().health.admission != Admission::Admitted {
+            let _ = self.parts.commands.send(Command::Trial(monitor.terms()));
+        }
         let own = survey.workers.iter().find(|row| row.worker == fence.worker);
         if own.and_then(|row| row.health.as_deref()) != Some(monitor.text()) {
             self.parts.store.set_health(fence, monitor.text()).await?;

@@ -1,7 +1,13 @@
 //! Lanes go to the workers that can deliver.
 
-use super::{Pod, Way, in_worlds};
-use crate::tiers::{Tier, in_tiers};
+use queuebox_core::template::{Template, Vocabulary};
+use queuebox_engine::config::BatchConfig;
+
+use super::{FORBIDDEN, Pod, Way, in_worlds};
+use crate::{
+    limits::row,
+    tiers::{Tier, in_tiers},
+};
 
 fn a_worker_that_does_worse_gives_up_its_lanes_until_it_has_recovered(tier: Tier) {
     in_worlds(tier, async |world| {
@@ -83,8 +89,54 @@ fn busy_lanes_in_recovery_move_too(tier: Tier) {
     });
 }
 
+/// The good messages have one key, so all but one of the workers see only failures. Without `groupBy` they cannot know
+/// that these are of one tenant, until another worker has tried the messages.
+fn one_tenants_failures_keep_no_worker_aside(tier: Tier) {
+    in_worlds(tier, async |world| {
+        (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
+        let has_groups = world.any(&[true, true, false]);
+        if has_groups {
+            world.settings =
+                |it| it.group_by = Some(Template::parse("{{ topic }}", Vocabulary::Address).unwrap().into());
+        }
+        let mut pods = vec![world.start("old", Way::Open)];
+        world.insert(200);
+        world.pass(5).await;
+        pods.extend([world.start("old", Way::Open), world.start("old", Way::Open)]);
+        world.pass(5).await;
+        let (failing_keys, mut seconds_aside) = (world.any(&[18, 30, 1_000]), 0);
+        for second in 0..120 {
+            for (topic, key) in
+                [("order.good", "good".to_owned()), (FORBIDDEN, format!("{}-customer", second % failing_keys))]
+            {
+                world.database.commit(vec![row(&world.database, topic.to_owned(), Some(key))]);
+            }
+            world.pass(1).await;
+            seconds_aside += u32::from(pods.iter().any(|pod| pod.lanes() == 0));
+        }
+        assert!(seconds_aside <= if has_groups { 0 } else { 60 }, "a worker was aside for {seconds_aside} s");
+    });
+}
+
+fn a_worker_whose_batches_or_groups_fail_steps_aside_as_quickly(tier: Tier) {
+    in_worlds(tier, async |world| {
+        (world.messages_per_second, world.share_of_bad) = (5.0, 0.0);
+        let has_batches = world.any(&[true, false]);
+        world.settings = match has_batches {
+            true => |it| it.batch = Some(BatchConfig { settings: Default::default(), url: None }),
+            false => |it| it.group_by = Some(Template::parse("{{ topic }}", Vocabulary::Address).unwrap().into()),
+        };
+        let pods = world.running(2).await;
+        pods[0].set(Way::Status(500));
+        world.insert(300);
+        assert!(world.within(30, |_| pods[0].lanes() == 0).await, "it keeps its lanes");
+    });
+}
+
 in_tiers! {
     without_full:
+    one_tenants_failures_keep_no_worker_aside,
+    a_worker_whose_batches_or_groups_fail_steps_aside_as_quickly,
     a_worker_that_does_worse_gives_up_its_lanes_until_it_has_recovered,
     nothing_moves_if_all_fail_alike,
     a_way_that_comes_and_goes_does_not_swing_the_lanes,

@@ -1,6 +1,7 @@
 //! Workers whose ways to the receiver differ, in generated worlds: quiet and busy ones, with and without messages that
 //! the receiver refuses. All times have their defaults. `QUEUEBOX_HEALTH_WORLDS=200` runs more of them.
 
+mod changes;
 mod lanes;
 mod registrations;
 mod rollouts;
@@ -23,7 +24,7 @@ use queuebox_core::{
     retry::RetrySchedule,
 };
 use queuebox_engine::{
-    config::{BreakerConfig, OutboxConfig},
+    config::{BreakerConfig, DestinationConfig, OutboxConfig},
     worker::{
         Worker,
         health::{Admission, HealthOptions, HealthState},
@@ -43,6 +44,7 @@ use crate::{
 const SECOND: Duration = Duration::from_secs(1);
 /// The receiver refuses messages of this topic, whichever worker sends them.
 const BAD: &str = "order.bad";
+const FORBIDDEN: &str = "order.forbidden";
 
 /// What becomes of the requests of one worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,6 +80,7 @@ impl Destination for Receiver {
         let status = match *self.way.lock().unwrap() {
             Way::Status(status) => status,
             _ if delivery.topic == BAD => 500,
+            _ if delivery.topic == FORBIDDEN => 403,
             _ => {
                 let before = self.arrived.lock().unwrap().insert(delivery.key.unwrap(), delivery.id.as_u128());
                 assert!(before < Some(delivery.id.as_u128()), "a message came twice or out of order");
@@ -86,6 +89,13 @@ impl Destination for Receiver {
         };
         self.failures.fetch_add(1, Ordering::SeqCst);
         Err(Fault::transient("status", "refused").with_signal(Signal::of_status(status)))
+    }
+
+    async fn publish_batch(&self, deliveries: Vec<Delivery>) -> Result<(), Fault> {
+        for delivery in deliveries {
+            self.publish(delivery).await.map_err(|fault| Fault { code: "http_500".into(), ..fault })?;
+        }
+        Ok(())
     }
 
     async fn probe(&self) -> Result<(), Fault> {
@@ -137,6 +147,8 @@ struct World {
     share_of_bad: f64,
     /// The route of the workers that start from now on.
     route: &'static str,
+    /// Their other settings.
+    settings: fn(&mut DestinationConfig),
     /// Most tests bring about the situation of their promise. One that leaves it to chance says here whether it arose.
     has_judged: bool,
 }
@@ -149,7 +161,8 @@ fn in_worlds(tier: Tier, promise: impl AsyncFn(&mut World)) {
     }
     let (first, wanted) = match tier {
         Tier::Quick => (6_000, 1),
-        _ => (0, setting("QUEUEBOX_HEALTH_WORLDS").unwrap_or(11) as usize),
+        Tier::Full => (1_000, 150),
+        Tier::Thorough => (0, setting("QUEUEBOX_HEALTH_WORLDS").unwrap_or(11) as usize),
     };
     let judged = (first..).take(wanted * 3).filter(|seed| in_world(*seed, &promise)).take(wanted).count();
     assert_eq!(judged, wanted, "too few worlds have judged the promise");
@@ -161,7 +174,16 @@ async fn in_world(seed: u64, promise: &impl AsyncFn(&mut World)) -> bool {
     let (messages_per_second, share_of_bad) = ([5.0, 2.0, 0.05][seed as usize % 3], [0.0, 0.1][seed as usize % 2]);
     println!("QUEUEBOX_SEED={seed}: {messages_per_second} messages a second, {share_of_bad} of them bad");
     let (rng, database, arrived) = (StdRng::seed_from_u64(seed), database(), Arc::default());
-    let mut world = World { rng, database, arrived, messages_per_second, share_of_bad, route: "**", has_judged: true };
+    let mut world = World {
+        rng,
+        database,
+        arrived,
+        messages_per_second,
+        share_of_bad,
+        route: "**",
+        settings: |_| {},
+        has_judged: true,
+    };
     promise(&mut world).await;
     world.has_judged
 }
@@ -169,7 +191,8 @@ async fn in_world(seed: u64, promise: &impl AsyncFn(&mut World)) -> bool {
 impl World {
     fn start(&mut self, template: &str, way: Way) -> Pod {
         let receiver = Arc::new(Receiver { way: Mutex::new(way), failures: 0.into(), arrived: self.arrived.clone() });
-        let health = HealthOptions { check: None, template: Some(template.to_owned()), is_candidate: true };
+        let health =
+            HealthOptions { template: Some(template.to_owned()), is_candidate: true, ..HealthOptions::default() };
         let line = line(&self.database, Weather { lists_writers: true, ..Weather::CALM });
         let worker = start_with_health(line, Some(receiver.clone()), health, |relay| {
             relay.worker_name = format!("{}-{template}", self.rng.random::<u32>());
@@ -178,6 +201,7 @@ impl World {
             let east = relay.destinations.get_mut("east").unwrap();
             (east.max_in_flight, east.schedule) = (64, RetrySchedule::default());
             east.breaker = Some(BreakerConfig::default());
+            (self.settings)(east);
         });
         Pod { worker, receiver }
     }

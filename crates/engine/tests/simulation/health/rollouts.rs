@@ -36,13 +36,14 @@ fn a_blocked_worker_gets_its_chance_when_the_receiver_moves(tier: Tier) {
     });
 }
 
-fn a_block_outlasts_a_short_outage_and_expires_in_a_long_one(tier: Tier) {
+fn a_block_outlasts_an_outage_and_ends_with_a_success(tier: Tier) {
     in_worlds(tier, async |world| {
         let old = world.running(1).await;
         let new = blocked(world).await;
         old.iter().for_each(|pod| pod.set(Way::ClosedPort));
         world.insert(30);
-        assert!(!world.within(100, |_| new.is_ready()).await);
+        assert!(!world.within(200, |_| new.is_ready()).await);
+        new.set(Way::Open);
         assert!(world.within(50, |_| new.is_ready()).await);
     });
 }
@@ -106,7 +107,7 @@ in_tiers! {
     without_full:
     a_worker_that_does_worse_stays_out_while_the_old_ones_deliver,
     a_blocked_worker_gets_its_chance_when_the_receiver_moves,
-    a_block_outlasts_a_short_outage_and_expires_in_a_long_one,
+    a_block_outlasts_an_outage_and_ends_with_a_success,
     what_fails_for_both_holds_nothing_up,
     a_pod_of_a_running_template_is_ready_at_once,
     a_rollout_without_messages_goes_on_unproven,

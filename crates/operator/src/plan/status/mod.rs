@@ -44,7 +44,7 @@ fn refs(
     let problems = outcome.problems.get(key).map(Vec::as_slice).unwrap_or_default();
     let checked = outcome.warnings.get(key).map(|it| Cause::new(reason::CHECK_WARNINGS, texts(&Vec::from_iter(it))));
     let both = |first: Cause, second: Cause| Cause::new(first.reason, format!("{}; {}", first.message, second.message));
-    match checked.into_iter().chain(warning).reduce(both) {
+    match warning.into_iter().chain(checked).reduce(both) {
         Some(cause) => conditions.set_cause(Type::Warning, State::True, &cause),
         None => conditions.set(Type::Warning, State::False, reason::NO_WARNINGS, ""),
     }

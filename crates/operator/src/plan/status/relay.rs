@@ -89,13 +89,17 @@ fn warning(view: &RelayView<'_>, now: Timestamp) -> Option<Cause> {
     if view.is_unproven() {
         return Some(Cause::new(reason::UNPROVEN, "no worker has run these manifests yet: scale up to try them"));
     }
+    let unproven = view.unproven_deliveries(now);
+    if unproven.as_ref().is_some_and(|it| it.reason == reason::FAILING_SINCE_ROLLOUT) {
+        return unproven;
+    }
     let causes = |kind| view.fresh(now).flat_map(|sample| &sample.status.causes).filter(move |it| it.kind == kind);
     if let Some(deleted) = causes(CauseKind::SecretDeleted).map(|it| &it.reason).min() {
         return Some(Cause::new(reason::SECRET_DELETED, cause::readable(deleted)));
     }
     // The cause has an age only while the worker still has its lanes.
     let aside = causes(CauseKind::WorkerImpaired).filter(|it| it.for_seconds.is_none()).map(|it| &it.message).min();
-    aside.map(|it| Cause::new(reason::WORKER_IMPAIRED, cause::readable(it))).or_else(|| view.unproven_deliveries(now))
+    aside.map(|it| Cause::new(reason::WORKER_IMPAIRED, cause::readable(it))).or(unproven)
 }
 
 /// Users who delete a Destination expect that it gets no more messages.

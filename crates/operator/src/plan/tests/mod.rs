@@ -254,6 +254,7 @@ fn fields_of_a_later_kubernetes_reach_the_pods() {
         replicas: 1,
         settings: &settings,
         deployment: None,
+        block: None,
         choice: None,
     };
     let mut deployment = workload.objects().pop().unwrap().value;
@@ -288,6 +289,7 @@ fn scaling_and_pausing_roll_no_pod() {
         json!({"paused": true}),
         json!({"autoscaling": {"maxReplicas": 5}}),
         json!({"disruption": {"maxUnavailable": 2}}),
+        json!({"strategy": {"type": "Recreate"}}),
         json!({"service": {"type": "NodePort", "labels": {"a": "b"}}}),
         json!({"networkPolicy": {"enabled": true}}),
     ] {

@@ -7,13 +7,14 @@
 
 mod network;
 mod pod_settings;
+mod strategy;
 mod template;
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::{
     api::{
-        apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment},
+        apps::v1::{Deployment, DeploymentSpec},
         core::v1::{ConfigMap, ServiceAccount},
         policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
     },
@@ -25,7 +26,7 @@ use k8s_openapi::{
 use queuebox_api::{
     Kind,
     checked::{PodSpec, Relay},
-    condition::FORCE_ROLLOUT_ANNOTATION,
+    condition::{FORCE_ROLLOUT_ANNOTATION, FORCE_ROLLOUT_VARIABLE, OTHER_TABLES_VARIABLE},
     spec::API_VERSION,
 };
 use serde::Serialize;
@@ -34,6 +35,7 @@ use serde_json::{Map, Value};
 pub use self::pod_settings::pod;
 use super::{
     Settings,
+    blocked::Block,
     deployment::DeploymentView,
     group::{Configuration, FILE},
     names,
@@ -114,6 +116,8 @@ pub struct Workload<'a> {
     pub settings: &'a Settings,
     /// The current Deployment.
     pub deployment: Option<&'a DeploymentView<'a>>,
+    /// What blocks its rollout.
+    pub block: Option<Block>,
     /// What the upgrade allows. `None` while that is being decided.
     pub choice: Option<&'a Choice>,
 }
@@ -148,7 +152,7 @@ impl Workload<'_> {
 
     /// Digest of the pods, which is also the id of their rollout.
     pub fn digest(&self) -> String {
-        names::digest(&sorted(&self.template(false)).to_string(), 16)
+        names::digest(&sorted(&self.template(None)).to_string(), 16)
     }
 
     /// Labels of every object, since policies may require them. Users cannot override the labels by which objects are
@@ -236,7 +240,12 @@ impl Workload<'_> {
             // Removing the annotation afterwards must not replace the pods again.
             let is_forced = self.seen.annotation(FORCE_ROLLOUT_ANNOTATION) == Some(&digest)
                 || same.is_some_and(DeploymentView::is_forced);
-            return self.deployment_of(self.template(is_forced), &digest);
+            // Pods cannot store this verdict in tables that they must not create, so their template keeps it.
+            let has_other_tables =
+                same.is_some_and(|it| self.block == Some(Block::Tables) || it.has_flag(OTHER_TABLES_VARIABLE));
+            let flag =
+                is_forced.then_some(FORCE_ROLLOUT_VARIABLE).or(has_other_tables.then_some(OTHER_TABLES_VARIABLE));
+            return self.deployment_of(self.template(flag), &digest);
         };
         // An earlier operator made these pods in another way. Until their upgrade they are only scaled.
         let digest = live.annotation(names::TEMPLATE_ANNOTATION).unwrap_or_default();
@@ -245,14 +254,12 @@ impl Workload<'_> {
     }
 
     fn deployment_of(&self, template: Value, digest: &str) -> Desired {
-        let rolling =
-            RollingUpdateDeployment { max_unavailable: Some(IntOrString::Int(0)), max_surge: Some(named("25%")) };
         let spec = DeploymentSpec {
             replicas: Some(self.replicas),
             revision_history_limit: Some(2),
             progress_deadline_seconds: Some(600),
             selector: self.selector(),
-            strategy: Some(DeploymentStrategy { type_: text("RollingUpdate"), rolling_update: Some(rolling) }),
+            strategy: Some(self.strategy(digest)),
             ..DeploymentSpec::default()
         };
         let mut annotations = vec![

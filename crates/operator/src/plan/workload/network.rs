@@ -23,6 +23,10 @@ impl Workload<'_> {
         let spec = ServiceSpec {
             type_: to_json(given.type_.unwrap_or_default()).as_str().and_then(text),
             ip_family_policy: text(if is_ipv4_only { "SingleStack" } else { "PreferDualStack" }),
+            load_balancer_source_ranges: given.load_balancer_source_ranges.clone(),
+            load_balancer_class: given.load_balancer_class.clone(),
+            external_traffic_policy: to_json(given.external_traffic_policy).as_str().and_then(text),
+            internal_traffic_policy: to_json(given.internal_traffic_policy).as_str().and_then(text),
             ..self.service_spec(DATA_PORT, http.port)
         };
         self.service(names::workload(self.seen.name()), spec, given)

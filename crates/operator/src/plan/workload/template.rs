@@ -16,10 +16,7 @@ use k8s_openapi::{
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta},
 };
-use queuebox_api::{
-    Reference,
-    condition::{FORCE_ROLLOUT_VARIABLE, RESTARTED_AT_ANNOTATION},
-};
+use queuebox_api::{Reference, condition::RESTARTED_AT_ANNOTATION};
 use serde_json::Value;
 
 use super::{Workload, items, named, pair, pod_settings::overlay, text, with_json};
@@ -38,16 +35,17 @@ const USER: i64 = 65_532;
 const GRACE_S: u64 = 15;
 
 impl Workload<'_> {
-    pub(super) fn template(&self, is_forced: bool) -> Value {
+    /// `flag` is a variable that tells the workers about their rollout. It is no part of the id of that rollout.
+    pub(super) fn template(&self, flag: Option<&str>) -> Value {
         let labels = self.labels(Vec::new()).into_iter().chain([self.config_label()]).collect();
         let mut annotations = self.pod.annotations.clone().unwrap_or_default();
         annotations.extend(self.seen.annotation(RESTARTED_AT_ANNOTATION).map(|at| pair(RESTARTED_AT_ANNOTATION, at)));
         annotations.extend([pair("kubectl.kubernetes.io/default-container", names::CONTAINER)]);
         let metadata = ObjectMeta { labels: Some(labels), annotations: Some(annotations), ..ObjectMeta::default() };
-        with_json(PodTemplateSpec { metadata: Some(metadata), spec: None }, [("spec", Some(self.pod_spec(is_forced)))])
+        with_json(PodTemplateSpec { metadata: Some(metadata), spec: None }, [("spec", Some(self.pod_spec(flag)))])
     }
 
-    fn pod_spec(&self, is_forced: bool) -> Value {
+    fn pod_spec(&self, flag: Option<&str>) -> Value {
         let pod = &self.pod;
         let account = pod.service_account_name.clone().unwrap_or_else(|| names::workload(self.seen.name()));
         let pull_secrets = match &pod.image_pull_secrets {
@@ -70,7 +68,7 @@ impl Workload<'_> {
             spec,
             [
                 ("securityContext", Some(self.security_context())),
-                ("containers", Some(vec![self.container(is_forced)].into())),
+                ("containers", Some(vec![self.container(flag)].into())),
                 ("initContainers", unless_empty(self.sidecars())),
                 ("volumes", Some(self.volumes().into())),
                 ("topologySpreadConstraints", pod.topology_spread_constraints.clone().map(|it| it.0)),
@@ -123,7 +121,7 @@ impl Workload<'_> {
         vec![over("kubernetes.io/hostname"), over("topology.kubernetes.io/zone")]
     }
 
-    fn container(&self, is_forced: bool) -> Value {
+    fn container(&self, flag: Option<&str>) -> Value {
         let (pod, http) = (&self.pod, &self.relay().http);
         let port = |name: &str, number: u16| ContainerPort {
             name: text(name),
@@ -146,19 +144,15 @@ impl Workload<'_> {
             [
                 ("resources", pod.resources.clone().map(|it| it.0)),
                 ("volumeMounts", Some(self.mounts().into())),
-                ("env", unless_empty(self.variables(is_forced))),
+                ("env", unless_empty(self.variables(flag))),
             ],
         )
     }
 
-    fn variables(&self, is_forced: bool) -> Vec<Value> {
+    fn variables(&self, flag: Option<&str>) -> Vec<Value> {
         let mut variables = items(self.pod.env.as_ref().map(|it| &it.0));
-        if is_forced && variables.iter().all(|it| it["name"] != FORCE_ROLLOUT_VARIABLE) {
-            variables.push(to_json(EnvVar {
-                name: FORCE_ROLLOUT_VARIABLE.to_owned(),
-                value: text("true"),
-                value_from: None,
-            }));
+        if let Some(flag) = flag.filter(|flag| variables.iter().all(|it| it["name"] != *flag)) {
+            variables.push(to_json(EnvVar { name: flag.to_owned(), value: text("true"), value_from: None }));
         }
         variables
     }

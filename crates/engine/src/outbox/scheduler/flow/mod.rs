@@ -184,6 +184,12 @@ impl Flow {
         self.groups[id.group].name.clone()
     }
 
+    /// The value of `groupBy` for a request, if its messages have one.
+    pub fn group_value(&self, ticket: &Ticket) -> Option<&str> {
+        let GroupName::Value(value) = &self.groups[ticket.line.group].name else { return None };
+        (self.config.group_by.is_some() && !value.is_empty()).then_some(value)
+    }
+
     fn used_groups(&self) -> impl Iterator<Item = (usize, &Group)> {
         self.by_name.values().map(|index| (*index, &self.groups[*index]))
     }

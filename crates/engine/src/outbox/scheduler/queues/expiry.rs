@@ -27,6 +27,8 @@ impl Queues {
         self.started.entry(id).and_modify(|message| message.created_at_us = Some(next.row.created_at_us));
         self.effects.push_back(Effect::Settle(id));
         match flows[next.destination].config().on_dead_letter {
+            // The dead letter will be withheld, so later messages must not overtake it.
+            _ if self.is_on_trial => self.read_again(flows, queue),
             OnDeadLetter::HoldKey => self.read_again(flows, queue),
             OnDeadLetter::ReleaseKey => self.unblock(flows, queue, id),
         }

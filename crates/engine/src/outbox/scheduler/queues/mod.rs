@@ -26,6 +26,7 @@ mod publishing;
 mod reading;
 mod requests;
 mod rerouting;
+mod trial;
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -87,6 +88,7 @@ pub struct Queues {
     destination_names: Vec<Arc<str>>,
     /// The active lanes.
     lanes: LaneSet,
+    is_on_trial: bool,
     batches: Map<QueueId, Batch>,
     /// One for each destination, then one for the router and one for rechecks.
     loads: Vec<capacity::Load>,
@@ -113,6 +115,7 @@ impl Queues {
             routes: Routes::new(config.clone()),
             destination_names: config.destinations.keys().map(|name| name.as_str().into()).collect(),
             lanes: LaneSet::EMPTY,
+            is_on_trial: false,
             batches: Map::default(),
             loads: vec![Default::default(); config.destinations.len() + 2],
             wanted: VecDeque::new(),

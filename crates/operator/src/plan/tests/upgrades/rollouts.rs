@@ -1,6 +1,6 @@
 //! What worked before must still work: single cases, and seeded worlds with good and bad commits and images.
 
-use queuebox_api::condition::{CANARY_LABEL, FORCE_ROLLOUT_ANNOTATION, HOLD_UPGRADE_ANNOTATION};
+use queuebox_api::condition::{CANARY_LABEL, FORCE_ROLLOUT_ANNOTATION, HOLD_UPGRADE_ANNOTATION, OTHER_TABLES_VARIABLE};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::{
@@ -56,6 +56,45 @@ fn a_blocked_rollout_stalls_the_relay_and_its_destination_until_it_is_forced() {
     assert!(is_blocked(&cluster.teams[0]), "it forces only one rollout");
 }
 
+fn blocked_cluster() -> Cluster {
+    let mut cluster = Cluster::new("old", vec![healthy()]);
+    cluster.teams[0].commit(WRONG_PORT);
+    cluster.rounds(4);
+    cluster
+}
+
+#[test]
+fn the_verdict_on_other_tables_outlives_the_pod_but_not_the_rollout() {
+    let mut cluster = blocked_cluster();
+    let is_marked =
+        |cluster: &Cluster| DeploymentView::new(cluster.teams[0].deployment()).has_flag(OTHER_TABLES_VARIABLE);
+    assert!(!is_marked(&cluster));
+    cluster.teams[0].observed.samples.get_mut("uid-shop").unwrap()[1].status.database.other_tables = true;
+    cluster.reconcile(0);
+    cluster.teams[0].observed.samples.clear();
+    cluster.reconcile(0);
+    assert!(is_marked(&cluster) && is_blocked(&cluster.teams[0]));
+    cluster.teams[0].commit(443);
+    cluster.rounds(2);
+    assert!(!is_marked(&cluster) && !is_blocked(&cluster.teams[0]));
+}
+
+#[test]
+fn scaling_a_blocked_relay_leaves_room_for_working_pods_unless_the_user_limits_the_surge() {
+    let mut cluster = blocked_cluster();
+    let limits = json!({"maxSurge": 0, "maxUnavailable": 1});
+    for (field, value, expected) in [
+        ("replicas", json!(3), json!({"maxSurge": 3, "maxUnavailable": 0})),
+        ("strategy", json!({"rollingUpdate": limits}), limits.clone()),
+        ("strategy", json!({}), json!({"maxSurge": "25%", "maxUnavailable": 0})),
+        ("strategy", json!({"type": "Recreate"}), Value::Null),
+    ] {
+        cluster.teams[0].set(field, value);
+        cluster.rounds(2);
+        assert_eq!(cluster.teams[0].deployment().spec()["strategy"]["rollingUpdate"], expected);
+    }
+}
+
 #[test]
 fn a_change_without_workers_is_unproven_until_one_has_reported() {
     let mut cluster = Cluster::new("old", vec![healthy()]);
@@ -80,15 +119,19 @@ fn a_change_without_workers_is_unproven_until_one_has_reported() {
 fn a_rollout_is_unproven_until_a_message_arrives_and_is_named_if_all_fail() {
     let mut cluster = Cluster::new("old", vec![healthy()]);
     let id = cluster.teams[0].deployment().annotation(names::TEMPLATE_ANNOTATION).unwrap().to_owned();
-    for (unproven, failures, expected) in
-        [(true, 0, "Unproven"), (true, 1, "FailingSinceRollout"), (false, 0, "NoWarnings")]
-    {
+    for (unproven, delivered_before, failures, expected) in [
+        (true, true, 0, "Unproven"),
+        (true, true, 1, "FailingSinceRollout"),
+        (true, false, 1, "Unproven"),
+        (false, false, 0, "NoWarnings"),
+    ] {
         let destination = &mut cluster.teams[0].observed.samples.get_mut("uid-shop").unwrap()[0].status.destinations[0];
         (destination.unproven, destination.failures) = (unproven, failures);
+        destination.delivered_before = delivered_before;
         cluster.reconcile(0);
         let relay = cluster.teams[0].relay();
         assert_eq!((condition(relay, "Ready").0, condition(relay, "Warning").1), ("True", expected));
-        assert_eq!(relay.at("/status").to_string().contains(&format!("Destination out since rollout {id}")), unproven);
+        assert_eq!(relay.text("/status/summary").contains(&format!("Destination out since rollout {id}")), unproven);
     }
 }
 

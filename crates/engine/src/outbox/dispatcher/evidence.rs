@@ -1,0 +1,65 @@
+//! Records what becomes of messages, for the [comparison](crate::worker::health) with other workers.
+
+use queuebox_core::{
+    Class, Fault,
+    message::DeadCode,
+    ports::outbox::{FoundRow, Outcome},
+};
+use tokio::time::Instant;
+
+use super::Dispatcher;
+use crate::outbox::{
+    scheduler::{Failure, Published, Stage},
+    trial::{ending_of, routes_to},
+};
+
+/// With these codes, the worker's own settings have kept it from calling an endpoint.
+const FORBIDDEN_ENDPOINT: [&str; 2] = ["private_address", "endpoint_url"];
+
+impl Dispatcher {
+    /// Records the result of a request.
+    pub(super) fn record_request(&self, published: &Published, now: Instant) {
+        let messages = || published.ids.iter().filter_map(|id| self.scheduler.message(*id));
+        let Some(first) = messages().next() else { return };
+        let (mut attempts, to) = (self.parts.attempts.lock(), first.destination);
+        let group = self.scheduler.group_of(first);
+        let fault = match &published.result {
+            Ok(_) => return messages().for_each(|message| attempts.delivered(to, &message.row, group, now)),
+            Err(Failure::Attempt(fault)) => fault,
+            Err(Failure::Dead(code @ (DeadCode::Transform | DeadCode::Condition), _)) => {
+                &Fault::refused(code.as_str(), "")
+            }
+            Err(_) => return,
+        };
+        // A customer's failure says nothing about this worker.
+        let counts = self.publishers[to].directory.is_none()
+            || fault.class == Class::NotConnected
+            || matches!(&*fault.code, "transform" | "condition")
+            || (attempts.endings.is_on_trial() && FORBIDDEN_ENDPOINT.contains(&&*fault.code));
+        for message in messages() {
+            let is_attempt = published.attempted().contains(&message.row.position.id);
+            if is_attempt {
+                attempts.failed_too(&message.row);
+            }
+            if counts {
+                attempts.failed(to, &message.row, group, fault, is_attempt, now);
+            }
+        }
+    }
+
+    /// Records the last stage of a message, which was written or withheld.
+    pub(super) fn record_stage(&self, row: &FoundRow, stage: &Stage, is_in_router: bool, now: Instant) {
+        if !is_in_router && !matches!(stage, Stage::Settle(Outcome::Dead { .. })) {
+            return;
+        }
+        let (config, endings) = (&self.parts.config, &mut self.parts.attempts.lock().endings);
+        match stage {
+            Stage::Route(to) if endings.is_on_trial() => endings.routed(row, routes_to(config, row, to)),
+            Stage::Route(_) if !endings.is_watching() => return,
+            _ => {}
+        }
+        if let Some((ending, code)) = ending_of(config, row, stage, is_in_router) {
+            endings.ended(row, ending, code, now);
+        }
+    }
+}

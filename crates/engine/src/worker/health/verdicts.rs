@@ -1,0 +1,104 @@
+//! Keeps the results of rollout checks in the database, so that they outlive pods.
+//!
+//! No migration reaches tables that were taken over, so they are kept as the positions of sources are. A Relay has two
+//! such records, each a JSON array of at most 255 characters. Other releases read them, so never change their form.
+
+use std::collections::BTreeSet;
+
+use queuebox_core::{Fault, ports::Store};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::record::{Digest, digest};
+use crate::config::RelayConfig;
+
+/// These stand where the name of a source would.
+const PASSED: &str = "(passed rollouts)";
+const CHECKED: &str = "(checked rollout)";
+const RECORD_MAX: usize = 255;
+const PASSED_MAX: usize = 5;
+const SUBJECTS_MAX: usize = 6;
+
+/// What has blocked a template. It is empty while the check has no result.
+#[derive(Default)]
+pub(super) struct Verdict {
+    pub subjects: BTreeSet<Digest>,
+    pub text: String,
+}
+
+/// The digests of a template and of its manifests, and the number of its configuration.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Rollout(Digest, Digest, u64);
+
+/// The stored results, as the workers of one template see them.
+#[derive(Clone, Copy)]
+pub struct Verdicts {
+    relay: Digest,
+    own: Rollout,
+}
+
+impl Verdicts {
+    /// `template` is that of [`HealthOptions`](super::HealthOptions).
+    pub fn new(config: &RelayConfig, template: &str) -> Self {
+        let (number, hash) = config.config_version.split_once('/').unwrap_or_default();
+        let own = Rollout(digest(template), digest(hash), number.parse().unwrap_or(0));
+        Self { relay: digest(&config.relay_uid), own }
+    }
+
+    /// Whether this template has run on these tables, or returns to the manifests that ran before.
+    ///
+    /// # Errors
+    /// The database failed, or has no tables.
+    pub async fn has_passed(self, store: &dyn Store) -> Result<bool, Fault> {
+        let passed: Vec<Rollout> = self.read(store, PASSED).await?.unwrap_or_default();
+        let Rollout(template, manifests, number) = self.own;
+        // Manifests that return get a new number. A new image keeps the number, and has to be checked.
+        let is_return = passed.iter().any(|it| it.1 == manifests) && passed.iter().all(|it| it.2 < number);
+        Ok(is_return || passed.iter().any(|it| it.0 == template))
+    }
+
+    /// Keeps the templates of these manifests, and of those before them.
+    pub(super) async fn record_pass(self, store: &dyn Store) -> Result<(), Fault> {
+        let mut passed: Vec<Rollout> = self.read(store, PASSED).await?.unwrap_or_default();
+        let Rollout(template, manifests, number) = self.own;
+        if passed.iter().any(|it| it.0 == template) {
+            return Ok(());
+        }
+        // Manifests that a user has reverted are checked when they come again.
+        let is_revert = passed.first().is_some_and(|it| it.1 != manifests) && passed.iter().any(|it| it.1 == manifests);
+        let before = passed.iter().find(|it| it.1 != manifests && it.2 <= number && !is_revert).copied();
+        passed.retain(|it| it.1 == manifests);
+        passed.insert(0, self.own);
+        passed.truncate(PASSED_MAX - 1);
+        passed.extend(before);
+        store.save_position(&self.name(PASSED), &serde_json::json!(passed).to_string()).await
+    }
+
+    /// The verdict on this template, if its check has begun next to running workers.
+    pub(super) async fn load(self, store: &dyn Store) -> Result<Option<Verdict>, Fault> {
+        let stored: Option<(Digest, _, _)> = self.read(store, CHECKED).await?;
+        Ok(stored.filter(|it| it.0 == self.own.0).map(|(_, subjects, text)| Verdict { subjects, text }))
+    }
+
+    /// Saves a verdict if it adds something to the `stored` one.
+    pub(super) async fn save(self, store: &dyn Store, verdict: Verdict, stored: Option<Verdict>) -> Result<(), Fault> {
+        let subjects: BTreeSet<Digest> = verdict.subjects.into_iter().take(SUBJECTS_MAX).collect();
+        if stored.is_some_and(|it| subjects.is_subset(&it.subjects)) {
+            return Ok(());
+        }
+        let mut text: String =
+            verdict.text.chars().map(|it| if it.is_ascii() { it } else { '?' }).take(RECORD_MAX).collect();
+        let record = |text: &str| serde_json::json!([self.own.0, subjects, text]).to_string();
+        while record(&text).len() > RECORD_MAX {
+            text.pop();
+        }
+        store.save_position(&self.name(CHECKED), &record(&text)).await
+    }
+
+    async fn read<T: DeserializeOwned>(self, store: &dyn Store, record: &str) -> Result<Option<T>, Fault> {
+        Ok(store.position(&self.name(record)).await?.and_then(|text| serde_json::from_str(&text).ok()))
+    }
+
+    fn name(self, record: &str) -> String {
+        format!("{record} {}", self.relay)
+    }
+}
