@@ -237,7 +237,7 @@ impl MessageHistory for Memory {
     async fn expand(&self, expansions: &[Expansion]) -> Result<Vec<Uuid>, Fault> {
         let mut rows = self.rows.lock().unwrap();
         let mut expanded = Vec::new();
-        for Expansion { id, children } in expansions {
+        for Expansion { id, children, not_routed } in expansions {
             let is_expanded = rows.iter().any(|(_, entry)| entry.row.parent_id == Some(*id));
             let Some((_, entry)) = rows.iter_mut().find(|(_, entry)| entry.row.id == *id && !is_expanded) else {
                 continue;
@@ -249,6 +249,9 @@ impl MessageHistory for Memory {
                 let mut entry = before.clone();
                 (entry.row.id, entry.row.cursor.id, entry.row.parent_id) = (child.id, child.id, Some(*id));
                 entry.row.destination = Some(child.destination.clone());
+                if not_routed.contains(&child.id) {
+                    entry.row.last_error = Some(queuebox_core::ending::NOT_ROUTED.to_owned());
+                }
                 rows.push((Scope::Outbox, entry));
             }
             expanded.push(*id);

@@ -8,6 +8,9 @@ use crate::{
 /// The `last_error` of a `sent` row that matched no endpoint.
 pub const NO_SUBSCRIBER: &str = "no_subscriber: no endpoint of its tenant subscribes to its topic";
 
+/// The `last_error` of a `sent` copy that a replay has made for a destination to which its message never went.
+pub const NOT_ROUTED: &str = "dropped: no route led the message to this destination when it was finished";
+
 /// What became of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
@@ -49,6 +52,7 @@ impl HistoryRow {
         let is_dropped = self.destination.as_deref() == Some(DROPPED);
         // A user's own replay may leave the error in a row that is then delivered. A copy keeps its destination.
         let has_no_subscriber = error.starts_with("no_subscriber:") && (is_dropped || self.parent_id.is_some());
+        let is_dropped = is_dropped || (self.parent_id.is_some() && error.starts_with("dropped:"));
         Some(match self.state {
             State::Pending | State::Processing => return None,
             State::Dead => Ending::Dead(self.code()),

@@ -80,6 +80,30 @@ async fn a_filter_selects_the_same_rows_in_list_export_and_replay_on_sqlite() {
     world.finish().await;
 }
 
+async fn a_replay_to_one_destination_calls_no_other_copy_delivered(kind: Kind) {
+    let world = World::on(kind).await;
+    let other = json!({ "http": { "url": world.receiver.url_for("/other") } });
+    let world = world.destination("second", other.clone()).destination("third", other);
+    let world = world.routes(&[("**", &["receiver", "second", "third"])]);
+    world.migrate().await;
+    let sent = |to| OutboxRow::new("order", 1).set("state", "'sent'").set("destination", to);
+    world.db.insert_all([sent("'receiver'"), sent("'(dropped)'")]).await;
+    assert_eq!(json_of(&world, "dead-letters replay --state sent --destination second").await["moved"], 2);
+    world.start().await;
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+    let listed = json_of(&world, "dead-letters list --state sent").await;
+    let copy = |it: &Value| format!("{} {}", text(it, "destination"), text(it, "ending"));
+    let mut copies = Vec::from_iter(listed["items"].as_array().unwrap().iter().map(copy));
+    copies.sort();
+    copies.dedup();
+    assert_eq!(copies, ["receiver delivered", "receiver dropped", "second delivered", "third dropped"]);
+
+    assert_eq!(json_of(&world, "dead-letters replay --state sent --destination (dropped)").await["moved"], 3);
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+    assert_eq!(world.receiver.count(), 5);
+    world.finish().await;
+}
+
 async fn a_message_is_never_older_than_its_row(kind: Kind) {
     let world = World::on(kind).await.destination("receiver", json!({ "maxAge": "1h" }));
     world.migrate().await;
@@ -102,11 +126,13 @@ on_every_database!(
     dropped_messages_are_named_counted_and_replayed,
     a_missing_subscriber_is_recorded_next_to_another_destination,
     a_missing_subscriber_leaves_no_row_where_sent_rows_are_deleted,
+    a_replay_to_one_destination_calls_no_other_copy_delivered,
     a_message_is_never_older_than_its_row
 );
 on_sqlserver!(
     dropped_messages_are_named_counted_and_replayed,
     a_missing_subscriber_is_recorded_next_to_another_destination,
     a_missing_subscriber_leaves_no_row_where_sent_rows_are_deleted,
+    a_replay_to_one_destination_calls_no_other_copy_delivered,
     a_message_is_never_older_than_its_row
 );

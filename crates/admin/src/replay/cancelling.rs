@@ -60,7 +60,7 @@ pub(super) async fn copies_for(
         let sent = if was_tried { SentBefore::Yes } else { SentBefore::Perhaps };
         let children = copies::children(routed_to, sent, || Uuid::new_v4().into_bytes());
         ids.extend(children.iter().filter(|child| child.destination == destination).map(|child| child.id));
-        expansions.push(Expansion { id: row.id, children });
+        expansions.push(Expansion { id: row.id, children, not_routed: Vec::new() });
     }
     let children_max = expansions.iter().map(|it| it.children.len()).max().unwrap_or(1);
     for some in expansions.chunks((BATCH as usize / children_max).max(1)) {

@@ -134,6 +134,12 @@ impl<'a> Requeue<'a> {
             return None;
         }
         let sent = if never_had_a_route { SentBefore::Perhaps } else { SentBefore::Yes };
-        Some(Expansion { id: row.id, children: copies::children(destinations, sent, || Uuid::new_v4().into_bytes()) })
+        let children = copies::children(destinations, sent, || Uuid::new_v4().into_bytes());
+        // Children get the state of their row, so those for other destinations would look delivered.
+        let went_to = row.destination.as_deref().filter(|_| row.state == State::Sent);
+        let others = children
+            .iter()
+            .filter(|it| went_to.is_some_and(|to| current_name(self.matcher.routes, to) != it.destination));
+        Some(Expansion { id: row.id, not_routed: others.map(|it| it.id).collect(), children })
     }
 }

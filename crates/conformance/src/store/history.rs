@@ -62,7 +62,7 @@ pub async fn the_outbox_is_selected_in_the_order_of_delivery<H: StoreHarness>() 
     w.insert_all([in_state(State::Pending)]).await;
     assert_eq!(selected(&w, Scope::Outbox, true).await, all);
     let children = ["a", "b"].map(|name| Child::new(Uuid::new_v4(), name.into())).to_vec();
-    w.store.expand(&[Expansion { id: all[1], children: children.clone() }]).await.unwrap();
+    w.store.expand(&[Expansion { id: all[1], children: children.clone(), not_routed: Vec::new() }]).await.unwrap();
     assert_eq!(selected(&w, Scope::Outbox, false).await.len(), 8);
     let ids = selected(&w, Scope::Outbox, true).await;
     assert!(children.iter().all(|child| ids[1..3].contains(&child.id)));
@@ -307,7 +307,9 @@ pub async fn finished_rows_are_expanded_once<H: StoreHarness>() {
     let rows = w.insert_all(rows).await;
     let expansions = |ids: &[Uuid]| -> Vec<Expansion> {
         let child = |name: &str| Child::new(Uuid::new_v4(), name.to_owned());
-        ids.iter().map(|id| Expansion { id: *id, children: vec![child("old"), child("new")] }).collect()
+        ids.iter()
+            .map(|id| Expansion { id: *id, children: vec![child("old"), child("new")], not_routed: Vec::new() })
+            .collect()
     };
     let asked = expansions(&rows);
     let mut expanded = w.store.expand(&asked).await.unwrap();

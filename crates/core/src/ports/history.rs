@@ -228,6 +228,17 @@ pub struct Expansion {
     pub id: Uuid,
     /// One for each destination.
     pub children: Vec<Child>,
+    /// The children that get [`NOT_ROUTED`](crate::ending::NOT_ROUTED) instead of the row's error.
+    pub not_routed: Vec<Uuid>,
+}
+
+impl Expansion {
+    /// For each child: the id of its parent, its own, its destination, and 1 if it is among `not_routed`.
+    pub fn columns(&self) -> impl Iterator<Item = (Uuid, Uuid, &str, i32)> {
+        self.children
+            .iter()
+            .map(|it| (self.id, it.id, it.destination.as_str(), self.not_routed.contains(&it.id).into()))
+    }
 }
 
 /// A change of one row that a user asks for.

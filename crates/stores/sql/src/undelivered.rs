@@ -35,7 +35,7 @@ SELECT {word {state}} AS state, {readable i.{i.topic}} AS topic, {readable i.{i.
 /// The `sent` rows that [went nowhere](queuebox_core::ports::history::HistoryRow::is_dropped).
 const IS_DROPPED: &str = "
    AND (o.{o.destination} = {word (dropped)} AND COALESCE(o.{o.last_error}, '') NOT LIKE 'expanded:%'
-        OR o.{o.parent_id} IS NOT NULL AND o.{o.last_error} LIKE 'no_subscriber:%')";
+        OR o.{o.parent_id} IS NOT NULL AND (o.{o.last_error} LIKE 'no_subscriber:%' OR o.{o.last_error} LIKE 'dropped:%'))";
 
 const END: &str = "\n) u GROUP BY u.state, u.topic, u.target, u.is_scheduled";
 

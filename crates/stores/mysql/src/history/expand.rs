@@ -2,6 +2,7 @@
 
 use queuebox_core::{
     Uuid,
+    ending::NOT_ROUTED,
     message::{EXPANDED, EXPANDED_PREFIX},
     ports::history::Expansion,
 };
@@ -25,9 +26,9 @@ INSERT INTO {outbox} ({o.id}, {content {o.*}}, {o.headers},
                       {o.state}, {o.attempt}, {o.crashes}, {o.last_error})
 SELECT s.child, {content o.{o.*}}, {copied_headers o},
        o.{o.scheduled_at}, o.{o.created_at}, o.{o.sequence}, s.destination, o.{o.id},
-       o.{o.state}, o.{o.attempt}, o.{o.crashes}, o.{o.last_error}
+       o.{o.state}, o.{o.attempt}, o.{o.crashes}, CASE s.not_routed WHEN 1 THEN ? ELSE o.{o.last_error} END
   FROM JSON_TABLE(?, '$[*]' COLUMNS (id CHAR(36) CHARACTER SET ascii PATH '$[0]', child CHAR(36) CHARACTER SET ascii PATH '$[1]',
-                                     destination VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[2]')) s {by_id}";
+                                     destination VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[2]', not_routed INT PATH '$[3]')) s {by_id}";
 
 const PARENTS: &str = "UPDATE {outbox_by_id}
    SET o.{o.state} = 'sent', o.{o.last_error} = ?, o.{o.destination} = NULL, o.{o.crashes} = 0, o.{o.updated_at} = UTC_TIMESTAMP(6)";
@@ -40,12 +41,8 @@ impl MysqlStore {
         if found.is_empty() {
             return Ok(found);
         }
-        let children: Vec<_> = rows
-            .iter()
-            .filter(|row| found.contains(&row.id))
-            .flat_map(|row| row.children.iter().map(|child| (row.id, child.id, &child.destination)))
-            .collect();
-        tx.write(&self.sql(CHILDREN), Args::new().bind(json(&children)?)).await?;
+        let children: Vec<_> = rows.iter().filter(|row| found.contains(&row.id)).flat_map(Expansion::columns).collect();
+        tx.write(&self.sql(CHILDREN), Args::new().bind(NOT_ROUTED).bind(json(&children)?)).await?;
         tx.write(&self.sql(PARENTS), Args::new().bind(id_list(found.iter().copied())?).bind(EXPANDED)).await?;
         Ok(found)
     }

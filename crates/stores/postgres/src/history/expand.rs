@@ -2,6 +2,7 @@
 
 use queuebox_core::{
     Uuid,
+    ending::NOT_ROUTED,
     message::{EXPANDED, EXPANDED_PREFIX},
     ports::history::Expansion,
 };
@@ -20,8 +21,9 @@ WITH locked AS MATERIALIZED (
     INSERT INTO {outbox} ({o.id}, {content {o.*}}, {o.headers}, {o.scheduled_at}, {o.created_at}, {o.sequence}, {o.destination}, {o.parent_id},
                           {o.state}, {o.attempt}, {o.crashes}, {o.last_error})
     SELECT c.id, {content p.{o.*}}, {copied_headers p}, p.{o.scheduled_at}, p.{o.created_at}, p.{o.sequence}, c.destination, p.{o.id},
-           p.{o.state}, p.{o.attempt}, p.{o.crashes}, p.{o.last_error}
-      FROM locked p JOIN unnest($1::uuid[], $2::uuid[], $3::text[]) AS c(parent, id, destination) ON c.parent = p.{o.id}
+           p.{o.state}, p.{o.attempt}, p.{o.crashes}, CASE c.not_routed WHEN 1 THEN $7::text ELSE p.{o.last_error} END
+      FROM locked p JOIN unnest($1::uuid[], $2::uuid[], $3::text[], $6::int[]) AS c(parent, id, destination, not_routed)
+        ON c.parent = p.{o.id}
 )
 UPDATE {outbox} o
    SET {o.state} = 'sent', {o.last_error} = $5::text, {o.destination} = NULL, {o.crashes} = 0, {o.updated_at} = clock_timestamp()
@@ -31,13 +33,16 @@ RETURNING o.{o.id}";
 
 impl PostgresStore {
     pub(super) async fn expand_rows(&self, rows: &[Expansion]) -> Result<Vec<Uuid>, Error> {
-        let children = || rows.iter().flat_map(|row| row.children.iter().map(|child| (row.id, child)));
+        let (parents, ids, destinations, not_routed): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) =
+            rows.iter().flat_map(Expansion::columns).collect();
         let args = Args::new()
-            .bind(children().map(|(parent, _)| parent).collect::<Vec<_>>())
-            .bind(children().map(|(_, child)| child.id).collect::<Vec<_>>())
-            .bind(children().map(|(_, child)| child.destination.as_str()).collect::<Vec<_>>())
+            .bind(parents)
+            .bind(ids)
+            .bind(destinations)
             .bind(EXPANDED_PREFIX)
-            .bind(EXPANDED);
+            .bind(EXPANDED)
+            .bind(not_routed)
+            .bind(NOT_ROUTED);
         self.ids(&self.sql(EXPAND), args).await
     }
 }

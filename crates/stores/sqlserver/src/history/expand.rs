@@ -2,6 +2,7 @@
 
 use queuebox_core::{
     Uuid,
+    ending::NOT_ROUTED,
     message::{EXPANDED, EXPANDED_PREFIX},
     ports::history::Expansion,
 };
@@ -29,8 +30,9 @@ INSERT INTO {outbox} ({o.id}, {content {o.*}}, {o.headers},
                       {o.state}, {o.attempt}, {o.crashes}, {o.last_error})
 SELECT c.id, {content p.{o.*}}, {copied_headers p},
        p.{o.scheduled_at}, p.{o.created_at}, p.{o.sequence}, {text c.destination}, p.{o.id},
-       p.{o.state}, p.{o.attempt}, p.{o.crashes}, p.{o.last_error}
-  FROM OPENJSON(?2) WITH (parent UNIQUEIDENTIFIER '$[0]', id UNIQUEIDENTIFIER '$[1]', destination NVARCHAR(255) '$[2]') c
+       p.{o.state}, p.{o.attempt}, p.{o.crashes}, CASE c.not_routed WHEN 1 THEN ?5 ELSE p.{o.last_error} END
+  FROM OPENJSON(?2) WITH (parent UNIQUEIDENTIFIER '$[0]', id UNIQUEIDENTIFIER '$[1]', destination NVARCHAR(255) '$[2]',
+                          not_routed INT '$[3]') c
   JOIN @found f ON f.id = c.parent
   JOIN {outbox} p ON p.{o.id} = c.parent;
 SET IDENTITY_INSERT {outbox} OFF; --if identity
@@ -43,12 +45,13 @@ SELECT f.id FROM @found f";
 impl SqlServerStore {
     pub(super) async fn expand_rows(&self, rows: &[Expansion]) -> Result<Vec<Uuid>, Error> {
         let ids: Vec<Uuid> = rows.iter().map(|row| row.id).collect();
-        let children: Vec<_> = rows
-            .iter()
-            .flat_map(|row| row.children.iter().map(|child| (row.id, child.id, &child.destination)))
-            .collect();
-        let args =
-            Args::new().text(id_list(ids.iter().copied())?).text(json(&children)?).text(EXPANDED_PREFIX).text(EXPANDED);
+        let children: Vec<_> = rows.iter().flat_map(Expansion::columns).collect();
+        let args = Args::new()
+            .text(id_list(ids.iter().copied())?)
+            .text(json(&children)?)
+            .text(EXPANDED_PREFIX)
+            .text(EXPANDED)
+            .text(NOT_ROUTED);
         in_order(&ids, self.db.rows(&self.sql(EXPAND), args).await?)
     }
 }
