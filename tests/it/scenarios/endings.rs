@@ -80,6 +80,22 @@ async fn a_filter_selects_the_same_rows_in_list_export_and_replay_on_sqlite() {
     world.finish().await;
 }
 
+#[tokio::test]
+async fn groups_have_the_rows_that_their_filter_replays() {
+    let world = World::on(Kind::Sqlite).await.routes(&[("order", &["receiver"])]);
+    world.migrate().await;
+    let dead = |topic| OutboxRow::new(topic, 1).set("state", "'dead'").set("last_error", "'no_route: none'");
+    for row in [dead("other"), dead("order"), dead("order").set("destination", "'removed'")] {
+        world.db.insert(row).await;
+    }
+    for (destination, expected) in [("(none)", 1), ("receiver", 2)] {
+        for (verb, count) in [("groups", "messages"), ("replay --dry-run", "matched")] {
+            let command = format!("dead-letters {verb} --destination {destination}");
+            assert_eq!(json_of(&world, &command).await[count], expected, "{command}");
+        }
+    }
+}
+
 async fn a_replay_to_one_destination_calls_no_other_copy_delivered(kind: Kind) {
     let world = World::on(kind).await;
     let other = json!({ "http": { "url": world.receiver.url_for("/other") } });

@@ -117,7 +117,8 @@ fn totals(table: Scope, found: &Groups) -> Markup {
 }
 
 fn card(table: Scope, group: &Group) -> Markup {
-    let link = |verb: &str| link(verb, table, group.to.as_deref(), Some(group));
+    let to = group.to.as_deref().or((table == Scope::Outbox).then_some(replay::NO_DESTINATION));
+    let link = |verb: &str| link(verb, table, to, Some(group));
     html! {
         article.group {
             header {

@@ -21,6 +21,7 @@ use super::{
     Request, RequestError,
     matching::{Matcher, destinations},
     reason::{fingerprint, reason},
+    routing::Rerouting,
 };
 
 /// Maximum number of groups in a result.
@@ -99,9 +100,13 @@ pub async fn groups(
     let matcher = Matcher { filter: &request.filter, routes };
     let (filter, limit) = (matcher.in_database(vec![State::Dead]), request.limit.unwrap_or(GROUPED_DEFAULT));
     let (mut counts, mut after) = (Counts::default(), None);
+    let mut rerouting = Rerouting::new(routes);
     loop {
         let rows = history.page(table, &filter, Direction::NewestFirst, after, PAGE).await?;
-        for row in rows.iter().filter(|row| matcher.matches(row)) {
+        for row in &rows {
+            if !matcher.matches_list(history, &mut rerouting, row).await? {
+                continue;
+            }
             if counts.rows >= limit {
                 return Ok(counts.largest(true));
             }

@@ -19,6 +19,9 @@ use super::{
     routing::Rerouting,
 };
 
+/// In a filter, this stands for the rows that have no destination and no route.
+pub(crate) const NO_DESTINATION: &str = "(none)";
+
 /// A filter, and the routes that its `destination` needs.
 #[derive(Clone, Copy)]
 pub(super) struct Matcher<'a> {
@@ -32,9 +35,9 @@ impl Matcher<'_> {
         self.filter.destination.as_deref().map(|name| current_name(self.routes, name))
     }
 
-    /// The only destination to which a replay sends. Dropped messages go wherever their routes lead now.
+    /// The only destination to which a replay sends. Messages without one go wherever their routes lead now.
     pub fn target(&self) -> Option<&str> {
-        self.destination().filter(|name| *name != DROPPED)
+        self.destination().filter(|name| ![DROPPED, NO_DESTINATION].contains(name))
     }
 
     /// The part that the database can check. Never narrower than the filter.
@@ -79,7 +82,11 @@ impl Matcher<'_> {
 
     /// Whether the filter selects this row. The database has already checked its state, times and ids.
     pub fn matches(&self, row: &HistoryRow) -> bool {
-        let has = |name: &str| (name == DROPPED && row.is_dropped()) || destinations(row, self.routes).contains(&name);
+        let has = |name: &str| match name {
+            NO_DESTINATION => destinations(row, self.routes).is_empty(),
+            DROPPED if row.is_dropped() => true,
+            _ => destinations(row, self.routes).contains(&name),
+        };
         self.matches_columns(row) && self.destination().is_none_or(has)
     }
 
