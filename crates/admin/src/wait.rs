@@ -15,9 +15,10 @@ use queuebox_api::{
 };
 use queuebox_core::{
     Class, Fault,
-    message::{Consumption, State},
+    message::{Consumption, DeadCode, State},
     ports::{
         MessageHistory, Pauses, Scope,
+        history::{Direction, HistoryFilter},
         undelivered::{Undelivered, UndeliveredFilter},
     },
 };
@@ -195,7 +196,8 @@ pub async fn wait(
     let dropped = if can_drop && dead.is_empty() && open.is_empty() { waiter.dropped().await } else { None };
     let (status, message) = match (dead.is_empty(), open.is_empty()) {
         (true, true) => {
-            (Status::Delivered, reasons::delivered(waiter.skipped, if can_drop { dropped } else { Some(0) }))
+            let dropped = if can_drop { dropped } else { Some(0) };
+            (Status::Delivered, reasons::delivered(waiter.skipped, dropped, waiter.may_have_cancelled().await))
         }
         (true, false) => (Status::Timeout, reasons::timed_out(history, pauses, relay, request.timeout, &open).await),
         (false, _) => (Status::DeadLetter, reasons::dead_letters(history, &dead).await),
@@ -261,6 +263,20 @@ impl Waiter<'_> {
             .ok()?
             .ok()?;
         Some(groups.iter().filter(|it| self.request.selects(self.relay, Scope::Outbox, it)).map(|it| it.rows).sum())
+    }
+
+    /// Whether a selected message may have been cancelled. The database checks only its key and age.
+    async fn may_have_cancelled(&self) -> bool {
+        let UndeliveredFilter { key, created_after_us, .. } = self.filter();
+        let (states, code) = (vec![State::Dead], Some(DeadCode::Cancelled.as_str().to_owned()));
+        let filter = HistoryFilter { states, code, key, created_after_us, ..HistoryFilter::default() };
+        for table in [Scope::Outbox, Scope::Inbox] {
+            let first = self.history.page(table, &filter, Direction::NewestFirst, None, 1);
+            if !matches!(tokio::time::timeout(COUNT_DROPPED_MAX, first).await, Ok(Ok(rows)) if rows.is_empty()) {
+                return true;
+            }
+        }
+        false
     }
 
     /// The selected rows, and the number of skipped ones.

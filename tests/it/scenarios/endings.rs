@@ -96,6 +96,18 @@ async fn groups_have_the_rows_that_their_filter_replays() {
     }
 }
 
+#[tokio::test]
+async fn wait_calls_no_cancelled_message_delivered() {
+    let world = World::on(Kind::Sqlite).await;
+    world.migrate().await;
+    world
+        .db
+        .insert(OutboxRow::new("order", 1).set("state", "'dead'").set("last_error", "'cancelled: by a user'"))
+        .await;
+    assert_eq!(json_of(&world, "wait").await["message"], "All messages are delivered or cancelled.");
+    assert_eq!(json_of(&world, "wait --key other").await["message"], "All messages are delivered.");
+}
+
 async fn a_replay_to_one_destination_calls_no_other_copy_delivered(kind: Kind) {
     let world = World::on(kind).await;
     let other = json!({ "http": { "url": world.receiver.url_for("/other") } });

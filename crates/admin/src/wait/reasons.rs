@@ -27,10 +27,11 @@ fn messages(count: u64) -> String {
 }
 
 /// `dropped` is `None` if those messages could not be counted.
-pub(super) fn delivered(skipped: u64, dropped: Option<u64>) -> String {
+pub(super) fn delivered(skipped: u64, dropped: Option<u64>, may_have_cancelled: bool) -> String {
     let except =
         if skipped == 0 { String::new() } else { format!(", except for {} scheduled for later", messages(skipped)) };
     let dropped = match dropped {
+        Some(0) if may_have_cancelled => return format!("All messages are delivered or cancelled{except}."),
         Some(0) => return format!("All messages are delivered{except}."),
         Some(count) => messages(count),
         None => "not counted".to_owned(),
