@@ -127,7 +127,7 @@ pub enum Topics {
 const FORMS_OF_TOPICS: &str = "must be an array of strings, or patterns separated by commas";
 
 fn is_other_separator(character: char) -> bool {
-    character.is_whitespace() || matches!(character, ';' | '|')
+    character.is_whitespace() || matches!(character, ';' | '|' | '\'' | '(' | ')')
 }
 
 fn is_number(text: &str) -> bool {
@@ -298,7 +298,7 @@ mod tests {
 
     #[test]
     fn another_separator_is_an_error_only_where_it_would_hide_a_match() {
-        for column in ["a.b c.*", "a.b;c.*", "a.b\nc.*", "a.b|c.*"] {
+        for column in ["a.b c.*", "a.b;c.*", "a.b\nc.*", "a.b|c.*", "'a.b','c.*'", "(a.b,c.*)"] {
             let topics = Topics::parse(Some(column));
             assert_eq!(["c.d", "e"].map(|topic| topics.includes(topic).ok()), [None, Some(false)], "{column}");
         }
