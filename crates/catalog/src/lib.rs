@@ -32,7 +32,7 @@ pub use self::{
     creation::{creation_statements, endpoints_script, script},
     libpq_variables::restart_without_hostaddr,
     source::{BrokerSource, HttpSourceParts, Sources},
-    store::{Opened, connection_string_problem, database_address, open_store},
+    store::{Opened, connection_string_problem, database_address, open_store, open_store_to_read},
 };
 
 /// A checked value that cannot be opened after all.

@@ -1,6 +1,6 @@
 //! Opens databases.
 
-use std::{collections::BTreeMap, str::FromStr, sync::Arc};
+use std::{collections::BTreeMap, path::PathBuf, str::FromStr, sync::Arc, time::Duration};
 
 use queuebox_api::{SecretResolver, checked};
 use queuebox_core::{Fault, Secret, ports::Store};
@@ -92,21 +92,39 @@ pub async fn open_store(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver
     Ok(opened)
 }
 
+/// The same for a command that only reads, so a SQLite file is neither made nor changed.
+///
+/// # Errors
+/// As of [`open_store`].
+pub async fn open_store_to_read(
+    relay: &checked::Relay,
+    secrets: &Arc<dyn SecretResolver>,
+) -> Result<Arc<dyn Store>, Fault> {
+    let checked::DatabaseServer::Sqlite { path, busy_timeout } = &relay.database.server else {
+        return Ok(open_store(relay, secrets).await?.store);
+    };
+    let config = SqliteConfig { is_read_only: true, ..sqlite(relay, path.into(), *busy_timeout)? };
+    Ok(Arc::new(queuebox_sqlite::open(config).await?))
+}
+
+fn sqlite(relay: &checked::Relay, path: PathBuf, busy_timeout: Duration) -> Result<SqliteConfig, Fault> {
+    Ok(SqliteConfig {
+        path,
+        busy_timeout,
+        pool_size: relay.database.pool_size,
+        names: Names::check(&table_names(&relay.database), Quote::Double, None)
+            .map_err(|errors| names_fault(&errors))?,
+        on_sent: relay.outbox.on_sent,
+        forwarded_attempts: forwarded_attempts(relay),
+        is_read_only: false,
+    })
+}
+
 async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Result<Opened, Fault> {
     let mut warnings = Vec::new();
     match &relay.database.server {
         checked::DatabaseServer::Sqlite { path, busy_timeout } => {
-            let names = Names::check(&table_names(&relay.database), Quote::Double, None)
-                .map_err(|errors| names_fault(&errors))?;
-            let config = SqliteConfig {
-                path: path.into(),
-                busy_timeout: *busy_timeout,
-                pool_size: relay.database.pool_size,
-                names,
-                on_sent: relay.outbox.on_sent,
-                forwarded_attempts: forwarded_attempts(relay),
-            };
-            let store = Arc::new(queuebox_sqlite::open(config).await?);
+            let store = Arc::new(queuebox_sqlite::open(sqlite(relay, path.into(), *busy_timeout)?).await?);
             Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
         }
         checked::DatabaseServer::Postgres(server) => {

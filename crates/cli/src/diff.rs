@@ -12,7 +12,7 @@ use clap::Args;
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
 use queuebox_admin::diff::{Comparison, Lines, Report, Version};
 use queuebox_api::{checked::Relay, text_file};
-use queuebox_catalog::{Catalog, open_store};
+use queuebox_catalog::{Catalog, open_store_to_read};
 use queuebox_core::ports::{MessageHistory, Store};
 use queuebox_engine::{metrics::Metrics, outbox::preview::Preview};
 
@@ -117,7 +117,7 @@ async fn compare(options: &Options) -> anyhow::Result<Report> {
 }
 
 async fn open(relay: &Relay, loaded: &Loaded) -> anyhow::Result<Arc<dyn Store>> {
-    let store = open_store(relay, &loaded.secrets).await?.store;
+    let store = open_store_to_read(relay, &loaded.secrets).await?;
     store.check().await?;
     Ok(store)
 }

@@ -120,6 +120,22 @@ async fn columns_are_read_as_each_version_maps_them(kind: Kind) {
 on_every_database!(mistakes_in_routes_and_tenants_are_named, columns_are_read_as_each_version_maps_them);
 on_sqlserver!(mistakes_in_routes_and_tenants_are_named, columns_are_read_as_each_version_maps_them);
 
+#[tokio::test]
+async fn a_sqlite_file_is_neither_made_nor_changed() {
+    let world = World::on(Kind::Sqlite).await;
+    world.migrate().await;
+    world.db.insert(OutboxRow::new("order", 1)).await;
+    let copy = world.folder().join("copy.db");
+    let world = world.relay(json!({ "database": { "sqlite": { "path": copy } } }));
+    release(&world);
+    assert_eq!((diff(&world, &[]).await.0, copy.exists()), (2, false));
+    // The copy has no write-ahead log, and a worker would give it one.
+    world.db.execute(&format!("VACUUM INTO '{}'", copy.display())).await;
+    let before = std::fs::read(&copy).unwrap();
+    assert!(changes(&world, &[]).await.is_empty());
+    assert!(std::fs::read(&copy).unwrap() == before, "the file has changed");
+}
+
 const FILE: [&str; 2] = ["--messages", "messages.jsonl"];
 const LINE: &str = r#"{"topic": "a", "key": "k", "payload": {"n": 1, "card": "private-value"}}"#;
 
@@ -166,6 +182,7 @@ async fn the_addresses_of_brokers_are_compared_without_them() {
 #[tokio::test]
 async fn a_bad_file_of_messages_is_an_error() {
     for (lines, expected) in [
+        (format!("[{LINE}]"), "convert an array"),
         ("\n".to_owned(), "no message to compare"),
         (format!("{LINE}\n{}", &LINE[..30]), "line 2: must be one JSON object"),
         (r#"{"topic": 1, "payload": 1}"#.to_owned(), "line 1: topic: must be a string"),

@@ -75,6 +75,9 @@ impl Lines {
         if line.is_empty() {
             return Ok(None);
         }
+        if line.starts_with('[') {
+            return Err("must be one JSON object; convert an array with `jq -c '.[]'`".to_owned());
+        }
         let invalid = |error: serde_json::Error| {
             format!("must be one JSON object, but is invalid at column {}", error.column().max(1))
         };

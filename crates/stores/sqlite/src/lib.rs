@@ -80,6 +80,8 @@ pub struct SqliteConfig {
     pub on_sent: OnSent,
     /// `max_attempts` of forwarded rows.
     pub forwarded_attempts: ForwardedAttempts,
+    /// The file must exist, and keeps its journal mode. Writes fail.
+    pub is_read_only: bool,
 }
 
 impl SqliteConfig {
@@ -92,6 +94,7 @@ impl SqliteConfig {
             names: Names::new(queuebox_sql::Quote::Double),
             on_sent: OnSent::Keep,
             forwarded_attempts: ForwardedAttempts::default(),
+            is_read_only: false,
         }
     }
 }
@@ -133,10 +136,14 @@ pub async fn open(config: SqliteConfig) -> Result<SqliteStore, Fault> {
             "database.sqlite.path must name a file: a database in memory would be another one for each connection",
         ));
     }
-    let options = SqliteConnectOptions::new()
-        .filename(&config.path)
-        .create_if_missing(true)
-        .journal_mode(SqliteJournalMode::Wal)
+    let options = SqliteConnectOptions::new().filename(&config.path);
+    let options = if config.is_read_only {
+        options.read_only(true)
+    } else {
+        is_writable(&config.path)?;
+        options.create_if_missing(true).journal_mode(SqliteJournalMode::Wal)
+    };
+    let options = options
         // NORMAL would flush at checkpoints only: a commit that was answered could be lost with the power.
         .synchronous(SqliteSynchronous::Full)
         .busy_timeout(config.busy_timeout)
@@ -159,7 +166,6 @@ pub async fn open(config: SqliteConfig) -> Result<SqliteStore, Fault> {
             .before_acquire(|connection, _| Box::pin(std::future::ready(Ok(!connection.is_in_transaction()))))
             .acquire_timeout(config.busy_timeout + Duration::from_secs(25))
     };
-    is_writable(&config.path)?;
     let impatient = options.clone().busy_timeout(config.busy_timeout.min(TURN));
     let writer = first_connection(&pool(1), &impatient, &config).await?;
     let readers = pool(config.pool_size.max(3) - 1).connect_lazy_with(options);
