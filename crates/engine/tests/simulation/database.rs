@@ -27,7 +27,11 @@ use tokio::time::Instant;
 use crate::faults::Sabotage;
 
 /// Of every row.
-pub const PAYLOAD: &[u8] = &[b'1'; 10_000];
+pub const PAYLOAD: &[u8] = &{
+    let mut json = [b' '; 10_000];
+    json[0] = b'1';
+    json
+};
 
 #[derive(Debug, Clone)]
 pub struct Row {

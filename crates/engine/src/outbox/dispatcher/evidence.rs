@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::Dispatcher;
 use crate::outbox::{
     scheduler::{Failure, Published, Stage},
-    trial::{ending_of, routes_to},
+    trial::{NonDelivery, ending_of, routes_to},
 };
 
 /// With these codes, the worker's own settings have kept it from calling an endpoint.
@@ -39,7 +39,11 @@ impl Dispatcher {
         for message in messages() {
             let is_attempt = published.attempted().contains(&message.row.position.id);
             if is_attempt {
-                attempts.failed_too(&message.row);
+                attempts.failed_too(to, &message.row, group, fault);
+            }
+            // Each further attempt would fail in the same way.
+            if is_attempt && fault.code == "transform" && attempts.endings.is_on_trial() {
+                attempts.endings.ended(&message.row, NonDelivery::Undeliverable, "transform", now);
             }
             if counts {
                 attempts.failed(to, &message.row, group, fault, is_attempt, now);

@@ -115,7 +115,7 @@ pub(crate) struct Dispatcher {
     scheduler: Scheduler,
     publishers: Vec<Arc<Publisher>>,
     publishes: JoinSet<Published>,
-    evaluations: JoinSet<(Evaluation, Decision)>,
+    evaluations: JoinSet<(Evaluation, (Decision, Option<usize>))>,
     probes: JoinSet<(usize, Result<(), Fault>)>,
     fence: Option<Fence>,
     /// The deliveries that were not written when the lease was lost.
@@ -212,9 +212,9 @@ impl Dispatcher {
                 }
                 Some(Ok((evaluation, decision))) = self.evaluations.join_next() => {
                     let now = Instant::now();
-                    self.scheduler.evaluated(evaluation, decision, now);
+                    self.on_evaluated(evaluation, decision, now);
                     while let Some(Ok((evaluation, decision))) = self.evaluations.try_join_next() {
-                        self.scheduler.evaluated(evaluation, decision, now);
+                        self.on_evaluated(evaluation, decision, now);
                     }
                 }
                 () = self.parts.wake.notified() => self.pace.look_now(Instant::now()),
@@ -344,6 +344,11 @@ impl Dispatcher {
         }
         self.record_request(&published, now);
         self.scheduler.published(published, now);
+    }
+
+    fn on_evaluated(&mut self, evaluation: Evaluation, (decision, route): (Decision, Option<usize>), now: Instant) {
+        self.parts.attempts.lock().endings.matched(route);
+        self.scheduler.evaluated(evaluation, decision, now);
     }
 
     fn on_pauses(&mut self, pauses: &[Pause], now: Instant) {

@@ -147,16 +147,17 @@ impl Directories {
     }
 
     /// Decides where a row goes, by the conditions of its `routes` and the endpoints of its tenant.
-    pub async fn decide(&self, routes: &Candidates, row: &OutboxRow) -> Decision {
+    /// Also returns the route that has taken it.
+    pub async fn decide(&self, routes: &Candidates, row: &OutboxRow) -> (Decision, Option<usize>) {
         if let Some(to) = row.destination.as_deref().filter(|_| row.parent_id.is_some()) {
-            return self.recipients(&[self.relay.current_name(to).to_owned()], row).await;
+            return (self.recipients(&[self.relay.current_name(to).to_owned()], row).await, None);
         }
         match condition::first_match(routes, &row.into()).await {
             Ok(Some(route)) if self.relay.routes[route].destinations.iter().any(|name| self.get(name).is_some()) => {
-                self.recipients(&self.relay.routes[route].destinations, row).await
+                (self.recipients(&self.relay.routes[route].destinations, row).await, Some(route))
             }
-            Ok(route) => Decision::Route(route),
-            Err(why) => Decision::Dead(DeadCode::Condition.because(&why)),
+            Ok(route) => (Decision::Route(route), route),
+            Err(why) => (Decision::Dead(DeadCode::Condition.because(&why)), None),
         }
     }
 

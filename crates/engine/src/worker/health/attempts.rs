@@ -52,6 +52,12 @@ pub(super) struct DestinationAttempts {
     pub needs_check: bool,
     /// The groups that fail for other workers, each with whether this one has delivered to it since.
     pub watched_groups: BTreeMap<Digest, bool>,
+    /// The same groups, each with whether it has failed here too.
+    pub failing_groups: BTreeMap<Digest, bool>,
+    /// A new worker has failures that no outage explains, so an outage here must not excuse them.
+    pub is_rejected_elsewhere: bool,
+    /// It has had such a failure itself, since its last success.
+    is_rejected: bool,
     /// The lanes whose latest message was delivered, and those whose latest message failed.
     good_lanes: LaneSet,
     bad_lanes: LaneSet,
@@ -76,6 +82,7 @@ impl Attempts {
     pub fn delivered(&mut self, destination: usize, row: &FoundRow, group: Option<&str>, now: Instant) {
         let Some(attempts) = self.destinations.get_mut(destination) else { return };
         (attempts.delivered_at, attempts.failures, attempts.needs_check) = (Some(now), None, false);
+        attempts.is_rejected = false;
         attempts.good_lanes.insert(row.lane);
         attempts.bad_lanes.remove(row.lane);
         if let Some(group) = group.filter(|_| !attempts.watched_groups.is_empty()) {
@@ -86,7 +93,14 @@ impl Attempts {
     }
 
     /// Notes the failure of a message that may have failed for another worker before.
-    pub fn failed_too(&mut self, row: &FoundRow) {
+    pub fn failed_too(&mut self, destination: usize, row: &FoundRow, group: Option<&str>, fault: &Fault) {
+        let Some(attempts) = self.destinations.get_mut(destination) else { return };
+        if attempts.is_rejected_elsewhere && may_be_outage(fault) {
+            return;
+        }
+        if let Some(group) = group {
+            attempts.failing_groups.entry(digest(group)).and_modify(|has_failed| *has_failed = true);
+        }
         self.watched.entry(row.position.id.to_string()).and_modify(|has_failed| *has_failed = true);
         self.endings.answer(row, NonDelivery::Undeliverable);
     }
@@ -111,6 +125,7 @@ impl Attempts {
         if row.version.attempt > 0 && attempts.failures.as_ref().is_none_or(|it| !it.messages.contains(&id)) {
             return;
         }
+        attempts.is_rejected |= !may_be_outage(fault);
         attempts.good_lanes.remove(row.lane);
         attempts.bad_lanes.insert(row.lane);
         let failures = attempts.failures.get_or_insert_with(|| Failures {
@@ -159,6 +174,9 @@ impl DestinationAttempts {
                 && delivered_within(RELIABLE_FOR)
                 && self.good_lanes.intersect(owned).len() > 2 * self.bad_lanes.intersect(owned).len(),
             delivered_groups: confirmed(&self.watched_groups),
+            failing_groups: confirmed(&self.failing_groups),
+            is_outage: deliveries == Deliveries::Fail && !self.is_rejected,
+            is_rejected: self.is_rejected && self.delivered_at.is_none(),
             refusal: lasting.filter(|it| it.attempts >= REFUSAL_ATTEMPTS && !it.messages.is_empty()).map(|failures| {
                 Refusal {
                     reason: failures.reason.clone(),
@@ -185,6 +203,11 @@ impl RecentTopics {
         self.0.retain(|_, seen_at| now - *seen_at < TOPIC_KEPT_FOR);
         self.0.keys().cloned().collect()
     }
+}
+
+fn may_be_outage(fault: &Fault) -> bool {
+    matches!(fault.class, Class::NotConnected | Class::Ambiguous)
+        || !matches!(fault.signal, Signal::None | Signal::Rejected(_))
 }
 
 /// Replaces what other workers ask about, and keeps the answers that are known.

@@ -133,7 +133,7 @@ impl Candidate {
         let situation = &Situation { is_interrupted: self.is_interrupted && absence < ABSENCE_MAX, ..*situation };
 
         let had_trial = matches!(self.phase, Phase::Trial { .. });
-        self.obstacles.update(situation, had_trial);
+        self.obstacles.update(situation, had_trial, takes_over);
         let needs_no_messages = |it: &Subject| matches!(it, Subject::Routes | Subject::Connection(_));
         let is_checking = awaits_resume || situation.awaits_check() || self.obstacles.subjects().any(needs_no_messages);
         self.phase = if is_checking { Phase::Checking } else { self.next_phase(situation) };
@@ -145,7 +145,7 @@ impl Candidate {
         if tries_again {
             self.obstacles.begin_trial();
         }
-        let Verdict { subjects, text } = self.obstacles.verdict();
+        let Verdict { subjects, text, .. } = self.obstacles.verdict();
         let admission = if subjects.is_empty() { Admission::Checking } else { Admission::Blocked(text.clone()) };
         // Without running workers it delivers what it can.
         let is_aside = !has_trial && absence < PAUSE_MIN;

@@ -34,6 +34,8 @@ pub struct Endings {
 /// What a worker on trial has done with its messages.
 #[derive(Default)]
 pub struct TrialResults {
+    /// The routes that an evaluation has chosen. The row only shows their destinations, which routes may share.
+    matched_routes: BTreeSet<usize>,
     /// The routes that have sent a message on, and the topics of these messages.
     pub used_routes: BTreeSet<usize>,
     pub routed_topics: BTreeSet<String>,
@@ -52,9 +54,15 @@ impl Endings {
         !self.watched.is_empty()
     }
 
+    pub fn matched(&mut self, route: Option<usize>) {
+        if let Some(trial) = &mut self.trial {
+            trial.matched_routes.extend(route);
+        }
+    }
+
     pub fn routed(&mut self, row: &FoundRow, routes: Vec<usize>) {
         let Some(trial) = self.trial.as_mut().filter(|_| !routes.is_empty()) else { return };
-        trial.used_routes.extend(routes);
+        trial.used_routes.extend(routes.into_iter().filter(|route| trial.matched_routes.contains(route)));
         if trial.routed_topics.len() < TOPICS_MAX {
             trial.routed_topics.insert(row.topic.clone());
         }

@@ -298,10 +298,11 @@ impl HealthMonitor {
             let (destination, attempts) = (Connector::Destination(name.clone()), &mut attempts.destinations[index]);
             let elsewhere = || self.peers.all().filter_map(|it| it.connectors.get(&destination));
             let delivered_groups = elsewhere().flat_map(|it| it.delivered_groups.iter().copied()).collect();
-            attempts::watch(
-                &mut attempts.watched_groups,
-                elsewhere().flat_map(|it| &it.refusal).flat_map(|it| &it.groups),
-            );
+            for groups in [&mut attempts.watched_groups, &mut attempts.failing_groups] {
+                attempts::watch(groups, elsewhere().flat_map(|it| &it.refusal).flat_map(|it| &it.groups));
+            }
+            attempts.is_rejected_elsewhere =
+                self.peers.all().any(|it| it.is_candidate && it.shows(&destination, |it| it.is_rejected));
             if is_paused {
                 own.paused
                     .extend((!config.paused).then(|| (destination, attempts.evidence(lanes, &delivered_groups, now))));

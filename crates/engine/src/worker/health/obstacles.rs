@@ -7,6 +7,7 @@
 //! ```
 //!
 //! Time ends no obstacle. Running workers that are paused, restarted or away neither confirm nor excuse one.
+//! An outage of the receiver excuses only the failures that it can explain.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -70,6 +71,18 @@ impl Subject {
         }
     }
 
+    /// Whether its failures are all of groups that fail for the running workers too. Those may hold such a group
+    /// back, and then never try the same messages.
+    fn is_of_failing_groups(&self, situation: &Situation<'_>) -> bool {
+        let Self::Deliveries(to) = self else { return false };
+        let fails = |group| {
+            situation.running_shows(to, |it| it.failing_groups.contains(group))
+                && !situation.running_shows(to, |it| it.delivered_groups.contains(group))
+        };
+        let refusal = situation.own.evidence(to).and_then(|it| it.refusal.as_ref());
+        refusal.is_some_and(|it| !it.groups.is_empty() && it.groups.iter().all(fails))
+    }
+
     /// Whether it works for the running workers, or `None` if they cannot tell at present.
     pub fn works_for_others(&self, situation: &Situation<'_>) -> Option<bool> {
         if situation.running().next().is_none() {
@@ -83,6 +96,9 @@ impl Subject {
         match self {
             Self::Routes | Self::Stored(_) => Some(true),
             Self::Connection(connector) => judge(connector, Evidence::connects, Evidence::cannot_connect),
+            Self::Deliveries(connector) if situation.own.shows(connector, |it| it.is_rejected) => {
+                judge(connector, Evidence::delivers, |it| it.deliveries == Deliveries::Fail && !it.is_outage)
+            }
             Self::Deliveries(connector) => judge(connector, Evidence::delivers, |it| it.deliveries == Deliveries::Fail),
             Self::Topic(_, topic) => {
                 // A full list may lack the topic. Workers of earlier releases do not say what they have ended.
@@ -113,7 +129,7 @@ impl Obstacles {
         self.excused.iter().any(|it| matches!(it, Subject::Topic(_, excused) if excused == topic))
     }
 
-    /// The confirmed subjects, and the reasons of all.
+    /// The open subjects, with their reasons.
     pub fn verdict(&self) -> Verdict {
         let mut texts: Vec<&str> = Vec::new();
         for obstacle in self.open.values() {
@@ -121,8 +137,10 @@ impl Obstacles {
                 texts.push(&obstacle.text);
             }
         }
-        let confirmed = self.open.iter().filter(|(_, it)| it.is_confirmed());
-        Verdict { subjects: confirmed.map(|(subject, _)| subject.digest()).collect(), text: texts.join("; ") }
+        let subjects = |are_confirmed| {
+            self.open.iter().filter(|(_, it)| it.is_confirmed() == are_confirmed).map(|(it, _)| it.digest()).collect()
+        };
+        Verdict { subjects: subjects(true), suspected: subjects(false), text: texts.join("; ") }
     }
 
     /// The messages about whose endings the running workers are asked.
@@ -134,11 +152,13 @@ impl Obstacles {
 
     /// Forgets the topics about which the running workers have said nothing, so that a new trial finds other messages.
     pub fn begin_trial(&mut self) {
-        self.open.retain(|subject, it| !matches!(subject, Subject::Topic(..)) || !it.lasted.is_zero());
+        self.open.retain(|subject, it| {
+            !matches!(subject, Subject::Topic(..)) || !it.lasted.is_zero() || it.messages.is_empty()
+        });
     }
 
-    pub fn update(&mut self, situation: &Situation<'_>, is_on_trial: bool) {
-        self.add_stored(situation);
+    pub fn update(&mut self, situation: &Situation<'_>, is_on_trial: bool, takes_over: bool) {
+        self.add_stored(situation, takes_over);
         self.add_failures(situation);
         if is_on_trial {
             self.add_endings(situation);
@@ -153,8 +173,9 @@ impl Obstacles {
                 continue;
             }
             if !obstacle.is_confirmed() {
+                let had_messages = !obstacle.messages.is_empty();
                 obstacle.messages.retain(|message| !failed.contains(message));
-                if obstacle.messages.is_empty() && !matches!(subject, Subject::Connection(_)) {
+                if (had_messages && obstacle.messages.is_empty()) || subject.is_of_failing_groups(situation) {
                     self.excused.insert(subject);
                     continue;
                 }
@@ -189,9 +210,9 @@ impl Obstacles {
         }
     }
 
-    /// Takes over what other pods of this template have found.
-    fn add_stored(&mut self, situation: &Situation<'_>) {
-        let Some(stored) = situation.stored.filter(|it| !it.subjects.is_empty()) else { return };
+    /// Takes over what other pods of this template have confirmed, and at its start also what they suspect.
+    fn add_stored(&mut self, situation: &Situation<'_>, takes_over: bool) {
+        let Some(stored) = situation.stored.filter(|it| takes_over || !it.subjects.is_empty()) else { return };
         let own = situation.own;
         self.open.retain(|subject, _| !matches!(subject, Subject::Stored(_)));
         let mut known = Vec::from_iter(self.open.keys().cloned().chain([Subject::Routes]));
@@ -203,9 +224,12 @@ impl Obstacles {
         {
             known.extend(ENDINGS.map(|ending| Subject::Topic(ending, topic.clone())));
         }
+        let new = || Obstacle { text: stored.text.clone(), ..Obstacle::default() };
+        for subject in known.iter().filter(|it| takes_over && stored.suspected.contains(&it.digest())) {
+            self.open.entry(subject.clone()).or_insert_with(new);
+        }
         for digest in &stored.subjects {
             let subject = known.iter().find(|it| it.digest() == *digest).cloned().unwrap_or(Subject::Stored(*digest));
-            let new = || Obstacle { text: stored.text.clone(), ..Obstacle::default() };
             self.open.entry(subject).or_insert_with(new).lasted = CONFIRMED_AFTER;
         }
     }

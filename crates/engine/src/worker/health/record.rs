@@ -78,6 +78,12 @@ pub struct Evidence {
     pub delivered_before: bool,
     /// The groups of another worker's [`Refusal`] to which it has delivered since.
     pub delivered_groups: BTreeSet<Digest>,
+    /// Such groups that have failed for it too.
+    pub failing_groups: BTreeSet<Digest>,
+    /// Its deliveries fail, and only in the ways of an outage.
+    pub is_outage: bool,
+    /// It has never delivered, and has had a failure that no outage explains, such as a 404.
+    pub is_rejected: bool,
     pub refusal: Option<Refusal>,
     /// The worker knows the destination by a former name. Only readers of the record set this.
     #[serde(skip)]

@@ -22,6 +22,8 @@ const SUBJECTS_MAX: usize = 6;
 #[derive(Default)]
 pub(super) struct Verdict {
     pub subjects: BTreeSet<Digest>,
+    /// What has failed, and is not confirmed yet.
+    pub suspected: BTreeSet<Digest>,
     pub text: String,
 }
 
@@ -75,19 +77,25 @@ impl Verdicts {
 
     /// The verdict on this template, if its check has begun next to running workers.
     pub(super) async fn load(self, store: &dyn Store) -> Result<Option<Verdict>, Fault> {
-        let stored: Option<(Digest, _, _)> = self.read(store, CHECKED).await?;
-        Ok(stored.filter(|it| it.0 == self.own.0).map(|(_, subjects, text)| Verdict { subjects, text }))
+        let stored: Option<(Digest, _, _, _)> = self.read(store, CHECKED).await?;
+        Ok(stored.filter(|it| it.0 == self.own.0).map(|(_, subjects, suspected, text)| Verdict {
+            subjects,
+            suspected,
+            text,
+        }))
     }
 
     /// Saves a verdict if it adds something to the `stored` one.
     pub(super) async fn save(self, store: &dyn Store, verdict: Verdict, stored: Option<Verdict>) -> Result<(), Fault> {
         let subjects: BTreeSet<Digest> = verdict.subjects.into_iter().take(SUBJECTS_MAX).collect();
-        if stored.is_some_and(|it| subjects.is_subset(&it.subjects)) {
+        let suspected: BTreeSet<Digest> = verdict.suspected.into_iter().take(SUBJECTS_MAX - subjects.len()).collect();
+        let adds_no_suspicion = |it: &Verdict| !it.subjects.is_empty() || suspected.is_subset(&it.suspected);
+        if stored.is_some_and(|it| subjects.is_subset(&it.subjects) && adds_no_suspicion(&it)) {
             return Ok(());
         }
         let mut text: String =
             verdict.text.chars().map(|it| if it.is_ascii() { it } else { '?' }).take(RECORD_MAX).collect();
-        let record = |text: &str| serde_json::json!([self.own.0, subjects, text]).to_string();
+        let record = |text: &str| serde_json::json!([self.own.0, subjects, suspected, text]).to_string();
         while record(&text).len() > RECORD_MAX {
             text.pop();
         }

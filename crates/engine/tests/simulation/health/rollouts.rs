@@ -1,7 +1,18 @@
 //! The promises of the rollout check.
 
-use super::{Pod, Way, World, in_worlds};
-use crate::tiers::{Tier, in_tiers};
+use std::sync::Arc;
+
+use queuebox_core::template::{Template, Vocabulary};
+use queuebox_engine::{
+    expression::{Bounds, Expression},
+    transform::{OnError, Transform},
+};
+
+use super::{BAD, FORBIDDEN, Pod, SECOND, Way, World, in_worlds};
+use crate::{
+    limits::row,
+    tiers::{Tier, in_tiers},
+};
 
 /// A new worker with a fault, once that has blocked it. A quiet Relay gets the messages that it needs for that.
 async fn blocked(world: &mut World) -> Pod {
@@ -103,8 +114,50 @@ fn a_missing_route_blocks_without_a_dead_letter(tier: Tier) {
     });
 }
 
+fn a_transform_that_fails_for_one_topic_blocks(tier: Tier) {
+    in_worlds(tier, async |world| {
+        (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
+        let insert = |world: &World| {
+            let topics = ["order.good", "user.good"].repeat(10).into_iter().enumerate();
+            let rows = topics.map(|(key, topic)| row(&world.database, topic.to_owned(), Some(format!("{key}-key"))));
+            world.database.commit(rows.collect());
+        };
+        let _old = world.running(1).await;
+        insert(world);
+        world.pass(5).await;
+        world.settings = |it| {
+            let expression = Expression::compile("$topic = 'user.good' ? $number($topic) : {}").unwrap();
+            let bounds = Bounds { timeout: 60 * SECOND, ..Bounds::default() };
+            it.transform = Some(Arc::new(Transform { expression, bounds, on_error: OnError::Fail }));
+        };
+        let new = world.start("new", Way::Open);
+        world.pass(3).await;
+        insert(world);
+        assert!(world.within(60, |it| new.is_blocked() && it.has_delivered_all()).await, "{:?}", new.health());
+    });
+}
+
+/// The good messages have one key, so the new worker may see only failures.
+fn one_tenants_failures_block_no_rollout(tier: Tier) {
+    in_worlds(tier, async |world| {
+        (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
+        world.settings = |it| it.group_by = Some(Template::parse("{{ topic }}", Vocabulary::Address).unwrap().into());
+        let (mut pods, failing) = (world.running(2).await, world.any(&[BAD, FORBIDDEN]));
+        for second in 0..90 {
+            for (topic, key) in [("order.good", "good".to_owned()), (failing, format!("{second}-customer"))] {
+                world.database.commit(vec![row(&world.database, topic.to_owned(), Some(key))]);
+            }
+            pods.extend((second == 50).then(|| world.start("new", Way::Open)));
+            world.pass(1).await;
+        }
+        assert!(pods.iter().all(Pod::is_ready), "{:?}", pods.last().map(Pod::health));
+    });
+}
+
 in_tiers! {
     without_full:
+    a_transform_that_fails_for_one_topic_blocks,
+    one_tenants_failures_block_no_rollout,
     a_worker_that_does_worse_stays_out_while_the_old_ones_deliver,
     a_blocked_worker_gets_its_chance_when_the_receiver_moves,
     a_block_outlasts_an_outage_and_ends_with_a_success,

@@ -48,6 +48,8 @@ pub enum Change {
     RefusedForGood,
     MistypedTopic,
     FalseCondition,
+    /// Another route delivers a part of the topic to the same destination.
+    FalseSecondCondition,
     FailingCondition,
     TinyMaxAge,
     MissingTenant,
@@ -106,6 +108,9 @@ impl Change {
             Self::AddsFilter => vec![route("order.**", Some("$key < '2'"), true)],
             Self::MistypedTopic => vec![route("orders.**", None, true)],
             Self::FalseCondition => vec![route("order.**", Some("$key = 'none'"), true)],
+            Self::FalseSecondCondition => {
+                vec![route("order.**", Some("$key < '2'"), true), route("order.**", Some("$key = 'none'"), true)]
+            }
             Self::FailingCondition => vec![route("order.**", Some("$key > 1000"), true)],
             _ => vec![route("order.**", None, true)],
         };

@@ -3,7 +3,7 @@
 //! > A mistake never becomes ready, and costs no message and no order. A good change and a revert become ready.
 //!
 //! A mistake that only deliveries reveal passes if the receiver is paused or down before they have. So these two
-//! events wait for its first failure or its verdict.
+//! events wait for its first failure. Messages that expire in an outage are no sign of a mistake.
 
 mod manifests;
 
@@ -189,16 +189,15 @@ fn a_mistake_never_becomes_ready_and_costs_no_message(tier: Tier) {
     use Change::*;
     in_worlds(tier, async |world| {
         let of_deliveries = [WrongPort, WrongPath, RefusedForGood, TinyMaxAge];
-        let of_routes = [MistypedTopic, FalseCondition, FailingCondition, MissingTenant, OtherTenant];
+        let of_routes =
+            [MistypedTopic, FalseCondition, FalseSecondCondition, FailingCondition, MissingTenant, OtherTenant];
         let change = world.any(&[&of_deliveries[..], &of_routes].concat());
         let mut rollout = Rollout::begin(world, change, true).await;
         let (moment, event) = (rollout.world.any(&[1, 2, 4, 7, 12, 20, 33]), rollout.any_event());
         rollout.pass(moment).await;
         match event {
-            Event::Pause if of_deliveries.contains(&change) => rollout.pass(2).await,
-            Event::ReceiverOutage if of_deliveries.contains(&change) => {
-                _ = rollout.within(60, Rollout::is_blocked).await
-            }
+            Event::ReceiverOutage if change == TinyMaxAge => _ = rollout.within(60, Rollout::is_blocked).await,
+            Event::Pause | Event::ReceiverOutage if of_deliveries.contains(&change) => rollout.pass(2).await,
             _ => {}
         }
         rollout.suffer(event, &[2, 10, 30]).await;
@@ -210,6 +209,30 @@ fn a_mistake_never_becomes_ready_and_costs_no_message(tier: Tier) {
     });
 }
 
+fn a_failure_outlives_its_pod_although_no_further_message_comes(tier: Tier) {
+    use Change::*;
+    in_worlds(tier, async |world| {
+        let change = world.any(&[WrongPath, FalseCondition, FailingCondition]);
+        let mut rollout = Rollout::begin(world, change, true).await;
+        rollout.pass(9).await;
+        // The running workers deliver what is left while no new one runs.
+        stop(&mut rollout.new).await;
+        sleep(30 * SECOND).await;
+        if rollout.world.any(&[false, true]) {
+            rollout
+                .world
+                .database
+                .pauses
+                .lock()
+                .unwrap()
+                .insert("east", (Instant::now(), Instant::now() + 30 * SECOND));
+        }
+        rollout.new = rollout.start("2/new", change);
+        sleep(100 * SECOND).await;
+        assert!(rollout.is_blocked() && !rollout.is_ready());
+    });
+}
+
 fn a_good_change_becomes_ready(tier: Tier) {
     use Change::*;
     in_worlds(tier, async |world| {
@@ -218,8 +241,15 @@ fn a_good_change_becomes_ready(tier: Tier) {
         let (moment, event) = (rollout.world.any(&[0, 200, 700]), rollout.any_event());
         sleep(moment * SECOND / 1_000).await;
         rollout.suffer(event, if event == Event::Nothing { &[0] } else { &[2, 10, 30] }).await;
-        let limit = if event == Event::Nothing { if change == AddsFilter { 20 } else { 5 } } else { 35 };
-        assert!(rollout.within(limit, |it| it.is_ready() || it.is_blocked()).await && !rollout.is_blocked());
+        let limit = match event {
+            Event::Nothing if change == AddsFilter => 20,
+            Event::Nothing => 5,
+            // Restarted workers show only after a whole trial that they drop the same topics, and a short one follows.
+            Event::Drain => 45,
+            _ => 35,
+        };
+        let has_result = rollout.within(limit, |it| it.is_ready() || it.is_blocked()).await;
+        assert!(has_result && !rollout.is_blocked(), "{:?}", rollout.world.database.survey("outbox").workers);
         stop(&mut rollout.old).await;
         rollout.expect_all_messages().await;
     });
@@ -267,6 +297,7 @@ mod afterwards {
 
     in_tiers! {
         without_full:
+        a_failure_outlives_its_pod_although_no_further_message_comes,
         only_a_return_to_the_manifests_that_ran_before_passes_unchecked,
         a_rollout_is_blamed_only_if_the_old_workers_were_delivering,
     }
