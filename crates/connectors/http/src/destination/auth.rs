@@ -1,9 +1,9 @@
 //! Credentials for requests that QueueBox sends (contract 10.2): bearer, basic, any header, OAuth2 client
 //! credentials.
 //!
-//! Access tokens are cached per client, URL, scope and parameters. One attempt at a time fetches a token, and
-//! renews it before it expires. A 401 or 403 drops the cached token once. If the new one is refused too, it is kept for a
-//! while, so that a receiver that refuses everything doesn't cause a storm at the token endpoint.
+//! Access tokens are cached per client, URL, scope and parameters. A token is renewed in the background from half of its
+//! lifetime on, and used until it ends. A 401 or 403 drops the cached token once. If the new one is refused too,
+//! it is kept for a while, so that a receiver that refuses everything doesn't cause a storm at the token endpoint.
 
 use std::{
     collections::HashMap,
@@ -17,7 +17,7 @@ use http::{HeaderName, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::Full;
 use parking_lot::{Mutex, MutexGuard};
 use queuebox_core::{Fault, redact::redact_with, settings::ClientAuthentication};
-use tokio::time::Instant;
+use tokio::{sync::OwnedMutexGuard, time::Instant};
 use url::{Url, form_urlencoded};
 
 use super::{ConfigError, answer, classify, secret_fault, status_name, values};
@@ -29,8 +29,10 @@ use crate::{
     },
 };
 
-/// How long before its end a token is renewed.
-const RENEW_BEFORE: Duration = Duration::from_secs(30);
+/// A token must still be valid when it arrives. So it is not used in its last tenth, or in this time if that is shorter.
+const TRANSIT_MAX: Duration = Duration::from_secs(5);
+/// The longest wait for a renewal, and the longest pause before the next try.
+const RENEWAL_MAX: Duration = Duration::from_secs(30);
 /// Lifetime of a token whose response names none.
 const LIFE_DEFAULT: Duration = Duration::from_secs(3600);
 /// Minimum time before a token that replaced a refused one is dropped again.
@@ -89,7 +91,7 @@ type TokenKey = (String, String, Option<String>, Vec<(String, String)>);
 #[derive(Debug, Default)]
 struct Slot {
     /// Locked while a token is fetched, so that other attempts wait for that token.
-    token: tokio::sync::Mutex<()>,
+    token: Arc<tokio::sync::Mutex<()>>,
     state: Mutex<TokenState>,
 }
 
@@ -112,6 +114,7 @@ struct Token {
     header: HeaderValue,
     fetched: Instant,
     renew_at: Instant,
+    usable_until: Instant,
     /// This token replaced a refused one, and has not been accepted yet.
     on_trial: bool,
 }
@@ -123,7 +126,7 @@ pub(super) enum Credential {
     Bearer(Secret),
     Basic { username: String, password: Secret },
     Header { name: HeaderName, value: Secret },
-    OAuth2(Box<Grant>),
+    OAuth2(Arc<Grant>),
 }
 
 /// The credential that one request used.
@@ -163,7 +166,7 @@ impl Credential {
             Some(OutboundAuth::OAuth2(config)) => {
                 let client = client(config.token_url.clone()).map_err(ConfigError::TokenUrl)?;
                 let slot = tokens.slot(&config);
-                Self::OAuth2(Box::new(Grant { config, client, slot }))
+                Self::OAuth2(Arc::new(Grant { config, client, slot }))
             }
         })
     }
@@ -257,20 +260,28 @@ impl Slot {
 
     fn usable(&self) -> Option<HeaderValue> {
         let state = self.lock();
-        state.token.as_ref().filter(|token| Instant::now() < token.renew_at).map(|token| token.header.clone())
+        state.token.as_ref().filter(|token| Instant::now() < token.usable_until).map(|token| token.header.clone())
+    }
+
+    /// Returns the lock for fetching if a renewal is due, and sets the time of the next try.
+    fn begin_renewal(&self) -> Option<OwnedMutexGuard<()>> {
+        let (mut state, now) = (self.lock(), Instant::now());
+        let token = state.token.as_mut().filter(|token| token.renew_at <= now)?;
+        let fetching = self.token.clone().try_lock_owned().ok()?;
+        token.renew_at = now + ((token.usable_until - token.fetched) / 10).min(RENEWAL_MAX);
+        Some(fetching)
     }
 
     fn store(&self, value: &str, life: Duration) -> Result<HeaderValue, Fault> {
         let header = sensitive(&format!("Bearer {value}"))?;
         let now = Instant::now();
-        // A token that lives for a minute or less would otherwise be renewed for every message.
-        let keep = life.checked_sub(RENEW_BEFORE).filter(|keep| *keep >= RENEW_BEFORE).unwrap_or(life / 2);
         let mut state = self.lock();
         state.token = Some(Token {
             value: value.into(),
             header: header.clone(),
             fetched: now,
-            renew_at: now + keep,
+            renew_at: now + life / 2,
+            usable_until: now + life - (life / 10).min(TRANSIT_MAX),
             on_trial: std::mem::take(&mut state.refused),
         });
         Ok(header)
@@ -307,11 +318,18 @@ struct TokenAnswer {
 #[derive(serde::Deserialize)]
 struct TokenRefusal {
     error: String,
+    #[serde(default)]
+    error_description: serde_json::Value,
+    /// The numbers by which Microsoft's help is ordered.
+    error_codes: Option<serde_json::Value>,
 }
 
 impl Grant {
-    async fn current(&self, progress: &Progress) -> Result<HeaderValue, Fault> {
+    async fn current(self: &Arc<Self>, progress: &Progress) -> Result<HeaderValue, Fault> {
         if let Some(header) = self.slot.usable() {
+            if let Some(fetching) = self.slot.begin_renewal() {
+                tokio::spawn(self.clone().renew(fetching));
+            }
             return Ok(header);
         }
         progress.enter(Phase::FetchingToken);
@@ -322,14 +340,24 @@ impl Grant {
         Box::pin(self.fetch()).await
     }
 
+    async fn renew(self: Arc<Self>, _fetching: OwnedMutexGuard<()>) {
+        let reason = match tokio::time::timeout(RENEWAL_MAX, Box::pin(self.fetch())).await {
+            Ok(Ok(_)) => return,
+            Ok(Err(fault)) => fault.detail,
+            Err(_) => "the token endpoint did not respond".to_owned(),
+        };
+        tracing::warn!("cannot renew the access token, using the old one until it ends: {reason}");
+    }
+
     async fn fetch(&self) -> Result<HeaderValue, Fault> {
         // Has its own progress: the phase of the attempt stays "fetching the access token", and no byte of the
         // message was sent.
         let progress = Progress::new();
+        let secret = self.config.client_secret.current().map_err(|error| secret_fault(&error))?;
         let mut answer =
-            self.client.send(self.request()?, || self.request().ok(), &progress).await.map_err(|error| {
-                Fault::not_connected("token", format!("OAuth2 sign-in failed, {}", classify(&error).detail))
-            })?;
+            self.client.send(self.request(&secret)?, || self.request(&secret).ok(), &progress).await.map_err(
+                |error| Fault::not_connected("token", format!("OAuth2 sign-in failed, {}", classify(&error).detail)),
+            )?;
         let body = answer::read(&mut answer.body, TOKEN_BYTES_MAX).await;
         let status = answer.head.status;
         let (text, is_whole) = (body.text(), body.is_whole);
@@ -337,7 +365,7 @@ impl Grant {
             self.client.keep(answer);
         }
         if !status.is_success() {
-            return Err(self.refusal(status, &text));
+            return Err(refusal(status, &text, &secret));
         }
         let token: TokenAnswer = serde_json::from_str(&text).map_err(|_| {
             let detail = "OAuth2 sign-in failed, the response of the token endpoint is not JSON with an access_token";
@@ -346,8 +374,7 @@ impl Grant {
         self.slot.store(&token.access_token, life(token.expires_in.as_ref()))
     }
 
-    fn request(&self) -> Result<Request<Full<Bytes>>, Fault> {
-        let secret = self.config.client_secret.current().map_err(|error| secret_fault(&error))?;
+    fn request(&self, secret: &str) -> Result<Request<Full<Bytes>>, Fault> {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("grant_type", "client_credentials");
         let login = match self.config.client_authentication {
@@ -356,18 +383,18 @@ impl Grant {
                     form.append_pair("client_id", &self.config.client_id);
                 }
                 form.append_pair("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer");
-                form.append_pair("client_assertion", &secret);
+                form.append_pair("client_assertion", secret);
                 None
             }
             ClientAuthentication::Form => {
                 form.append_pair("client_id", &self.config.client_id);
-                form.append_pair("client_secret", &secret);
+                form.append_pair("client_secret", secret);
                 None
             }
             ClientAuthentication::Basic => {
                 // Unlike in plain Basic authentication, both are form-encoded first (RFC 6749 2.3.1).
                 let encode = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
-                Some(sensitive(&basic(&encode(&self.config.client_id), &encode(&secret)))?)
+                Some(sensitive(&basic(&encode(&self.config.client_id), &encode(secret)))?)
             }
         };
         if let Some(scope) = &self.config.scope {
@@ -386,17 +413,22 @@ impl Grant {
         headers.extend(login.map(|login| (header::AUTHORIZATION, login)));
         Ok(request)
     }
+}
 
-    /// Repeats only the error code of RFC 6749 5.2, since the rest of the response may quote what was sent.
-    fn refusal(&self, status: StatusCode, text: &str) -> Fault {
-        let mut detail = format!("OAuth2 sign-in failed, the token endpoint responded {}", status_name(status));
-        if let Ok(refusal) = serde_json::from_str::<TokenRefusal>(text) {
-            detail.push_str(&format!(" ({})", refusal.error));
+/// Repeats the provider's reason (RFC 6749 5.2), without the `secret` that was sent.
+fn refusal(status: StatusCode, text: &str, secret: &str) -> Fault {
+    let mut detail = format!("OAuth2 sign-in failed, the token endpoint responded {}", status_name(status));
+    if let Ok(refusal) = serde_json::from_str::<TokenRefusal>(text) {
+        let codes = refusal.error_codes.map(|codes| format!(" {codes}")).unwrap_or_default();
+        detail += &format!(" ({}{codes})", refusal.error);
+        if let Some(description) = refusal.error_description.as_str() {
+            // After the colon, the redaction would take the rest of the sentence for a secret.
+            detail += &format!(": {}", description.replace("redentials: ", "redentials; "));
         }
-        let known = values([&self.config.client_secret]);
-        let known: Vec<&str> = known.iter().map(AsRef::as_ref).collect();
-        Fault::not_connected("token", redact_with(&detail, &known))
     }
+    // A provider may quote only the signature of an assertion.
+    let known: Vec<&str> = [secret].into_iter().chain(secret.split('.').nth(2)).collect();
+    Fault::not_connected("token", redact_with(&detail, &known).split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 /// `expires_in` in seconds. Some servers send the number as a string.

@@ -187,12 +187,39 @@ async fn oauth2_tokens_are_cached_and_renewed() {
         "grant_type=client_credentials&client_id=client+one&client_secret=canary-7731%26&scope=orders%3Awrite\
          &audience=https%3A%2F%2Freceiver"
     );
-    // 61 s later less than 30 s of the 90 are left.
-    tokio::time::pause();
-    tokio::time::advance(Duration::from_secs(61)).await;
-    tokio::time::resume();
+    skip(20).await;
     publish(&first).await.unwrap();
-    assert_eq!(tokens_used(&receiver), ["Bearer one", "Bearer one", "Bearer one", "Bearer two"]);
+    assert_eq!((tokens_used(&receiver), endpoint.seen().len()), (vec!["Bearer one".to_owned(); 4], 1));
+    skip(26).await;
+    let renewed = async {
+        while tokens_used(&receiver).last().unwrap() != "Bearer two" {
+            publish(&first).await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(13), renewed).await.unwrap();
+    assert_eq!(endpoint.seen().len(), 2);
+}
+
+async fn skip(seconds: u64) {
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(seconds)).await;
+    tokio::time::resume();
+}
+
+#[tokio::test]
+async fn oauth2_token_is_used_until_it_ends_if_its_renewal_fails() {
+    let endpoint = Receiver::start(vec![token("one", ""), answer(503, &[], "")]).await;
+    let receiver = Receiver::start(vec![answer(200, &[], "")]).await;
+    let destination = destination(&receiver.url(), |config| {
+        (config.auth, config.tokens) = (Some(OutboundAuth::OAuth2(oauth2(&endpoint))), Default::default());
+    });
+    for seconds in [3_571, 0, 0, 0, 29] {
+        publish(&destination).await.unwrap();
+        skip(seconds).await;
+    }
+    assert!(endpoint.seen().len() <= 2, "not each message tries to renew it");
+    assert_eq!(publish(&destination).await.unwrap_err().code, "token");
+    assert_eq!(tokens_used(&receiver), ["Bearer one"; 5]);
 }
 
 #[tokio::test]
@@ -242,6 +269,14 @@ async fn oauth2_failing_endpoint_costs_no_attempt() {
     let receiver = Receiver::start(vec![answer(200, &[], "")]).await;
     let refusals = [
         (answer(400, &[], r#"{"error":"invalid_client","error_description":"canary-7731&"}"#), "invalid_client"),
+        (
+            answer(
+                401,
+                &[],
+                r#"{"error":"e","error_codes":[700213],"error_description":"Bad credentials: no\r\nsubject"}"#,
+            ),
+            "(e [700213]): Bad credentials; no subject",
+        ),
         (answer(500, &[], "canary-7731&"), "HTTP 500"),
         (answer(302, &[("Location", "http://127.0.0.1:9/")], ""), "HTTP 302"),
         (answer(200, &[], "no json canary-7731&"), "not JSON with an access_token"),
