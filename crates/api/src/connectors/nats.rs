@@ -300,7 +300,7 @@ fn check_servers(case: &Case<'_>, at: &str, fields: &NatsFields<'_>) -> NatsServ
             return Some("must be host:port, or a URL that begins with nats:// or tls://");
         }
         if rest.contains('@') {
-            return Some("must not contain credentials: use username and passwordFrom, or tokenFrom");
+            return Some("must not contain credentials; use username and passwordFrom, or tokenFrom");
         }
         (rest.is_empty() || rest.contains(char::is_whitespace)).then_some("must contain a host")
     });

@@ -262,7 +262,7 @@ fn check_login(case: &Case<'_>, at: &str, fields: &RabbitMqFields<'_>) -> Option
     let password = case.optional_reference(&format!("{at}.passwordFrom"), fields.password_from);
     if fields.url_from.is_some() {
         if fields.username.is_some() || fields.password_from.is_some() {
-            case.error(at, "urlFrom already contains credentials: remove username and passwordFrom");
+            case.error(at, "urlFrom already contains credentials; remove username and passwordFrom");
         }
         return reference.map(RabbitMqLogin::Url);
     }

@@ -255,8 +255,8 @@ pub fn token_login_fix(relay: &Relay, fault: &Fault) -> Option<&'static str> {
         return None;
     };
     if fault.code == "login" && server.oauth2.is_some() {
-        return Some("with oauth2, set no password: check oauth2.scope, and create a database user for the identity");
+        return Some("with oauth2, set no password; check oauth2.scope, and create a database user for the identity");
     }
     (fault.code == "login" && matches!(server.login, DatabaseLogin::AwsIam { .. }))
-        .then_some("with awsIam, set no password: turn on IAM authentication for the user, and allow rds-db:connect")
+        .then_some("with awsIam, set no password; turn on IAM authentication for the user, and allow rds-db:connect")
 }

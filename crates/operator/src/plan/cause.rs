@@ -65,7 +65,7 @@ fn refused_login(relay: Option<&Relay>) -> Option<String> {
             format!("database refuses user {}: check {}", readable(&username.to_string()), place(password))
         }
         DatabaseLogin::Parts { .. } if server.oauth2.is_some() => {
-            format!("database refuses the token: check spec.database.{kind}.oauth2.scope, and that its user exists")
+            format!("database refuses the token; check spec.database.{kind}.oauth2.scope, and that its user exists")
         }
         DatabaseLogin::Parts { username, .. } => {
             format!("database refuses user {username}: set spec.database.{kind}.passwordFrom")

@@ -382,7 +382,7 @@ fn advice(error: &Driver, database: &str, username: &str) -> String {
             "; correct {fields}.username or passwordFrom, or give the login that password (ALTER LOGIN [{username}] WITH PASSWORD = '…')"
         ),
         Some(18450..=18452) => {
-            "; QueueBox logs in with user and password: allow it on the server (mixed authentication mode)".to_owned()
+            "; QueueBox logs in with user and password; allow it on the server (mixed authentication mode)".to_owned()
         }
         Some(18470) => format!("; ALTER LOGIN [{username}] ENABLE"),
         Some(18486..=18488) => format!("; ALTER LOGIN [{username}] WITH PASSWORD = '…' UNLOCK"),

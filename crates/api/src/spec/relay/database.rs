@@ -128,11 +128,11 @@ fn server_rule() -> Rules {
     )
     .and(rule(
         &format!("!has(self.awsIam) || !({})", has(&["passwordFrom", "secretRef", "urlFrom"])),
-        "awsIam replaces the password: set host, database and username, and no passwordFrom, secretRef or urlFrom",
+        "awsIam replaces the password; set host, database and username, and no passwordFrom, secretRef or urlFrom",
     ))
     .and(rule(
         &format!("!has(self.oauth2) || !({})", has(&["passwordFrom", "secretRef", "urlFrom", "awsIam"])),
-        "oauth2 replaces the password: set no passwordFrom, secretRef, urlFrom or awsIam",
+        "oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam",
     ))
 }
 
