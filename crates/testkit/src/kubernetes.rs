@@ -129,6 +129,7 @@ fn side_processes(bin: &Path, etcd: &Path, state: &State, port: u16, peer_port: 
 }
 
 fn api_server_arguments(state: &State, etcd_port: u16) -> Vec<String> {
+    let issuer = format!("https://127.0.0.1:{}", state.port);
     let port = state.port.to_string();
     let etcd = format!("http://127.0.0.1:{etcd_port}");
     let files = [
@@ -150,7 +151,8 @@ fn api_server_arguments(state: &State, etcd_port: u16) -> Vec<String> {
         ("--secure-port", &port),
         ("--service-cluster-ip-range", "10.96.0.0/16"),
         ("--authorization-mode", "RBAC"),
-        ("--service-account-issuer", "https://kubernetes.default.svc"),
+        ("--service-account-issuer", &issuer),
+        ("--service-account-jwks-uri", &format!("{issuer}/openid/v1/jwks")),
         ("--audit-log-format", "json"),
         ("--shutdown-delay-duration", "0s"),
         // With Debian's etcd 3.4.23, the estimate only fills the log with "Too large resource version".

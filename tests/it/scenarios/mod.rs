@@ -78,6 +78,8 @@ mod histories;
 #[cfg(feature = "all")]
 mod key_order;
 #[cfg(feature = "all")]
+mod keycloak;
+#[cfg(feature = "all")]
 mod kit;
 #[cfg(feature = "all")]
 mod load;
