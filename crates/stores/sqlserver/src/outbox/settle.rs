@@ -1,7 +1,6 @@
 //! The writing half of a poll: outcomes, each under the whole condition of its row (contract 5.1.5).
 //!
-//! What was delivered is written by one statement that commits by itself. Everything else needs to know which rows it will change, so it
-//! locks them first.
+//! It needs to know which rows it will change, so it locks them first.
 
 use std::collections::HashSet;
 
@@ -50,25 +49,6 @@ OUTPUT inserted.{o.id}, inserted.{o.parent_id} INTO @found (id, parent_id)
 /// the statement again when the table has grown.
 pub(crate) const PLANNED: &str = "
 OPTION (FORCE ORDER, LOOP JOIN, MAXDOP 1)";
-
-/// The worker's row stays locked in share mode until the statement has ended, so that a takeover comes before or after it, never in the middle.
-///
-/// If fewer rows were written than we named, the time that was written tells which. `?4` is their number.
-const SENT: &str = "
-DECLARE @now DATETIME2 = SYSUTCDATETIME(), @written INT;
-UPDATE o
-   SET {o.state} = N'sent', {o.crashes} = 0, {o.updated_at} = @now,
-       {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
-  FROM {worker} w WITH (REPEATABLEREAD, ROWLOCK)
- CROSS JOIN {as_read}
- WHERE w.worker = ?1 AND w.token = ?2 AND w.lease_expires_at > SYSUTCDATETIME()
-   AND {unchanged}{planned};
-SET @written = @@ROWCOUNT;
-IF @written < ?4
-BEGIN
-    SELECT {is_live};
-    SELECT o.{o.id} FROM {as_read} WHERE o.{o.state} = N'sent' AND o.{o.updated_at} = @now;
-END";
 
 /// Further elements of the list: kind, what to add to `attempt`, microseconds from now, `last_error`, a failed attempt.
 ///
@@ -137,35 +117,16 @@ impl SqlServerStore {
         settles.sort_by_key(|settle| settle.position);
         let mut lost = Vec::new();
         for part in settles.chunks(ROWS_MAX) {
-            let is_sent = !self.config.on_sent_delete && part.iter().all(|settle| settle.is_only_sent());
-            let written = if is_sent && !self.templates.features().is_babelfish {
-                match self.settle_sent(fence, part).await? {
-                    None => continue,
-                    Some(written) => written,
-                }
-            } else {
-                let row = |settle: &&Settle| {
-                    let mut row = row_as_read(settle.position, settle.version);
-                    row.extend(outcome(settle));
-                    row
-                };
-                let rows: Vec<_> = part.iter().map(row).collect();
-                ids(self.db.rows(&self.sql(OUTCOMES), fence_args(fence).text(json(&rows)?)).await?)?
+            let row = |settle: &&Settle| {
+                let mut row = row_as_read(settle.position, settle.version);
+                row.extend(outcome(settle));
+                row
             };
+            let rows: Vec<_> = part.iter().map(row).collect();
+            let written = ids(self.db.rows(&self.sql(OUTCOMES), fence_args(fence).text(json(&rows)?)).await?)?;
             lost.extend(part.iter().map(|settle| settle.position.id).filter(|id| !written.contains(id)));
         }
         Ok(lost)
-    }
-
-    /// The rows that were written; `None` = all of them.
-    async fn settle_sent(&self, fence: &Fence, settles: &[&Settle]) -> Result<Option<HashSet<Uuid>>, Error> {
-        let rows: Vec<_> = settles.iter().map(|settle| row_as_read(settle.position, settle.version)).collect();
-        let args = fence_args(fence).text(json(&rows)?).number(settles.len());
-        let mut results = self.db.results(&self.sql(SENT), args).await?.into_iter();
-        let (Some(live), Some(written)) = (results.next(), results.next()) else { return Ok(None) };
-        let mut live = live.into_iter().next().map(RowReader::of).ok_or(Error::Fenced)?;
-        self.judge_fence(live.next()?, live.next()?)?;
-        ids(written).map(Some)
     }
 }
 
