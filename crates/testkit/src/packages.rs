@@ -49,7 +49,7 @@ pub fn installed(package: &str, find: impl Fn() -> Option<PathBuf>) -> Result<Pa
     }
     skip_if_allowed(&format!("they need `./dev packages {package}`"));
     installation?;
-    bail!("{package} is not installed: run `{}/dev packages {package}` once", workspace_root().display())
+    bail!("{package} is not installed: run `./dev packages {package}` once, in a checkout of QueueBox")
 }
 
 /// The directory of PostgreSQL's programs: Debian's newest, else those from conda-forge, else those on the search path.
