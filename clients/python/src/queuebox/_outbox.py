@@ -6,11 +6,19 @@ import warnings
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass
 from datetime import UTC, datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from ._json import is_json, to_json
 from ._sql import quote, table
+
+if TYPE_CHECKING:
+
+    class _Key:
+        """Tells type checkers that a key is given in several types, and read as text."""
+
+        def __get__(self, message: object, owner: object = None) -> str | None: ...
+        def __set__(self, message: object, key: str | int | UUID | None) -> None: ...
 
 
 @dataclass(frozen=True)
@@ -22,8 +30,11 @@ class OutboxMessage:
     payload: object = None
     """A value to write as JSON, a `JsonText`, or bytes, which are sent unchanged and need a `content_type`."""
     _: KW_ONLY
-    key: str | int | UUID | None = None
-    """Messages with the same key are delivered in order. A number or a UUID becomes a string."""
+    if TYPE_CHECKING:
+        key: _Key = _Key()
+        """Messages with the same key are delivered in order. A number or a UUID becomes a string."""
+    else:
+        key: str | int | UUID | None = None
     headers: Mapping[str, str] | None = None
     content_type: str | None = None
     tombstone: bool = False

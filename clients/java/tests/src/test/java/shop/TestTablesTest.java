@@ -4,7 +4,6 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.queuebox.InboxWorker;
 import io.queuebox.Outbox;
@@ -86,6 +85,8 @@ class TestTablesTest {
         assertEquals("7", message.withKey(7L).key());
         assertNull(message.withKey(null).key());
         assertThrows(IllegalArgumentException.class, () -> message.withKey(new Object()));
-        assertTrue(message.toString().contains("payload={\"a\":[1,true]}, topic=paid"));
+        assertEquals("OutboxMessage{headers=[card], topic=paid}", message.withHeaders(Map.of("card", "4242")).toString());
+        assertEquals("OutboxMessage{content_type=a/b, headers=[], topic=paid}",
+                OutboxMessage.bytes("paid", new byte[] {7}, "a/b").toString());
     }
 }

@@ -120,10 +120,14 @@ public final class OutboxMessage {
         return fields(Json.comparable(payload())).hashCode();
     }
 
-    /** Shows all fields, also payload and headers. */
+    /** Leaves out the payload and the values of headers, because this text ends up in logs. */
     @Override
     public String toString() {
-        return "OutboxMessage" + fields(payload());
+        var fields = new TreeMap<>(columns);
+        fields.remove("payload");
+        fields.remove("payload_bytes");
+        fields.put("headers", headers().keySet());
+        return "OutboxMessage" + fields;
     }
 
     private Map<String, Object> fields(Object payload) {
