@@ -43,7 +43,7 @@ pub enum DeadLetters {
     TryNow(edit::TryNow),
     /// Make a dead letter of one waiting message.
     GiveUp(edit::Retrying),
-    /// Delete one message that is scheduled for later.
+    /// Delete one message that is scheduled for later. `queuebox cancel` would keep it as a dead letter.
     Cancel(edit::Cancel),
     /// Deliver messages again. With --state, also messages that were delivered.
     #[command(alias = "requeue")]

@@ -14,6 +14,7 @@ mod diff;
 mod doctor;
 mod erase;
 mod generate;
+mod help;
 mod lab;
 mod operator;
 mod pause;
@@ -27,7 +28,7 @@ mod wait;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use queuebox::{demo, listen, log, manifests, migrate, output, process, serve, signals};
 
 /// A message needs a few dozen small allocations on several threads. With the allocator of the C library they take
@@ -80,7 +81,7 @@ enum Command {
     Cancel(dead_letters::cancel::Options),
     /// Wait until all messages that were committed before are delivered. Fails on a dead letter.
     Wait(wait::Options),
-    /// Erase the payloads, headers and errors of one key from both tables, and cancel its waiting messages.
+    /// Erase the payloads, headers and errors of one key from both tables. Cancels its waiting messages.
     Erase(erase::Options),
     /// Show the state of a running worker: backlog, sources, destinations, database.
     Status(status::Options),
@@ -111,9 +112,16 @@ fn main() -> ExitCode {
     process::main(run())
 }
 
+fn program() -> clap::Command {
+    help::arrange(Arguments::command())
+}
+
 async fn run() -> anyhow::Result<()> {
     // clap chooses the exit code: 0 for --help, 2 for wrong arguments.
-    let arguments = Arguments::try_parse().unwrap_or_else(|error| exit_with_usage_error(error));
+    let arguments = program()
+        .try_get_matches()
+        .and_then(|matches| Arguments::from_arg_matches(&matches))
+        .unwrap_or_else(|error| exit_with_usage_error(error));
     start_log(&arguments);
     match arguments.command {
         Command::Run(options) => serve::run(&options).await,
@@ -141,7 +149,7 @@ async fn run() -> anyhow::Result<()> {
         Command::Demo(options) => demo::run(&options).await,
         #[cfg(feature = "brokers")]
         Command::Bench(options) => bench::run(options).await,
-        Command::Generate(what) => generate::run(what, &mut <Arguments as clap::CommandFactory>::command()),
+        Command::Generate(what) => generate::run(what, &mut program()),
     }
 }
 
@@ -181,7 +189,7 @@ mod tests {
 
     #[test]
     fn help_shows_no_deprecated_name() {
-        let mut program = <Arguments as clap::CommandFactory>::command();
+        let mut program = program();
         let help = program.render_long_help().to_string();
         assert!(!help.contains("  replay") && !help.contains("dead]"), "{help}");
         for (command, old) in [

@@ -100,7 +100,7 @@ fn pages(command: &mut Command, path: &str, text: &mut String) {
     if path.contains(' ') {
         shown = shown.mut_args(|option| {
             let is_repeated = option.is_global_set() || option.get_id() == "help";
-            option.hide(is_repeated)
+            if is_repeated { option.hide(true) } else { option }
         });
     }
     let help = shown.render_long_help().to_string();
