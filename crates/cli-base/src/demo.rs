@@ -315,7 +315,7 @@ impl Receiver {
         for arrival in arrivals.iter().skip(shown) {
             outln!(
                 "     {} {:14} key {:8} attempt {}  ->  {}  {}",
-                &arrival.id[..8],
+                &arrival.id[arrival.id.len().saturating_sub(8)..],
                 arrival.topic,
                 arrival.key,
                 arrival.attempt,

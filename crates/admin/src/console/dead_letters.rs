@@ -53,7 +53,7 @@ pub(super) async fn show(
         @if outbox.groups.is_empty() && inbox.groups.is_empty() {
             div.empty {
                 p { "There are none." }
-                p.muted { "A message becomes a dead letter when QueueBox has given up on it. It stays here until you send it again or discard it." }
+                p.muted { "A message becomes a dead letter when QueueBox has given up on it. It stays here until you send it again or discard it, or retention deletes it." }
             }
         } @else {
             p.muted { "QueueBox has given up on these. Fix the cause, then send them again." }
