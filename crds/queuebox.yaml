@@ -870,9 +870,11 @@ spec:
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
                       rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))"
-                    - message: "awsIam replaces the password; set host, database and username, and no passwordFrom, secretRef or urlFrom"
+                    - message: >-
+                        awsIam replaces the password; set host, database and username, and no
+                        passwordFrom, secretRef or urlFrom
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
-                    - message: "oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam"
+                    - message: oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam
                       rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
                     properties:
                       awsIam:
@@ -1260,9 +1262,11 @@ spec:
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
                       rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))"
-                    - message: "awsIam replaces the password; set host, database and username, and no passwordFrom, secretRef or urlFrom"
+                    - message: >-
+                        awsIam replaces the password; set host, database and username, and no
+                        passwordFrom, secretRef or urlFrom
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
-                    - message: "oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam"
+                    - message: oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam
                       rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
                     properties:
                       awsIam:
@@ -1648,9 +1652,11 @@ spec:
                     x-kubernetes-validations:
                     - message: set host, database and username or usernameFrom, or only secretRef or urlFrom
                       rule: "has(self.urlFrom) ? !(has(self.host) || has(self.port) || has(self.database) || has(self.username) || has(self.usernameFrom) || has(self.passwordFrom) || has(self.secretRef)) : has(self.secretRef) ? !(has(self.username) || has(self.usernameFrom) || has(self.passwordFrom)) : has(self.host) && has(self.database) && (has(self.oauth2) || has(self.username) != has(self.usernameFrom))"
-                    - message: "awsIam replaces the password; set host, database and username, and no passwordFrom, secretRef or urlFrom"
+                    - message: >-
+                        awsIam replaces the password; set host, database and username, and no
+                        passwordFrom, secretRef or urlFrom
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
-                    - message: "oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam"
+                    - message: oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam
                       rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
                     properties:
                       awsIam:
