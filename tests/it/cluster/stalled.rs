@@ -87,7 +87,10 @@ async fn a_wrong_database_outlasts_a_restart_and_an_eviction() {
 async fn routes_that_would_drop_or_kill_messages_lose_none() {
     let team = Team::new("wrong routes above a drop route").await;
     let spec = |topic: &str, when: Option<&str>| {
-        let orders = json!({"topics": [topic], "when": when, "destinations": ["receiver"]});
+        let mut orders = json!({"topics": [topic], "destinations": ["receiver"]});
+        if let Some(when) = when {
+            orders["when"] = json!(when);
+        }
         let routes =
             json!([orders, {"topics": ["hook.*"], "destinations": ["receiver"]}, {"topics": ["**"], "drop": true}]);
         json!({"routes": routes, "outbox": {"onSent": "Delete"}})
