@@ -4268,6 +4268,39 @@ spec:
                     maxLength: 32
                     type: string
                     pattern: ^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))+$
+                  transform:
+                    description: |-
+                      Makes the body from the array of elements. With JsonLines, each item of its result is a line. onError must not
+                      be Skip.
+                    type: object
+                    properties:
+                      expression:
+                        description: JSONata expression.
+                        maxLength: 16384
+                        minLength: 1
+                        type: string
+                      maxDepth:
+                        description: Deepest nesting of one evaluation. Default 100.
+                        type: integer
+                        maximum: 10000
+                        minimum: 1
+                      onError:
+                        description: |-
+                          What happens when the transform fails: Fail (retry), Skip (use the payload unchanged) or Dead (dead letter).
+                          Default Fail.
+                        enum:
+                        - Fail
+                        - Skip
+                        - Dead
+                        type: string
+                      timeout:
+                        description: Longest time that one evaluation may take. Default 100ms.
+                        maxLength: 32
+                        type: string
+                        pattern: >-
+                          ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                    required:
+                    - expression
                 type: object
               breaker:
                 description: Pauses a destination after many failures in a row.
@@ -4286,7 +4319,9 @@ spec:
                     - "Off"
                     type: string
                   openFor:
-                    description: Time between two probes. If it is not set, that time doubles from 1s to 10s.
+                    description: >-
+                      Longest time between two probes. If it is not set, that time doubles from 1s to
+                      10s.
                     maxLength: 32
                     type: string
                     pattern: >-

@@ -8,9 +8,11 @@ use queuebox_engine::memory::{self, MemoryLimit};
 /// The outbox may need twice its limit and the inbox once, and a payload is copied while it is sent or stored. The rest
 /// is for everything else.
 const SHARE: u64 = 8;
+/// The share of the outbox holds two requests of this share, each with its payloads and its body.
+const BODY_SHARE: u64 = SHARE * 4;
 
-/// Lowers the default limits so that they fit into `limit` bytes. Limits that a manifest sets stay, except for the size of
-/// one payload: a row that ends the worker while it is read would end every worker, and count no crash.
+/// Lowers the default limits so that they fit into `limit` bytes. Limits that a manifest sets stay, except for those of the
+/// outbox that cannot fit: rows that end the worker while they are read would end every worker, and count no crash.
 pub fn fit(relay: &mut checked::Relay, limit: u64) {
     let (outbox, inbox) = (&mut relay.outbox, &mut relay.inbox);
     let payload_max = MemoryLimit(limit).payload_max();
@@ -25,15 +27,38 @@ pub fn fit(relay: &mut checked::Relay, limit: u64) {
     if !outbox.has_max_in_flight_bytes {
         outbox.max_in_flight_bytes = outbox.max_in_flight_bytes.min(limit / SHARE).max(outbox.max_payload_bytes);
     }
+    let in_flight_max = (limit / SHARE * 2).max(outbox.max_payload_bytes);
+    if outbox.max_in_flight_bytes > in_flight_max {
+        tracing::warn!(
+            bytes = in_flight_max,
+            memory_limit = limit,
+            "outbox.maxInFlightBytes is lowered to fit into the memory limit"
+        );
+        outbox.max_in_flight_bytes = in_flight_max;
+    }
+    for destination in &mut relay.destinations {
+        if let Some(batch) = destination.batch.as_mut().filter(|batch| batch.max_bytes > limit / BODY_SHARE) {
+            batch.max_bytes = limit / BODY_SHARE;
+            tracing::warn!(
+                destination = destination.name,
+                bytes = batch.max_bytes,
+                memory_limit = limit,
+                "batch.maxBytes is lowered to fit into the memory limit"
+            );
+        }
+    }
     if !inbox.has_max_bytes_in_flight {
         inbox.max_bytes_in_flight = inbox.max_bytes_in_flight.min(limit / SHARE).max(inbox.max_body_bytes);
     }
 }
 
-/// The memory limit of this process in bytes: that of its cgroup, or else the memory of the machine.
+/// The memory limit of this process in bytes: the least of its cgroup, `ulimit -d` and the machine.
 pub fn current() -> Option<u64> {
     let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    limit_of(&groups, Path::new("/sys/fs/cgroup")).into_iter().chain(memory::of_machine()).min()
+    let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
+    let data =
+        limits.lines().find_map(|line| line.strip_prefix("Max data size")?.split_whitespace().next()?.parse().ok());
+    [limit_of(&groups, Path::new("/sys/fs/cgroup")), data, memory::of_machine()].into_iter().flatten().min()
 }
 
 /// `groups` contains lines such as `0::/system.slice/queuebox.service`, or `4:memory:/docker/1f3a` with cgroup v1. A
@@ -74,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_fit_into_the_memory_and_what_is_set_stays() {
+    fn defaults_fit_into_the_memory_and_what_is_set_stays_if_it_fits() {
         let relay = |outbox: &str| {
             let mut manifests = queuebox_api::Manifests::default();
             let spec = format!("{{database: {{sqlite: {{path: q.db}}}}, outbox: {{{outbox}}}}}");
@@ -91,7 +116,8 @@ mod tests {
         };
         assert_eq!(fitted(relay(""), 256), (32, 32));
         assert_eq!(fitted(relay(""), 4096), (64, 64));
-        assert_eq!(fitted(relay("maxInFlightBytes: 100MiB"), 256), (100, 32));
+        assert_eq!(fitted(relay("maxInFlightBytes: 60MiB"), 256), (60, 32));
+        assert_eq!(fitted(relay("maxInFlightBytes: 1GiB"), 256), (64, 32));
         assert_eq!(fitted(relay(""), 64), (8, 8), "a payload that is allowed must fit");
         for (outbox, limit, expected) in
             [("", 40, 4), ("", 112, 16), ("maxPayloadSize: 64MiB", 256, 40), ("maxPayloadSize: 2MiB", 40, 2)]

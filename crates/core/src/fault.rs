@@ -85,6 +85,8 @@ pub struct Fault {
     /// The queue, stream or partition of the message can store nothing now, while others may work. The message is tried
     /// again later and never becomes a dead letter for it. No attempt is counted, except for its very first one.
     pub is_outage: bool,
+    /// The request or its response was too large, so one with fewer messages may succeed.
+    pub is_too_large: bool,
     /// The part of the broker that has the outage, as [`crate::ports::Destination::part_of`] names it.
     pub part: Option<Box<str>>,
 }
@@ -99,6 +101,7 @@ impl Fault {
             retry_after: None,
             signal: Signal::None,
             is_outage: false,
+            is_too_large: false,
             part: None,
         }
     }
@@ -131,6 +134,11 @@ impl Fault {
     /// [`Class::NotConnected`].
     pub fn not_connected(code: &'static str, detail: impl Into<String>) -> Self {
         Self::new(Class::NotConnected, code, detail)
+    }
+
+    /// Several messages together exceed `batch.maxBytes`.
+    pub fn batch_too_large() -> Self {
+        Self { is_too_large: true, ..Self::refused("batch_too_large", "the body exceeds batch.maxBytes") }
     }
 
     /// The same fault, counted by the breaker. An unknown outcome is taken for the failure of a shared connection.

@@ -24,7 +24,9 @@ async fn the_manifest_defines_success_on_sqlite() {
         (ok("{}").header("x-ok", "yes"), ""),
         (Answer::status(409).body("{}"), ""),
         (ok(r#"{"ok":false}"#), r#"HTTP 200 OK, but successWhen is false: {"ok":false}"#),
-        (ok("<html>"), "cannot judge"),
+        (Answer::status(409), ""),
+        (Answer::status(409).body("Conflict"), ""),
+        (ok("<html>"), "successWhen is false: <html>"),
         (long(2_000_000), "more than 1 MiB"),
         (Answer::status(400).body(r#"{"ok":true}"#), "HTTP 400"),
     ] {

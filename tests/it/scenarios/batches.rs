@@ -91,3 +91,45 @@ async fn url_and_size_hold_after_a_transform_on_sqlite() {
     }
     world.finish().await;
 }
+
+#[tokio::test]
+async fn a_transform_shapes_the_whole_body_on_sqlite() {
+    const ACTION: &str = "{\"index\":{\"_id\":\"k0\"}}\n1\n";
+    for (format, expression, expected) in [
+        ("JsonArray", r#"{"events": [$.payload]}"#, [r#"{"events":[1,1]}"#, r#"{"events":[1]}"#]),
+        ("JsonLines", r#"$.$append({"index": {"_id": key}}, payload)"#, [&ACTION.repeat(2), ACTION]),
+        ("JsonLines", "payload", ["1\n1\n", "1\n"]),
+    ] {
+        let transform = json!({ "expression": expression, "timeout": "10s" });
+        let settings = json!({ "batch": { "maxMessages": 2, "format": format, "transform": transform } });
+        let world = with_backlog(World::on(Kind::Sqlite).await, settings, orders(3, 1).map(|it| it.payload("1"))).await;
+        world.start().await;
+        let requests = world.receiver.wait_for(2, PATIENCE).await;
+        assert_eq!([requests[0].text(), requests[1].text()], expected);
+        world.finish().await;
+    }
+}
+
+#[tokio::test]
+async fn a_message_that_fails_the_transform_of_its_batch_fails_alone_on_sqlite() {
+    let expression = "3 in payload.n ? $error('no') : 6 in payload.n ? mistyped : $";
+    let settings =
+        json!({ "batch": { "transform": { "expression": expression, "timeout": "10s", "onError": "Dead" } } });
+    let world = with_backlog(World::on(Kind::Sqlite).await, settings, orders(10, 10)).await;
+    world.start().await;
+    world.db.wait_states("outbox", &[("sent", 8), ("dead", 2)]).await;
+    assert_eq!(world.db.count("SELECT count(*) FROM outbox WHERE last_error LIKE 'transform: batch.%'").await, 2);
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn too_large_a_response_makes_later_requests_smaller_on_sqlite() {
+    let settings = json!({ "batch": { "maxMessages": 10 }, "http": { "successWhen": "$status = 200" } });
+    let world = with_backlog(World::on(Kind::Sqlite).await, settings, orders(40, 1)).await;
+    let size = |body: Value| body.as_array().unwrap().len();
+    world.receiver.answer_with(move |request| Answer::status(200).body("x".repeat(size(request.json()) * 150_000)));
+    world.start().await;
+    world.db.wait_states("outbox", &[("sent", 40)]).await;
+    assert_eq!(world.receiver.requests().iter().map(|it| size(it.json())).sum::<usize>(), 50);
+    world.finish().await;
+}

@@ -140,8 +140,11 @@ impl Comparison {
 
     /// Whether both versions wrap the result of the transforms in the same way.
     fn has_same_envelope(&self, old: &Forecast, new: &Forecast) -> bool {
-        let [before, after] = [destination_of(&self.old.relay, old), destination_of(&self.new.relay, new)]
-            .map(|it| it.map(|it| (it.batch.as_ref().map(|batch| (batch.format, batch.element)), &it.cloud_events)));
+        let [before, after] = [destination_of(&self.old.relay, old), destination_of(&self.new.relay, new)].map(|it| {
+            it.map(|it| {
+                (it.batch.as_ref().map(|batch| (batch.format, batch.element)), &it.batch_transform, &it.cloud_events)
+            })
+        });
         before == after
     }
 

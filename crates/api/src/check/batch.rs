@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
-use queuebox_core::settings::{BatchElement, BatchFormat, BatchSettings, CloudEventsMode, HttpMethod};
+use queuebox_core::settings::{
+    BatchElement, BatchFormat, BatchSettings, CloudEventsMode, HttpMethod, OnDeadLetter, OnError,
+};
 
 use super::Case;
-use crate::spec::DestinationSpec;
+use crate::{checked::Transform, spec::DestinationSpec};
 
 /// After a much longer wait, the watchdog would report the message as stuck.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<BatchSettings> {
-    let (spec, defaults) = (destination.batch?, BatchSettings::default());
+    let (spec, defaults) = (destination.batch.as_ref()?, BatchSettings::default());
     let Some(http) = &destination.connector.http else {
         case.error("spec.batch", "supported only with http");
         return None;
@@ -39,7 +41,24 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Ba
         "spec.http.successStatuses",
         "unsupported with batch: a response about one message would mark all messages of its request as sent",
     );
+    refuse(
+        spec.transform.as_ref().is_some_and(|it| it.on_error == Some(OnError::Skip)),
+        "spec.batch.transform.onError",
+        "must be Fail or Dead, because Skip would send a body of another form",
+    );
+    if destination.on_dead_letter == Some(OnDeadLetter::HoldKey) {
+        case.warning(
+            "spec.onDeadLetter",
+            "with batch, later messages pass a dead letter if the receiver keeps a part of a request that it refuses, as \
+             Elasticsearch does; remove batch for such a receiver",
+        );
+    }
     if let Some(events) = events {
+        refuse(
+            spec.transform.is_some(),
+            "spec.batch.transform",
+            "unsupported with cloudEvents, which defines the body",
+        );
         refuse(events.mode == Some(CloudEventsMode::Binary), "spec.cloudEvents.mode", "must be Structured with batch");
         refuse(spec.format == Some(BatchFormat::JsonLines), "spec.batch.format", "must be JsonArray with cloudEvents");
         refuse(
@@ -63,4 +82,9 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Ba
         format: spec.format.unwrap_or_default(),
         element: if events.is_some() { BatchElement::Payload } else { spec.element.unwrap_or_default() },
     })
+}
+
+/// The messages of a request differ, so its transform has no variables.
+pub(super) fn transform(case: &Case<'_>, destination: &DestinationSpec) -> Option<Transform> {
+    Some(case.transform_with("spec.batch.transform", destination.batch.as_ref()?.transform.as_ref()?, &[]))
 }

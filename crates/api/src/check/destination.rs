@@ -26,6 +26,7 @@ pub(super) struct Draft {
     group_by: Option<Template>,
     header_templates: Vec<(String, Template)>,
     batch: Option<BatchSettings>,
+    batch_transform: Option<Transform>,
     cloud_events: Option<checked::CloudEvents>,
     connector: Option<DestinationConnector>,
 }
@@ -59,7 +60,8 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
     endpoints::check_destination(case, &spec);
     let group_by = group_by(case, &spec);
     let (header_templates, batch) = (header_templates(case, &spec), batch::check(case, &spec));
-    Draft { spec: Some(spec), transform, group_by, header_templates, batch, cloud_events, connector }
+    let batch_transform = batch::transform(case, &spec);
+    Draft { spec: Some(spec), transform, group_by, header_templates, batch, batch_transform, cloud_events, connector }
 }
 
 fn check_header(case: &Case<'_>, at: &str, name: &str, value: &str) {
@@ -181,6 +183,7 @@ impl Draft {
             group_by: self.group_by.clone(),
             header_templates: self.header_templates.clone(),
             batch: self.batch,
+            batch_transform: self.batch_transform.clone(),
             rate: rate(limits),
             schedule: RetrySchedule {
                 initial: backoff.initial.map_or(of_relay.initial, |it| it.0),

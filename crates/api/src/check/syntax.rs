@@ -26,13 +26,17 @@ impl Case<'_> {
         } else {
             variables::OF_TRANSFORM
         };
+        Some(self.transform_with(path, transform, known))
+    }
+
+    pub(crate) fn transform_with(&self, path: &str, transform: &TransformSpec, known: &[&str]) -> checked::Transform {
         self.expression(&format!("{path}.expression"), &transform.expression, known);
-        Some(checked::Transform {
+        checked::Transform {
             expression: transform.expression.clone(),
             timeout: transform.timeout.map_or(std::time::Duration::from_millis(100), |timeout| timeout.0),
             max_depth: transform.max_depth.unwrap_or(100),
             on_error: transform.on_error.unwrap_or_default(),
-        })
+        }
     }
 
     pub(crate) fn template(&self, path: &str, text: &str, vocabulary: Vocabulary) -> Option<Template> {

@@ -24,6 +24,8 @@ pub struct Destination {
     pub header_templates: Vec<(String, Template)>,
     /// Sends several messages in a request.
     pub batch: Option<BatchSettings>,
+    /// Makes the body of such a request.
+    pub batch_transform: Option<Transform>,
     /// Reshapes the payload after the route's transform.
     pub transform: Option<Transform>,
     /// Sends each message as a CloudEvent.

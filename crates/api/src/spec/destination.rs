@@ -95,7 +95,7 @@ pub struct DestinationSpec {
 
 /// Sends several messages in one HTTP request.
 #[skip_serializing_none]
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
 // CEL cannot read days.
 #[schemars(extend("x-kubernetes-validations" = rule(
@@ -114,6 +114,9 @@ pub struct BatchSpec {
     pub format: Option<BatchFormat>,
     /// Message: each element has id, topic, key, headers and payload. Payload: it is the payload alone. Default Message.
     pub element: Option<BatchElement>,
+    /// Makes the body from the array of elements. With JsonLines, each item of its result is a line. onError must not
+    /// be Skip.
+    pub transform: Option<TransformSpec>,
 }
 
 /// Limits of the traffic.
@@ -172,7 +175,7 @@ pub struct BreakerSpec {
     /// First attempts that must fail in a row to pause the destination. Default 10.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub failures: Option<u32>,
-    /// Time between two probes. If it is not set, that time doubles from 1s to 10s.
+    /// Longest time between two probes. If it is not set, that time doubles from 1s to 10s.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub open_for: Option<DurationText>,
 }

@@ -2,17 +2,21 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use http::HeaderName;
 use queuebox_api::{Reference, SecretResolver, checked, connectors::http as manifest};
 use queuebox_core::{
-    Secret, TlsFiles, headers,
-    settings::{BatchFormat, BodyMode},
+    Class, Fault, Secret, TlsFiles, headers,
+    settings::{BatchFormat, BodyMode, OnError},
 };
-use queuebox_engine::{intake::SourceKind, outbox::condition::Condition};
+use queuebox_engine::{expression::Variables, intake::SourceKind, outbox::condition::Condition, transform::Transform};
 use queuebox_http::{
     HttpDestination, HttpDestinationConfig, HttpSource,
     auth::{Accepted, Auth},
-    destination::{AccessTokens, OAuth2, OutboundAuth, Proxy, Signing, SuccessCondition, Target, signing::HmacSigning},
+    destination::{
+        AccessTokens, BodyTransform, OAuth2, OutboundAuth, Proxy, Signing, SuccessCondition, Target,
+        signing::HmacSigning,
+    },
     port::Handshake,
 };
 
@@ -53,13 +57,36 @@ pub(super) fn destination(
     if let Some(when) = &http.success_when {
         config.success_when = Some(Arc::new(SuccessWhen(Condition::compile(when).map_err(|error| error.to_string())?)));
     }
+    config.response_bytes_max = relay.outbox.max_in_flight_bytes / relay.destinations.len().max(1) as u64;
     config.batch = object.batch;
+    if let Some(transform) = &object.batch_transform {
+        let transform =
+            crate::build_transform(transform, "Destination", &object.name).map_err(|error| error.to_string())?;
+        config.batch_transform = Some(Arc::new(BatchTransform(transform)));
+    }
     if object.batch.is_some_and(|batch| batch.format == BatchFormat::JsonLines)
         && headers::last(&config.headers, "content-type").is_none()
     {
         headers::set(&mut config.headers, "Content-Type", "application/x-ndjson");
     }
     HttpDestination::new(config).map_err(|reason| reason.to_string())
+}
+
+#[derive(Debug)]
+struct BatchTransform(Transform);
+
+#[async_trait::async_trait]
+impl BodyTransform for BatchTransform {
+    async fn apply(&self, elements: Bytes) -> Result<Bytes, Fault> {
+        let (reason, is_too_large) = match self.0.apply(elements, Variables::default()).await {
+            // A mistyped path gives these. The receiver might accept them, and the messages would be lost.
+            Ok(body) if matches!(&*body, b"null" | b"[]" | b"{}") => ("its result is empty".to_owned(), false),
+            Ok(body) => return Ok(body),
+            Err(error) => (error.to_string(), error.is_too_large()),
+        };
+        let class = if is_too_large || self.0.on_error == OnError::Dead { Class::Refused } else { Class::Transient };
+        Err(Fault { is_too_large, ..Fault::new(class, "transform", format!("batch.transform failed: {reason}")) })
+    }
 }
 
 #[derive(Debug)]

@@ -9,9 +9,6 @@ use uuid::Uuid;
 use super::endpoints::Endpoint;
 use crate::{Fault, message::Format, template::Template};
 
-/// The code of the fault for several messages that together exceed `batch.maxBytes`.
-pub const BATCH_TOO_LARGE: &str = "batch_too_large";
-
 /// One message on its way out. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Delivery {

@@ -69,7 +69,8 @@ fn constant(node: &AstNode) -> Option<AstNode> {
 }
 
 /// The place of the first condition that is true. Null and no result are false. A number of the input that a double would
-/// change is a string here, since most conditions never look at it. `input` is JSON text, or why there is none.
+/// change is a string here, since most conditions never look at it. `input` is JSON text, `None` for an undefined
+/// input, or why it cannot be read.
 ///
 /// The `bounds` hold for each condition.
 ///
@@ -77,13 +78,13 @@ fn constant(node: &AstNode) -> Option<AstNode> {
 /// The place of a condition before it that failed or gave no boolean, and why.
 pub async fn first_true(
     conditions: &[&Expression],
-    input: Result<Bytes, String>,
+    input: Result<Option<Bytes>, String>,
     variables: Variables,
     bounds: Bounds,
 ) -> Result<Option<usize>, (usize, EvaluationError)> {
     let Some(first) = conditions.first() else { return Ok(None) };
     let programs = || conditions.iter().map(|condition| &condition.program);
-    let bytes = input.as_ref().ok().filter(|_| programs().any(|it| it.reads_input)).map_or(0, Bytes::len);
+    let bytes = input.iter().flatten().find(|_| programs().any(|it| it.reads_input)).map_or(0, Bytes::len);
     let place = Arc::new(AtomicUsize::new(0));
     let result = if bytes <= SMALL_INPUT && programs().all(|program| program.comparison.is_some()) {
         let work = || Tests::new(input, variables, bounds, CancelToken::new()).first_true(programs(), &place);
@@ -100,7 +101,7 @@ pub async fn first_true(
 
 /// What the conditions of one input share.
 struct Tests<'a> {
-    input: Result<Bytes, String>,
+    input: Result<Option<Bytes>, String>,
     /// The parsed input, once a condition has needed it.
     data: Option<JValue>,
     last_path: Option<(&'a AstNode, JValue)>,
@@ -110,7 +111,7 @@ struct Tests<'a> {
 }
 
 impl<'a> Tests<'a> {
-    fn new(input: Result<Bytes, String>, variables: Variables, bounds: Bounds, cancel: CancelToken) -> Self {
+    fn new(input: Result<Option<Bytes>, String>, variables: Variables, bounds: Bounds, cancel: CancelToken) -> Self {
         Self { input, data: None, last_path: None, variables, bounds, cancel }
     }
 
@@ -132,7 +133,8 @@ impl<'a> Tests<'a> {
     fn holds(&mut self, program: &'a Program) -> Result<bool, EvaluationError> {
         if program.reads_input && self.data.is_none() {
             let input = self.input.as_ref().map_err(EvaluationError::new)?;
-            self.data = Some(read_any(input, self.bounds.memory.input_max())?.0);
+            let parsed = input.as_ref().map(|it| read_any(it, self.bounds.memory.input_max())).transpose()?;
+            self.data = Some(parsed.map_or(JValue::Undefined, |(data, _)| data));
         }
         if let Some(comparison @ Comparison { path, .. }) = program.comparison.as_deref() {
             if self.last_path.as_ref().is_none_or(|(last, _)| **last != path.ast) {
@@ -166,8 +168,9 @@ mod tests {
             assert!(quick.program.comparison.is_some() && plain.program.comparison.is_none(), "{source}");
             for value in ["7", "7.0", "-7.5", "-0", "1", "true", "false", "null", "[7]", "{}", r#""7""#, r#""a""#] {
                 let input = Bytes::from(format!(r#"{{"t":{value}}}"#));
-                let test =
-                    async |it| first_true(&[it], Ok(input.clone()), Variables::default(), Bounds::default()).await;
+                let test = async |it| {
+                    first_true(&[it], Ok(Some(input.clone())), Variables::default(), Bounds::default()).await
+                };
                 assert_eq!(test(&quick).await, test(&plain).await, "{source} for {value}");
             }
         }

@@ -7,6 +7,7 @@ use queuebox_core::{
     Uuid, headers,
     message::{Format, OutboxRow, Payload},
 };
+use serde_json::value::RawValue;
 
 use crate::{
     expression::{Bounds, CompileError, Expression, Variables, first_true},
@@ -34,10 +35,10 @@ impl Condition {
         is_repeatable(self.source())
     }
 
-    /// Tests it as `successWhen`, on the response of a receiver.
+    /// Tests it as `successWhen`, on the response of a receiver. A body that is not JSON is undefined.
     ///
     /// # Errors
-    /// It failed or gave no boolean, or it reads a body that is not JSON.
+    /// It failed or gave no boolean.
     pub async fn holds_for_response(
         &self,
         status: u16,
@@ -49,7 +50,8 @@ impl Condition {
             variables = variables.with("body", String::from_utf8_lossy(body));
         }
         let bounds = Bounds { timeout: TIMEOUT, ..Bounds::default() };
-        let found = first_true(&[&self.0], Ok(Bytes::copy_from_slice(body)), variables, bounds).await;
+        let input = serde_json::from_slice::<&RawValue>(body).is_ok().then(|| Bytes::copy_from_slice(body));
+        let found = first_true(&[&self.0], Ok(input), variables, bounds).await;
         found.map(|place| place.is_some()).map_err(|(_, error)| error.to_string())
     }
 
@@ -124,7 +126,7 @@ pub async fn first_match(routes: &[(usize, Option<Condition>)], subject: &Subjec
     if !conditions.is_empty() {
         let variables = subject.variables().map_err(|why| failed(0, why))?;
         let bounds = Bounds { timeout: TIMEOUT, ..Bounds::default() };
-        let found = first_true(&conditions, subject.payload.clone(), variables, bounds).await;
+        let found = first_true(&conditions, subject.payload.clone().map(Some), variables, bounds).await;
         first = found.map_err(|(place, error)| failed(place, error.to_string()))?;
     }
     Ok(routes.get(first.unwrap_or(conditions.len())).map(|(index, _)| *index))

@@ -4,9 +4,9 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use queuebox_core::{
-    Fault, cloud_events, headers,
+    Class, Fault, cloud_events, headers,
     message::{DeadCode, Format, OutboxRow, Payload},
-    ports::{Delivery, destination::BATCH_TOO_LARGE},
+    ports::Delivery,
     template::{Template, TemplateContext},
 };
 use tokio::time::Instant;
@@ -22,7 +22,7 @@ use crate::{
     memory::MemoryLimit,
     metrics::Metrics,
     spans::{self, Begin, Span, Step, Tracer},
-    transform::{self, Staged},
+    transform::{self, OnError, Staged},
 };
 
 /// A ceiling for connectors. The time-out of the destination or the end of the lease comes first.
@@ -124,7 +124,17 @@ impl Publisher {
         if let Some(class) = status_class(kind, &outcome) {
             self.metrics.http_responses.with_label_values(&[class]).inc();
         }
-        outcome.map_err(Failure::Attempt)
+        outcome.map_err(|fault| {
+            // The connector runs `batch.transform`.
+            if fault.code == DeadCode::Transform.as_str() {
+                let on_error = if fault.class == Class::Refused { OnError::Dead } else { OnError::Fail };
+                self.metrics.transform_failed(on_error.as_str());
+                if on_error == OnError::Dead && !fault.is_too_large {
+                    return Failure::Dead(DeadCode::Transform, fault.detail);
+                }
+            }
+            Failure::Attempt(fault)
+        })
     }
 
     async fn attempt(&self, mut messages: Vec<Loaded>) -> Result<Option<u16>, Failure> {
@@ -137,7 +147,7 @@ impl Publisher {
         for Loaded { row, route, .. } in messages {
             // Transforms can make payloads much larger than the scheduler has seen them.
             if self.destination.batch.as_ref().is_some_and(|batch| bytes > batch.settings.max_bytes) {
-                return Err(Failure::Attempt(Fault::refused(BATCH_TOO_LARGE, "the payloads exceed batch.maxBytes")));
+                return Err(Failure::Attempt(Fault::batch_too_large()));
             }
             let delivery = self.delivery(row, route).await?;
             bytes += delivery.payload.len() as u64;

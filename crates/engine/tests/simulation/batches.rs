@@ -60,7 +60,11 @@ impl<F: Fn(&[Delivery]) -> u16 + Send + Sync + 'static> Destination for Receiver
         self.1.lock().unwrap().push((deliveries, status));
         sleep(SECOND / 50).await;
         let fault = Fault::new(Class::Transient, format!("http_{status}"), "no");
-        if status == 200 { Ok(()) } else { Err(fault.with_signal(Signal::of_status(status))) }
+        if status == 200 {
+            Ok(())
+        } else {
+            Err(Fault { signal: Signal::of_status(status), is_too_large: status == 413, ..fault })
+        }
     }
 
     async fn probe(&self) -> Result<(), Fault> {

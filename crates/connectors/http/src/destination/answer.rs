@@ -49,9 +49,14 @@ fn margin(secrets: &[&str]) -> usize {
 /// Reads `body` to its end, at most [`DRAIN_BYTES_MAX`] or `keep`, and keeps the first `keep` bytes. A response that breaks
 /// off is not an error, since its status has arrived.
 pub(super) async fn read(body: &mut Incoming, keep: usize) -> Kept {
-    let mut kept = Kept { bytes: Vec::new(), is_cut: false, is_whole: body.is_end_stream() };
-    let mut seen = 0;
-    while !kept.is_whole && seen < DRAIN_BYTES_MAX.max(keep.saturating_add(1)) {
+    read_on(body, Vec::new(), keep, DRAIN_BYTES_MAX.max(keep.saturating_add(1))).await
+}
+
+/// Continues a body that began with `bytes`, until its end or until at least `enough` bytes have arrived.
+pub(super) async fn read_on(body: &mut Incoming, bytes: Vec<u8>, keep: usize, enough: usize) -> Kept {
+    let mut seen = bytes.len();
+    let mut kept = Kept { bytes, is_cut: false, is_whole: body.is_end_stream() };
+    while !kept.is_whole && seen < enough {
         match body.frame().await {
             None => kept.is_whole = true,
             Some(Err(_)) => return kept,
@@ -105,11 +110,11 @@ impl Rule<'_> {
             detail.push_str(": ");
             detail.push_str(&body);
         }
-        let signal = Signal::of_status(status.as_u16());
+        let (signal, is_too_large) = (Signal::of_status(status.as_u16()), status == StatusCode::PAYLOAD_TOO_LARGE);
         if self.permanent.iter().any(|rule| rule.covers(status)) {
             // The manifest blames the message for this status, however many messages get it.
             let signal = if matches!(signal, Signal::Rejected(_)) { Signal::None } else { signal };
-            return Fault::new(Class::Refused, code, detail).with_signal(signal);
+            return Fault { is_too_large, signal, ..Fault::new(Class::Refused, code, detail) };
         }
         let throttled = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
         let class = if throttled { Class::Throttled } else { Class::Transient };
@@ -117,7 +122,7 @@ impl Rule<'_> {
         if throttled {
             fault.retry_after = retry_after(&head.headers, jiff::Timestamp::now().into());
         }
-        fault.with_signal(signal)
+        Fault { is_too_large, signal, ..fault }
     }
 
     /// Target of a redirect, without user information, query and fragment, since these may contain secrets.

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use async_trait::async_trait;
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use queuebox_core::{
     Fault, Uuid,
-    ports::{Delivery, destination::BATCH_TOO_LARGE},
+    ports::Delivery,
     settings::{BatchElement, BatchFormat, BatchSettings},
 };
 use serde::Serialize;
@@ -28,25 +29,64 @@ struct Element<'a> {
     content_type: Option<&'a str>,
 }
 
-pub(super) fn body(deliveries: &[Delivery], settings: &BatchSettings) -> Result<Bytes, Fault> {
-    let (start, separator, end): (&[u8], u8, u8) = match settings.format {
-        BatchFormat::JsonArray => (b"[", b',', b']'),
-        BatchFormat::JsonLines => (b"", b'\n', b'\n'),
+/// `batch.transform`. This crate evaluates no expressions itself.
+#[async_trait]
+pub trait BodyTransform: std::fmt::Debug + Send + Sync {
+    /// Turns the JSON array of the elements into other JSON.
+    async fn apply(&self, elements: Bytes) -> Result<Bytes, Fault>;
+}
+
+pub(super) async fn body(
+    deliveries: &[Delivery],
+    settings: &BatchSettings,
+    transform: Option<&dyn BodyTransform>,
+) -> Result<Bytes, Fault> {
+    /// About what an element has next to its payload. A body that has to grow would take twice its size.
+    const ENVELOPE_BYTES: usize = 256;
+    let size = deliveries.iter().map(|delivery| delivery.payload.len() + ENVELOPE_BYTES).sum();
+    let elements = |format| join(deliveries, format, size, |body, it| write_element(body, it, settings.element));
+    let body = match (transform, settings.format) {
+        (None, format) => elements(format)?,
+        (Some(transform), BatchFormat::JsonArray) => transform.apply(elements(BatchFormat::JsonArray)?).await?,
+        (Some(transform), BatchFormat::JsonLines) => lines(&transform.apply(elements(BatchFormat::JsonArray)?).await?)?,
     };
-    let mut body = start.to_vec();
-    for (place, delivery) in deliveries.iter().enumerate() {
-        body.extend((place > 0).then_some(separator));
+    if deliveries.len() > 1 && body.len() as u64 > settings.max_bytes {
+        return Err(Fault::batch_too_large());
+    }
+    Ok(body)
+}
+
+/// Writes each item of an array as a line. JSONata gives a single result without an array around it.
+fn lines(json: &[u8]) -> Result<Bytes, Fault> {
+    let Ok(items) = serde_json::from_slice::<Vec<&RawValue>>(json) else { return Ok([json, b"\n"].concat().into()) };
+    join(&items, BatchFormat::JsonLines, json.len(), |body, item| {
+        body.extend_from_slice(item.get().as_bytes());
+        Ok(())
+    })
+}
+
+fn join<T>(
+    items: &[T],
+    format: BatchFormat,
+    size: usize,
+    write: impl Fn(&mut Vec<u8>, &T) -> Result<(), String>,
+) -> Result<Bytes, Fault> {
+    let (start, separator, end) = match format {
+        BatchFormat::JsonArray => (Some(b'['), b',', b']'),
+        BatchFormat::JsonLines => (None, b'\n', b'\n'),
+    };
+    let mut body = Vec::with_capacity(size);
+    body.extend(start);
+    for (index, item) in items.iter().enumerate() {
+        body.extend((index > 0).then_some(separator));
         let begin = body.len();
-        write_element(&mut body, delivery, settings.element).map_err(|reason| Fault::refused("not_json", reason))?;
-        if settings.format == BatchFormat::JsonLines {
+        write(&mut body, item).map_err(|reason| Fault::refused("not_json", reason))?;
+        if format == BatchFormat::JsonLines {
             // Valid JSON has line breaks only between its tokens.
             body[begin..].iter_mut().filter(|byte| matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
         }
     }
     body.push(end);
-    if deliveries.len() > 1 && body.len() as u64 > settings.max_bytes {
-        return Err(Fault::refused(BATCH_TOO_LARGE, "the body exceeds batch.maxBytes"));
-    }
     Ok(body.into())
 }
 

@@ -38,6 +38,7 @@ use self::endpoint::{Endpoint, Endpoints};
 pub use self::{
     access_tokens::AccessTokens,
     auth::{OAuth2, OutboundAuth, TokenCache},
+    batch::BodyTransform,
     endpoint::Target,
     headers::HeaderError,
     signing::Signing,
@@ -80,6 +81,10 @@ pub struct HttpDestinationConfig {
     pub success_when: Option<Arc<dyn SuccessCondition>>,
     /// Each body is a batch, also that of a single message. `headers` names its content type.
     pub batch: Option<BatchSettings>,
+    /// Makes that body from its elements.
+    pub batch_transform: Option<Arc<dyn BodyTransform>>,
+    /// The memory for all large responses that `success_when` judges at a time.
+    pub response_bytes_max: u64,
     /// Bytes of an error response to keep.
     pub error_body_bytes_max: usize,
     /// Refuses private addresses, at each connection.
@@ -108,6 +113,8 @@ impl HttpDestinationConfig {
             success_statuses: Vec::new(),
             success_when: None,
             batch: None,
+            batch_transform: None,
+            response_bytes_max: 64 << 20,
             error_body_bytes_max: 2048,
             block_private_addresses: false,
             idle_connections_max: 64,
@@ -160,6 +167,8 @@ pub struct HttpDestination {
     success_statuses: Vec<u16>,
     success_when: Option<Arc<dyn SuccessCondition>>,
     batch: Option<BatchSettings>,
+    batch_transform: Option<Arc<dyn BodyTransform>>,
+    responses: success::ResponseMemory,
     error_body_bytes_max: usize,
 }
 
@@ -185,17 +194,29 @@ impl HttpDestination {
             success_statuses: config.success_statuses,
             success_when: config.success_when,
             batch: config.batch,
+            batch_transform: config.batch_transform,
+            responses: success::ResponseMemory::new(config.response_bytes_max),
             error_body_bytes_max: config.error_body_bytes_max,
         })
     }
 
+    async fn body(&self, deliveries: &[Delivery]) -> Result<Bytes, Fault> {
+        match (&self.batch, deliveries) {
+            _ if self.method == Method::GET => Ok(Bytes::new()),
+            (Some(settings), _) => Box::pin(batch::body(deliveries, settings, self.batch_transform.as_deref())).await,
+            (None, [one]) => Ok(one.payload.clone()),
+            (None, _) => Err(Fault::refused("batch", "this destination takes one message at a time")),
+        }
+    }
+
     async fn attempt(&self, endpoint: &Endpoint, deliveries: &[Delivery]) -> Result<StatusCode, Fault> {
+        let body = self.body(deliveries).await?;
         let budget = deliveries.iter().map(|delivery| delivery.time_left).fold(self.timeout, Duration::min);
         let deadline = Instant::now() + budget;
         let mut may_repeat = true;
         let (answer, credential) = loop {
             let progress = Progress::new();
-            let exchanged = timeout_at(deadline, self.exchange(endpoint, deliveries, &progress)).await;
+            let exchanged = timeout_at(deadline, self.exchange(endpoint, deliveries, &body, &progress)).await;
             let (answer, credential) = exchanged.map_err(|_| timed_out(&progress, budget))??;
             let status = if self.is_success(answer.head.status) { StatusCode::OK } else { answer.head.status };
             let is_outdated = self.auth.answered(&credential, status);
@@ -225,7 +246,7 @@ impl HttpDestination {
         mut answer: Answer,
         used: &auth::Used,
     ) -> Result<(), Fault> {
-        let body = answer::read(&mut answer.body, success::BODY_BYTES_MAX).await;
+        let (body, _memory) = self.responses.read(&mut answer.body).await;
         let is_whole = body.is_whole;
         let result = success::judge(condition, &answer.head, &body).await.map_err(|reason| {
             let secrets = [self.secrets(endpoint), used.secrets()].concat();
@@ -251,10 +272,11 @@ impl HttpDestination {
         &self,
         endpoint: &Endpoint,
         deliveries: &[Delivery],
+        body: &Bytes,
         progress: &Progress,
     ) -> Result<(Answer, auth::Used), Fault> {
         let credential = self.auth.current(progress).await?;
-        let request = || self.request(endpoint, deliveries, credential.header());
+        let request = || self.request(endpoint, deliveries, body, credential.header());
         let answer = endpoint.client.send(request()?, || request().ok(), progress).await;
         Ok((answer.map_err(|error| endpoint.redact(classify(&error)))?, credential))
     }
@@ -263,27 +285,24 @@ impl HttpDestination {
         &self,
         endpoint: &Endpoint,
         deliveries: &[Delivery],
+        body: &Bytes,
         credential: Option<&(http::HeaderName, http::HeaderValue)>,
     ) -> Result<Request<Full<Bytes>>, Fault> {
         let target = endpoint.common_target(deliveries)?;
-        let (id, mut headers, mut body) = match (&self.batch, deliveries) {
-            (Some(settings), _) => {
-                (batch::id(deliveries), endpoint.headers.of_batch(credential), batch::body(deliveries, settings)?)
-            }
-            (None, [one]) => (one.id, endpoint.headers.of(one, credential).map_err(header_fault)?, one.payload.clone()),
-            (None, _) => return Err(Fault::refused("batch", "this destination takes one message at a time")),
+        let (id, mut headers) = match (&self.batch, deliveries) {
+            (None, [one]) => (one.id, endpoint.headers.of(one, credential).map_err(header_fault)?),
+            _ => (batch::id(deliveries), endpoint.headers.of_batch(credential)),
         };
         if self.method == Method::GET {
-            body.clear();
             headers.remove(http::header::CONTENT_TYPE);
         } else if body.is_empty() {
             // hyper would leave it out, and some servers then respond with 411.
             headers.insert(http::header::CONTENT_LENGTH, 0.into());
         }
         if let Some(signing) = &endpoint.signing {
-            signing.sign(&mut headers, &id, &body)?;
+            signing.sign(&mut headers, &id, body)?;
         }
-        let mut request = Request::new(Full::new(body));
+        let mut request = Request::new(Full::new(body.clone()));
         *request.method_mut() = self.method.clone();
         *request.uri_mut() = target;
         *request.version_mut() = Version::HTTP_11;
@@ -355,11 +374,7 @@ impl Destination for HttpDestination {
             (Endpoints::Customers(customers), Some(row)) => customers.preview(row)?,
             _ => String::new(),
         };
-        let body = match &self.batch {
-            _ if self.method == Method::GET => Bytes::new(),
-            Some(settings) => batch::body(deliveries, settings)?,
-            None => delivery.payload.clone(),
-        };
+        let body = self.body(deliveries).await?;
         Ok(Outgoing { address: format!("{} {url}", self.method), body })
     }
 

@@ -2,15 +2,43 @@
 
 use async_trait::async_trait;
 use http::response;
+use hyper::body::{Body, Incoming};
 use queuebox_core::{Fault, Signal, redact::redact_with};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{
-    answer::{Kept, Rule},
+    answer::{Kept, Rule, read_on},
     status_name,
 };
 
-/// A larger body is not judged. Each request in flight may hold this much.
-pub(super) const BODY_BYTES_MAX: usize = 1 << 20;
+/// A larger body is not judged.
+const BODY_BYTES_MAX: usize = 1 << 20;
+/// A body of this size never waits for memory, so slow and large responses do not delay ordinary ones.
+const SMALL_BODY: usize = 16 << 10;
+/// A body is in memory as it arrived, as the input of the condition, and as `$body`.
+const COPIES: u64 = 3;
+
+/// Bounds the bodies that are in memory at a time. The others wait in their connections.
+#[derive(Debug)]
+pub(super) struct ResponseMemory(Semaphore);
+
+impl ResponseMemory {
+    pub(super) fn new(bytes: u64) -> Self {
+        Self(Semaphore::new((bytes / COPIES).clamp(BODY_BYTES_MAX as u64, 1 << 28) as usize))
+    }
+
+    /// Reads a body, which counts until the permit is dropped.
+    pub(super) async fn read(&self, body: &mut Incoming) -> (Kept, Option<SemaphorePermit<'_>>) {
+        let size = body.size_hint().upper().unwrap_or(u64::MAX).min(BODY_BYTES_MAX as u64);
+        let mut start = read_on(body, Vec::new(), BODY_BYTES_MAX, SMALL_BODY).await;
+        if start.is_whole || start.is_cut || start.bytes.len() < SMALL_BODY {
+            return (start, None);
+        }
+        let permit = self.0.acquire_many(size as u32).await.ok();
+        start.bytes.reserve_exact((size as usize).saturating_sub(start.bytes.len()));
+        (read_on(body, start.bytes, BODY_BYTES_MAX, BODY_BYTES_MAX + 1).await, permit)
+    }
+}
 
 /// The condition. This crate evaluates no expressions itself.
 #[async_trait]
@@ -40,9 +68,10 @@ pub(super) fn fault(reason: &str, head: &response::Parts, mut body: Kept, rule: 
     const REASON_CHARS_MAX: usize = 300;
     let reason = redact_with(reason, &rule.secrets);
     let reason: String = reason.chars().filter(|it| !it.is_control()).take(REASON_CHARS_MAX).collect();
+    let (is_too_large, signal) = (body.is_cut, Signal::Rejected(head.status.as_u16()));
     body.is_cut |= body.bytes.len() > rule.keep();
     body.bytes.truncate(rule.keep());
     let shown = body.redacted(rule.body_bytes_max, &rule.secrets);
-    Fault::transient("success_when", format!("{}, but {reason}: {shown}", status_name(head.status)))
-        .with_signal(Signal::Rejected(head.status.as_u16()))
+    let fault = Fault::transient("success_when", format!("{}, but {reason}: {shown}", status_name(head.status)));
+    Fault { is_too_large, signal, ..fault }
 }

@@ -9,11 +9,7 @@
 use std::{collections::VecDeque, hash::BuildHasher, time::Duration};
 
 use foldhash::fast::FixedState;
-use queuebox_core::{
-    Class, LaneSet, Signal, Uuid,
-    message::OutboxRow,
-    ports::{destination::BATCH_TOO_LARGE, outbox::FoundRow},
-};
+use queuebox_core::{Class, LaneSet, Signal, Uuid, message::OutboxRow, ports::outbox::FoundRow};
 use tokio::time::Instant;
 
 use super::{Queues, admission::line_of, claims::needs_claim};
@@ -203,7 +199,7 @@ impl Queues {
         let stages = ids.iter().filter_map(|id| self.started.get(id)).map(|message| &message.stage);
         let bytes: u64 = stages.map(|stage| if let Stage::Publish { bytes } = stage { *bytes } else { 0 }).sum();
         let (Err(Failure::Attempt(fault)), Some(first)) = (result, self.started.get_mut(&ids[0])) else { return };
-        if fault.code == "http_413" || fault.code == BATCH_TOO_LARGE {
+        if fault.is_too_large {
             requests.sizes.insert(first.destination, (bytes / 2, now + SIZE_HOLDS_FOR));
         }
         // If the receiver fails for every message, the breaker ends the division.
