@@ -26,6 +26,8 @@ pub struct Window {
     /// Time-outs of requests up to this number say nothing new. A later request has overtaken them, so they were in no
     /// queue, or they started before the last cut.
     explained_until: u64,
+    /// Requests up to this number waited in the queue that is being drained, so they do not let the window grow.
+    drains_until: u64,
     /// How long the last time-out took. That of a gateway may be shorter than our own.
     timeout: Duration,
     /// The response time without a queue, and when it was seen.
@@ -49,10 +51,15 @@ impl Window {
         self.explained_until = self.explained_until.max(entry.number);
         self.last_response_time = took;
         if self.quickest.is_none_or(|(quickest, seen)| took <= quickest || now > seen + RELEARN_AFTER) {
+            if self.size.is_some() && self.quickest.is_some_and(|(quickest, _)| took > quickest) {
+                // The new measurement includes our own queue. Unless that drains first, each one allows a longer queue.
+                self.size = self.size.map(|size| (size / 3.0).max(1.0));
+                self.drains_until = self.counters.number;
+            }
             self.quickest = Some((took, now));
         }
         // The window grows by half in each round trip. It stops early, because responses show the queue one trip late.
-        if self.size.is_some() && self.queue_level() < 0.25 {
+        if self.size.is_some() && entry.number > self.drains_until && self.queue_level() < 0.25 {
             // Even a single thread finishes this many requests in a quarter of the time-out.
             let safe = (self.timeout / 4).div_duration_f64(took);
             self.size = self.size.map(|size| safe.max(size + 0.5)).filter(|size| *size < ceiling as f64);
