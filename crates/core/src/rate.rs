@@ -37,6 +37,11 @@ impl TokenBucket {
         (self.tokens, self.counted_at) = (self.tokens_at(now) - 1.0, now);
     }
 
+    /// The number of whole tokens.
+    pub fn available(&self, now: Instant) -> usize {
+        (self.tokens_at(now) + 1e-6) as usize
+    }
+
     fn tokens_at(&self, now: Instant) -> f64 {
         let grown = now.saturating_duration_since(self.counted_at).as_secs_f64() * self.per_second * self.share;
         (self.tokens + grown).min((self.burst * self.share).max(1.0))

@@ -111,6 +111,8 @@ pub struct Bounds {
     pub crashed_in_flight: u32,
     /// With this many refused statements the fault is not in single rows, and statements are not halved any more.
     pub refusals: usize,
+    /// Each message takes this much longer to prepare. Only the simulation sets it, whose clock stands still in a transform.
+    pub transform_time: Duration,
 }
 
 impl Default for Bounds {
@@ -125,6 +127,7 @@ impl Default for Bounds {
             crashed_claims: 8,
             crashed_in_flight: 512,
             refusals: 64,
+            transform_time: Duration::ZERO,
         }
     }
 }

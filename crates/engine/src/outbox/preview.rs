@@ -86,6 +86,7 @@ impl Preview {
                 started_at_us: 0,
                 metrics: metrics.clone(),
                 tracer: None,
+                growth: Publisher::growth_budget(&relay),
             };
             (name.clone(), publisher)
         });

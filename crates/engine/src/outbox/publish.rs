@@ -6,16 +6,16 @@ use futures::FutureExt;
 use queuebox_core::{
     Class, Fault, cloud_events, headers,
     message::{DeadCode, Format, OutboxRow, Payload},
-    ports::Delivery,
+    ports::{Delivery, outbox::FRESH_FOR},
     template::{Template, TemplateContext},
 };
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 
 use super::{
     condition, copies,
     endpoints::Directory,
     routing,
-    scheduler::{Failure, Loaded},
+    scheduler::{Failure, Loaded, Published},
 };
 use crate::{
     config::{DestinationConfig, RelayConfig, Route},
@@ -27,6 +27,17 @@ use crate::{
 
 /// A ceiling for connectors. The time-out of the destination or the end of the lease comes first.
 const PUBLISH_MAX: Duration = Duration::from_secs(15 * 60);
+/// A request takes no further message once one of its messages has been expired for this long. Under overload the first
+/// one is always about to expire, and would otherwise be sent alone.
+const EXPIRY_GRACE: Duration = Duration::from_millis(250);
+
+/// How far a request has got.
+#[derive(Default)]
+struct Progress {
+    messages: usize,
+    spans: Vec<Box<dyn Span>>,
+    is_too_slow: bool,
+}
 
 /// Publishes to one destination.
 pub struct Publisher {
@@ -40,9 +51,17 @@ pub struct Publisher {
     pub started_at_us: i64,
     pub metrics: Arc<Metrics>,
     pub tracer: Tracer,
+    /// The bytes by which transforms may make the payloads of all batches in flight larger.
+    pub growth: Semaphore,
 }
 
 impl Publisher {
+    pub fn growth_budget(relay: &RelayConfig) -> Semaphore {
+        Semaphore::new(
+            (relay.outbox.max_in_flight_bytes / relay.destinations.len().max(1) as u64 / 2).min(1 << 28) as usize
+        )
+    }
+
     /// Checks whether the server is reachable.
     pub async fn probe(&self) -> Result<(), Fault> {
         if let Some(directory) = &self.directory {
@@ -51,19 +70,22 @@ impl Publisher {
         AssertUnwindSafe(self.destination.port.probe()).catch_unwind().await.unwrap_or_else(|_| Err(panicked()))
     }
 
-    /// Returns the status of an endpoint's response, for its delivery log.
-    pub async fn publish(&self, mut messages: Vec<Loaded>) -> Result<Option<u16>, Failure> {
-        let spans: Vec<_> = messages.iter_mut().filter_map(|message| self.span(&mut message.row)).collect();
-        let attempt = AssertUnwindSafe(self.attempt(messages)).catch_unwind().await;
+    /// Sends the first message, and as many of the others as can be prepared while their read is fresh.
+    pub async fn publish(&self, messages: Vec<Loaded>, fresh_until: Instant) -> Published {
+        let (mut ids, mut progress) = (Vec::from_iter(messages.iter().map(|it| it.row.id)), Progress::default());
+        let max_attempts =
+            messages[0].row.max_attempts.or(self.destination.endpoints.as_ref().map(|it| it.max_attempts));
+        let attempt = AssertUnwindSafe(self.attempt(messages, fresh_until, &mut progress)).catch_unwind().await;
         let result = attempt.unwrap_or_else(|_| Err(Failure::Attempt(panicked())));
-        for span in spans.into_iter().map(Some) {
+        for span in progress.spans.into_iter().map(Some) {
             match &result {
                 Ok(_) => spans::end(span, None),
                 Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.summary())),
                 Err(Failure::Dead(code, _)) => spans::end(span, Some(code.as_str())),
             }
         }
-        result
+        let unsent = ids.split_off(progress.messages.max(1));
+        Published { ids, unsent, is_too_slow: progress.is_too_slow, max_attempts, result }
     }
 
     /// The row only tells its destination. If several routes with conditions lead there, they are tested again to find the
@@ -101,6 +123,9 @@ impl Publisher {
         if self.has_conditions {
             route = Box::pin(self.among_conditions(&row, route)).await?;
         }
+        if !self.relay.outbox.bounds.transform_time.is_zero() {
+            Box::pin(tokio::time::sleep(self.relay.outbox.bounds.transform_time)).await;
+        }
         self.prepare(row, &self.relay.routes[route]).await
     }
 
@@ -137,21 +162,44 @@ impl Publisher {
         })
     }
 
-    async fn attempt(&self, mut messages: Vec<Loaded>) -> Result<Option<u16>, Failure> {
+    async fn attempt(
+        &self,
+        mut messages: Vec<Loaded>,
+        mut send_by: Instant,
+        progress: &mut Progress,
+    ) -> Result<Option<u16>, Failure> {
         if let Some(directory) = &self.directory
             && messages.len() == 1
         {
+            progress.spans.extend(self.span(&mut messages[0].row));
             return Box::pin(self.attempt_at_endpoint(directory, messages.remove(0))).await.map(Some);
         }
         let (mut deliveries, mut bytes) = (Vec::with_capacity(messages.len()), 0);
-        for Loaded { row, route, .. } in messages {
-            // Transforms can make payloads much larger than the scheduler has seen them.
-            if self.destination.batch.as_ref().is_some_and(|batch| bytes > batch.settings.max_bytes) {
-                return Err(Failure::Attempt(Fault::batch_too_large()));
+        let (batch, mut grown) = (self.destination.batch.as_ref().map(|batch| (batch, Instant::now())), Vec::new());
+        for Loaded { mut row, route, bytes: bytes_read, expires_at, .. } in messages {
+            send_by = send_by.min(expires_at.map_or(send_by, |at| at + EXPIRY_GRACE));
+            if let Some((batch, began)) = batch.filter(|_| !deliveries.is_empty()) {
+                if Instant::now() > send_by {
+                    progress.is_too_slow = began.elapsed() >= FRESH_FOR / 2;
+                    break;
+                }
+                // Transforms can make payloads much larger than the scheduler has seen them.
+                if bytes > batch.settings.max_bytes && deliveries.len() > 1 {
+                    return Err(Failure::Attempt(Fault::batch_too_large()));
+                } else if bytes > batch.settings.max_bytes {
+                    break;
+                }
             }
+            progress.messages += 1;
+            progress.spans.extend(self.span(&mut row));
             let delivery = self.delivery(row, route).await?;
+            let growth = (delivery.payload.len() as u64).saturating_sub(bytes_read);
             bytes += delivery.payload.len() as u64;
             deliveries.push(delivery);
+            if growth > 0 && batch.is_some() {
+                let Ok(permit) = self.growth.try_acquire_many(growth as u32) else { break };
+                grown.push(permit);
+            }
         }
         let (port, began) = (&self.destination.port, Instant::now());
         let publish =

@@ -22,6 +22,7 @@ use crate::{
     database::Database,
     faults::Weather,
     freshness::{count, insert},
+    limits::row,
     worker::{database, line, start_with},
 };
 
@@ -110,7 +111,7 @@ async fn an_outage_divides_nothing() {
         let requests = start(&database, |_| {}, move |_| if Instant::now() < ends { status } else { 200 });
         drain(&database).await;
         assert_eq!(sizes(&requests).into_iter().filter(|size| *size > 1).collect::<Vec<_>>(), [100; 4], "{status}");
-        assert_eq!(database.lock().rows.values().filter(|row| row.attempt > 0).count(), 1);
+        assert_eq!(database.lock().rows.values().filter(|row| row.attempt > 0).count(), 0);
     }
 }
 
@@ -158,8 +159,56 @@ async fn after_a_crash_messages_share_requests_once_all_are_claimed() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn status_413_for_one_message_does_not_end_batches() {
+    let database = database();
+    let bad = insert(&database, 3_000, 1)[90];
+    let requests = start(&database, |_| {}, move |all| if all.iter().any(|it| it.id == bad) { 413 } else { 200 });
+    drain(&database).await;
+    assert!(sizes(&requests).len() <= 60, "{:?}", sizes(&requests));
+}
+
 mod thorough {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_are_full_with_many_groups_or_urls_and_at_the_largest_size() {
+        for (tenants, is_in_url, max_messages, rate) in
+            [(200, false, 50, Some(2.0)), (60, false, 100, None), (4, true, 100, Some(0.4)), (1, false, 1_000, None)]
+        {
+            let (database, tenant) = (database(), Template::parse("{{ topic }}", Vocabulary::Address).unwrap());
+            database.payload.set("{}".into()).unwrap();
+            database
+                .commit((0..12_000).map(|n| row(&database, (n % tenants).to_string(), Some(n.to_string()))).collect());
+            let change = |east: &mut DestinationConfig| {
+                let settings = BatchSettings { max_messages, ..BatchSettings::default() };
+                east.group_by = (tenants > 1 && !is_in_url).then(|| Arc::new(tenant.clone()));
+                east.batch = Some(BatchConfig { settings, url: is_in_url.then_some(tenant) });
+                east.rate = rate.map(|per_second| Rate { per_second, burst: 1 });
+            };
+            let requests = start(&database, change, |_| 200);
+            sleep(15 * SECOND).await;
+            let sizes = sizes(&requests);
+            assert!(
+                sizes.len() > 4 && sizes.iter().sum::<usize>() * 5 >= sizes.len() * max_messages * 4,
+                "{tenants} tenants: {sizes:?}"
+            );
+            database.lock().rows.clear();
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn refusals_of_a_rate_limit_leave_requests_large() {
+        let (database, began, seconds) = (database(), Instant::now(), Mutex::new(HashSet::new()));
+        insert(&database, 3_000, 0);
+        let status = move |_: &[Delivery]| {
+            if seconds.lock().unwrap().insert(began.elapsed().as_millis() / 500) { 200 } else { 429 }
+        };
+        let requests = start(&database, |_| {}, status);
+        drain(&database).await;
+        let accepted = requests.lock().unwrap().iter().filter(|(_, status)| *status == 200).count();
+        assert!(accepted <= 60, "{accepted} were accepted in {:?}: {:?}", began.elapsed(), sizes(&requests));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_backlog_fills_its_requests_and_limits_count_those() {

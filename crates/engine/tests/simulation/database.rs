@@ -26,7 +26,7 @@ use tokio::time::Instant;
 
 use crate::faults::Sabotage;
 
-/// Of every row.
+/// The payload of every row, unless [`Database::payload`] is set.
 pub const PAYLOAD: &[u8] = &{
     let mut json = [b' '; 10_000];
     json[0] = b'1';
@@ -115,6 +115,7 @@ pub struct Database {
     pub is_away: std::sync::atomic::AtomicBool,
     pub sabotage: Sabotage,
     pub lane_count: u8,
+    pub payload: std::sync::OnceLock<Bytes>,
     /// From when to when users pause a destination.
     pub pauses: Mutex<BTreeMap<&'static str, (Instant, Instant)>>,
     /// How often it was polled.
@@ -155,10 +156,15 @@ impl Database {
             is_away: false.into(),
             sabotage,
             lane_count,
+            payload: Default::default(),
             pauses: Mutex::default(),
             polls: 0.into(),
             queue_reads: 0.into(),
         })
+    }
+
+    fn payload(&self) -> Bytes {
+        self.payload.get().cloned().unwrap_or(Bytes::from_static(PAYLOAD))
     }
 
     pub fn now(&self) -> i64 {
@@ -327,7 +333,7 @@ impl Database {
         }
         polled.rows =
             read.rows.iter().filter_map(|id| tables.get(*id).filter(is_free)).map(|row| self.out(row, now)).collect();
-        let mut room = usize::try_from(read.bytes_max).unwrap().div_ceil(PAYLOAD.len()).max(1);
+        let mut room = usize::try_from(read.bytes_max).unwrap().div_ceil(self.payload().len()).max(1);
         for rows in polled.queues.iter_mut().chain([&mut polled.rows]) {
             polled.is_cut |= rows.len() > room;
             rows.truncate(room);
@@ -400,7 +406,7 @@ impl Database {
             key: row.key.clone(),
             destination: row.destination.clone(),
             parent_id: row.parent_id,
-            payload: Payload::Loaded(Bytes::from_static(PAYLOAD)),
+            payload: Payload::Loaded(self.payload()),
             format: Default::default(),
             headers: "{}".to_owned(),
             aggregate_type: None,

@@ -139,6 +139,7 @@ fn plan(seed: u64, kind: Kind, sabotage: Sabotage) -> Plan {
             // If a recovery ends before the poison message had its turn, its crash counts for others (contract 5.4).
             crashed_in_flight: if kind.weather.poison_messages > 0 { 512 } else { bound(512) },
             refusals: bound(64) as usize,
+            ..Bounds::default()
         },
         workers: rng.random_range(1..=4),
         messages: rng.random_range(60..180),

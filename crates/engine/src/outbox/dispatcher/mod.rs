@@ -38,7 +38,7 @@ use self::{
 use super::{
     endpoints::Directories,
     publish::Publisher,
-    scheduler::{Action, Decision, DueRow, Evaluation, Failure, Published, Scheduler},
+    scheduler::{Action, Decision, DueRow, Evaluation, Failure, Holder, Published, Scheduler},
     trail::Trail,
     trial::Terms,
 };
@@ -150,6 +150,7 @@ impl Dispatcher {
             started_at_us: jiff::Timestamp::now().as_microsecond(),
             metrics: parts.metrics.clone(),
             tracer: parts.tracer.clone(),
+            growth: Publisher::growth_budget(&parts.config),
         });
         Self {
             scheduler: Scheduler::new(parts.config.clone(), parts.store.lane_count(), parts.seed, now),
@@ -245,13 +246,10 @@ impl Dispatcher {
 
     fn perform(&mut self, action: Action, now: Instant) {
         match action {
-            Action::Publish { messages, is_probe } => {
+            Action::Publish { messages, is_probe, fresh_until } => {
                 let Some(first) = messages.first() else { return };
                 let publisher = self.publishers[first.destination].clone();
-                let max_attempts =
-                    first.row.max_attempts.or(publisher.destination.endpoints.as_ref().map(|it| it.max_attempts));
-                let ids: Vec<Uuid> = messages.iter().map(|message| message.row.id).collect();
-                for id in &ids {
+                for id in messages.iter().map(|message| &message.row.id) {
                     if !self.changed.is_empty() && self.changed.remove(id) {
                         self.report_lost(*id, true);
                     }
@@ -259,8 +257,7 @@ impl Dispatcher {
                 if is_probe {
                     publisher.destination.port.drop_idle_connections();
                 }
-                self.publishes
-                    .spawn(async move { Published { result: publisher.publish(messages).await, ids, max_attempts } });
+                self.publishes.spawn(async move { publisher.publish(messages, fresh_until).await });
             }
             Action::Evaluate(evaluation, routes, row) => {
                 let directories = self.parts.directories.clone();
@@ -276,7 +273,7 @@ impl Dispatcher {
             }
             Action::Throttled { destination, until } => self.report_throttling(destination, until, now),
             Action::Written(message) => {
-                self.record_stage(&message.row, &message.stage, message.destination == self.publishers.len(), now);
+                self.record_stage(&message.row, &message.stage, message.holder == Holder::Router, now);
                 self.report_written(&message);
             }
             Action::Withheld { row, stage, is_in_router } => self.record_stage(&row, &stage, is_in_router, now),
@@ -339,7 +336,7 @@ impl Dispatcher {
     fn on_published(&mut self, published: Published, now: Instant) {
         for message in published.attempted().iter().filter_map(|id| self.scheduler.message(*id)) {
             if !matches!(published.result, Err(Failure::Dead(DeadCode::Cancelled | DeadCode::EndpointDisabled, _))) {
-                self.report_publish(message, published.result.as_ref().err(), now);
+                self.report_publish(&message, published.result.as_ref().err(), now);
             }
         }
         self.record_request(&published, now);

@@ -18,7 +18,7 @@ use crate::{
     outbox::{
         LookupState,
         routing::{Routes, Way},
-        scheduler::{DestinationState, Failure, Message, Refusal, Slowdown, Stage, Startable},
+        scheduler::{DestinationState, Failure, Holder, Message, Outgoing, Refusal, Slowdown, Stage, Startable},
     },
     tail::{self, Status},
 };
@@ -79,7 +79,11 @@ impl Dispatcher {
 
     /// Empty for the router.
     fn name(&self, destination: usize) -> &str {
-        self.publishers.get(destination).map_or("", |publisher| &publisher.name)
+        &self.publishers[destination].name
+    }
+
+    fn name_of(&self, message: &Message) -> Option<&str> {
+        message.holder.destination().map(|to| self.name(to))
     }
 
     pub(super) fn report_throttling(&mut self, index: usize, until: Instant, now: Instant) {
@@ -98,7 +102,7 @@ impl Dispatcher {
         self.show_state(now);
     }
 
-    pub(super) fn report_publish(&self, message: &Message, failure: Option<&Failure>, now: Instant) {
+    pub(super) fn report_publish(&self, message: &Outgoing<'_>, failure: Option<&Failure>, now: Instant) {
         let (metrics, destination) = (&self.parts.metrics, self.name(message.destination));
         let outcome = match failure {
             None => "success",
@@ -121,7 +125,7 @@ impl Dispatcher {
     }
 
     pub(super) fn report_written(&mut self, message: &Message) {
-        let (id, destination) = (message.row.position.id, self.name(message.destination));
+        let (id, destination) = (message.row.position.id, self.name_of(message).unwrap_or_default());
         let endpoint = endpoint_of(message.row.destination.as_deref());
         match &message.stage {
             Stage::Settle(Outcome::Retry { error, .. }) => {
@@ -135,7 +139,7 @@ impl Dispatcher {
             Stage::Settle(Outcome::Dead { error, .. }) => {
                 self.report_ending(message, Ending::Dead(DeadCode::of(error)), Some(error));
             }
-            Stage::Settle(Outcome::Sent) if message.destination == self.publishers.len() => {
+            Stage::Settle(Outcome::Sent) if message.holder == Holder::Router => {
                 self.report_ending(message, Ending::Dropped, None);
             }
             Stage::Settle(Outcome::NoSubscriber) => self.report_ending(message, Ending::NoSubscriber, None),
@@ -146,7 +150,7 @@ impl Dispatcher {
 
     /// Logs and counts a row that has ended without a delivery.
     fn report_ending(&mut self, message: &Message, ending: Ending, error: Option<&String>) {
-        let (id, destination) = (message.row.position.id, self.name(message.destination));
+        let (id, destination) = (message.row.position.id, self.name_of(message).unwrap_or_default());
         let (endpoint, status) = (endpoint_of(message.row.destination.as_deref()), Status::from(ending));
         let error = error.filter(|_| status == Status::Dead);
         match (ending, error) {
@@ -179,7 +183,7 @@ impl Dispatcher {
                 message_id: message.row.position.id,
                 topic: Some(message.row.topic.clone()),
                 key: message.row.key.clone(),
-                destination: self.publishers.get(message.destination).map(|publisher| publisher.name.clone()),
+                destination: self.name_of(message).map(str::to_owned),
                 attempt: message.row.version.attempt,
                 created_at_us: message.created_at_us,
                 error: error.cloned(),

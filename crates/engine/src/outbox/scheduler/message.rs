@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Fault, LaneSet, Uuid,
+    Class, Fault, LaneSet, Signal, Uuid,
     message::{DeadCode, OutboxRow, Payload},
     ports::outbox::{Destinations, FoundRow, KeyQueue, Outcome},
     retry::Backoff,
 };
 use tokio::time::Instant;
 
-use super::{Evaluation, Map, flow::Ticket};
+use super::{Evaluation, Map, queues::Flight};
 use crate::outbox::routing::Candidates;
 
 /// Added to the size of each message, so that many small ones are bounded as well.
@@ -19,7 +19,7 @@ const MESSAGE_OVERHEAD: u64 = 256;
 /// What the dispatcher is to do or to report. Destinations are known by their index in the configuration.
 pub enum Action {
     /// Send these in one request. [`published`](super::Scheduler::published) takes the result.
-    Publish { messages: Vec<Loaded>, is_probe: bool },
+    Publish { messages: Vec<Loaded>, is_probe: bool, fresh_until: Instant },
     /// Test these routes, and look up endpoints. [`evaluated`](super::Scheduler::evaluated) takes the result.
     Evaluate(Evaluation, Candidates, Box<OutboxRow>),
     /// Probe the connection. [`connected`](super::Scheduler::connected) takes the result.
@@ -53,7 +53,22 @@ pub enum Look {
     Everything,
 }
 
-/// What a batch is read from.
+/// For whom a row is in memory.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Holder {
+    Destination(usize),
+    Router,
+    /// Its queue is only read to find the front.
+    Recheck,
+}
+
+impl Holder {
+    pub fn destination(self) -> Option<usize> {
+        if let Self::Destination(to) = self { Some(to) } else { None }
+    }
+}
+
+/// What a buffer is read from.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum QueueId {
     Key(KeyQueue),
@@ -103,11 +118,10 @@ pub enum Stage {
 pub struct Message {
     pub row: FoundRow,
     pub queue: QueueId,
-    /// The index of its destination, or that of the router.
-    pub destination: usize,
+    pub holder: Holder,
     pub stage: Stage,
-    /// Its place in flow control, while it is in flight as the first message of its request.
-    pub(super) ticket: Option<Ticket>,
+    /// The permit, while it is in flight as the first message of its request.
+    pub(super) flight: Option<Flight>,
     pub created_at_us: Option<i64>,
     pub read_at: Instant,
     pub published_at: Option<Instant>,
@@ -118,6 +132,20 @@ pub struct Message {
     pub may_have_arrived: bool,
 }
 
+/// A started message that has a destination.
+pub struct Outgoing<'a> {
+    pub destination: usize,
+    pub(super) message: &'a Message,
+}
+
+impl std::ops::Deref for Outgoing<'_> {
+    type Target = Message;
+
+    fn deref(&self) -> &Message {
+        self.message
+    }
+}
+
 /// All started messages, by their id.
 pub type Messages = Map<Uuid, Message>;
 
@@ -126,6 +154,15 @@ pub enum Failure {
     Attempt(Fault),
     /// It is a dead letter without an attempt.
     Dead(DeadCode, String),
+}
+
+impl Failure {
+    /// The fault, unless it shows that the content of the request is to blame.
+    pub(super) fn possible_outage(&self) -> Option<&Fault> {
+        let Self::Attempt(fault) = self else { return None };
+        let is_of_sender = fault.class == Class::NotConnected || matches!(fault.signal, Signal::Rejected(401 | 407));
+        (fault.class != Class::Refused && (is_of_sender || fault.trips_breaker())).then_some(fault)
+    }
 }
 
 /// Why the row of a message is not written, and the pause until the next try.

@@ -12,7 +12,7 @@
 //! ```text
 //!  search ── found rows ──► queues ── outcomes ──► writes
 //!    ▲                      │ │ ▲                    ▲
-//!    └──── skipped rows ────┘ │ └─ flow: may it start?
+//!    └──── skipped rows ────┘ │ └─ flow: permits
 //!                             └── rows without a queue ──► router
 //! ```
 //!
@@ -20,12 +20,12 @@
 //! |---|---|
 //! | [`search`] | Finds pending rows in the worker's [`lanes`], without their payloads |
 //! | [`queues`] | Reads the queue of each key that was found, and starts its messages, in one request at a time |
-//! | [`flow`] | Says for one destination whether a message may start, and which |
+//! | [`flow`] | Grants the permits for the requests of one destination, in turns |
 //! | [`router`] | Decides where a row goes, if that must be written into the row first |
 //! | [`writes`] | Gathers claims, routings and outcomes into statements, and repeats those that fail |
 //!
-//! Each part keeps its fields private, and this file joins them. It lends flow control to the queues, because they ask
-//! it about each message.
+//! Each part keeps its fields private, and this file joins them. Flow control sees of the queues only their
+//! [demand](flow::Demand).
 //!
 //! The scheduler does no I/O, reads no clock, and has seeded random generators. The [dispatcher](super::dispatcher)
 //! calls a method for each event, and takes out [actions](Action) and [statements](Statement).
@@ -63,14 +63,14 @@ use self::{
     lanes::Lanes,
     message::{QueueId, size},
     position::{after_sequence, before},
-    queues::{Effect, Queues},
+    queues::{Effect, Outlet, Queues},
     router::{Postponed, Router},
     search::Search,
     writes::{Repeat, WriteFailure, Writes},
 };
 pub use self::{
     flow::{DestinationState, FlowState, GroupState, SharedLimit, Slowdown},
-    message::{Action, Failure, Loaded, Look, Message, Refusal, Stage},
+    message::{Action, Failure, Holder, Loaded, Look, Message, Outgoing, Refusal, Stage},
     queues::{DueRow, Published, Startable},
     router::{Decision, Evaluation},
     writes::{Request, Statement},
@@ -89,8 +89,6 @@ pub struct Scheduler {
     lanes: Lanes,
     search: Search,
     queues: Queues,
-    /// One for each destination. The search and the queues know the router by the index after the last of these.
-    flows: Vec<Flow>,
     router: Router,
     postponed: Postponed,
     trial: trial::Trial,
@@ -106,9 +104,8 @@ impl Scheduler {
         let mut rng = StdRng::seed_from_u64(seed);
         Self {
             lanes: Lanes::new(lane_count),
-            search: Search::new(config.destinations.len() + 1, now),
-            queues: Queues::new(config.clone()),
-            flows: config.destinations.values().map(|config| Flow::new(config.clone(), now)).collect(),
+            search: Search::new(config.destinations.len(), now),
+            queues: Queues::new(config.clone(), now),
             router: Router::new(config.clone(), rng.random()),
             postponed: Postponed::default(),
             trial: Default::default(),
@@ -122,18 +119,18 @@ impl Scheduler {
     /// Forgets all lanes and rows. Returns the messages whose publish had begun.
     pub fn lease_lost(&mut self, now: Instant) -> impl Iterator<Item = Message> + use<> {
         let old = std::mem::replace(self, Self::new(self.config.clone(), self.lanes.count(), 0, now));
-        (self.flows, self.router, self.rng) = (old.flows, old.router, old.rng);
-        self.flows.iter_mut().for_each(Flow::clear);
+        (self.router, self.rng) = (old.router, old.rng);
+        let messages = self.queues.inherit(old.queues);
         self.router.clear();
         self.set_trial(old.trial.into_terms());
         self.share_lanes(now);
-        old.queues.into_messages().filter(|message| message.published_at.is_some())
+        messages.filter(|message| message.published_at.is_some())
     }
 
     /// Takes over lanes. The last owner of those `in_recovery` has crashed, and what it was doing is unknown.
     pub fn own(&mut self, lanes: LaneSet, in_recovery: LaneSet, now: Instant) {
         if self.lanes.active().is_empty() {
-            self.search = Search::new(self.flows.len() + 1, now);
+            self.search = Search::new(self.destinations().len(), now);
         } else {
             self.search.gain(lanes, now);
         }
@@ -151,13 +148,13 @@ impl Scheduler {
         self.search.lose(lanes);
         // A slow condition must not keep a lane from moving. Its next owner decides.
         self.abandon_undecided(self.router.undecided_of(lanes), now);
-        self.queues.drop_lanes(&mut self.flows, lanes);
+        self.queues.drop_lanes(lanes);
     }
 
     fn share_lanes(&mut self, now: Instant) {
         let (active, count) = (self.lanes.active(), self.lanes.count());
         self.queues.set_lanes(active);
-        self.flows.iter_mut().for_each(|flow| flow.set_share(active.len(), count, now));
+        self.destinations().for_each(|to| self.flow(to).set_share(active.len(), count, now));
     }
 
     /// Looks for all rows again, because the database may now be a replica that lacks the last changes.
@@ -169,13 +166,13 @@ impl Scheduler {
     /// Takes note of whether no live worker has a newer configuration.
     pub fn set_newest_config(&mut self, is_newest: bool) {
         if let Some(position) = self.router.set_newest_config(is_newest) {
-            self.search.revisit(self.queues.router(), position);
+            self.search.revisit(Holder::Router, position);
         }
     }
 
     /// Returns whether the destination was paused by a user before.
     pub fn set_pause(&mut self, destination: usize, pause: Option<Pause>) -> bool {
-        self.flows[destination].set_pause(pause)
+        self.flow(destination).set_pause(pause)
     }
 }
 
@@ -191,7 +188,7 @@ impl Scheduler {
         if self.router.decisions_are_due(now) {
             self.write_decisions(now);
         }
-        let router = self.queues.router();
+        let router = Holder::Router;
         let (router_at, is_behind) = (self.search.passed_until(router), self.search.has_skipped_rows(router));
         if let Some(first) = self.postponed.release(router_at, is_behind, now) {
             self.search.revisit_all(first);
@@ -199,7 +196,8 @@ impl Scheduler {
         if may_start {
             self.start_messages(now);
         }
-        let connecting = (0..self.flows.len()).filter(|index| self.flows[*index].begin_connecting(now));
+        let connecting =
+            self.destinations().filter(|index| self.queues.outlets_mut()[*index].flow.begin_connecting(now));
         self.actions.extend(connecting.map(Action::Connect));
     }
 
@@ -209,12 +207,11 @@ impl Scheduler {
 
     /// When to [`advance`](Self::advance) without any other event.
     pub fn next_timer(&self, now: Instant) -> Option<Instant> {
-        let flows = self.flows.iter().filter_map(|flow| flow.next_timer(now));
-        flows
+        self.queues
+            .timers(now)
             .chain(self.writes.timers())
             .chain(self.router.next_timer())
             .chain(self.postponed.next_timer())
-            .chain(self.queues.next_request_at())
             .filter(|at| *at > now)
             .min()
     }
@@ -222,13 +219,13 @@ impl Scheduler {
     pub fn published(&mut self, published: Published, now: Instant) {
         let Some(destination) = self.message(published.ids[0]).map(|message| message.destination) else { return };
         self.report_changes_of(destination, now, |it| {
-            it.queues.published(&mut it.flows, published, &mut it.rng, now);
+            it.queues.published(published, &mut it.rng, now);
         });
         self.apply_effects(now);
     }
 
     pub fn connected(&mut self, destination: usize, result: Result<(), Fault>, now: Instant) {
-        self.report_changes_of(destination, now, |it| it.flows[destination].connected(result, now));
+        self.report_changes_of(destination, now, |it| it.flow(destination).connected(result, now));
     }
 
     pub fn evaluated(&mut self, evaluation: Evaluation, decision: Decision, now: Instant) {
@@ -238,33 +235,41 @@ impl Scheduler {
 
     /// Makes dead letters of rows that have expired or lost their endpoint. Returns those for which there is no room yet.
     pub fn expire(&mut self, mut rows: Vec<(FoundRow, String)>, now: Instant) -> Vec<(FoundRow, String)> {
-        rows.retain(|(row, error)| !self.trial.is_on() && !self.queues.expire(&mut self.flows, row, error, now));
+        rows.retain(|(row, error)| !self.trial.is_on() && !self.queues.expire(row, error, now));
         self.apply_effects(now);
         rows
     }
 
+    fn flow(&mut self, destination: usize) -> &mut Flow {
+        &mut self.queues.outlets_mut()[destination].flow
+    }
+
+    fn destinations(&self) -> std::ops::Range<usize> {
+        0..self.config.destinations.len()
+    }
+
     fn report_changes_of(&mut self, destination: usize, now: Instant, change: impl FnOnce(&mut Self)) {
-        let flow = &self.flows[destination];
-        let (was_up, was_throttled) = (flow.is_up(), flow.throttled_until(now).is_some());
+        let before = self.flow(destination).availability(now);
+        let (was_up, was_throttled) = (before.is_up, before.throttled_until.is_some());
         change(self);
-        let flow = &self.flows[destination];
-        if let Some(until) = flow.throttled_until(now).filter(|_| !was_throttled) {
+        let after = self.queues.outlets()[destination].flow.availability(now);
+        if let Some(until) = after.throttled_until.filter(|_| !was_throttled) {
             self.actions.push_back(Action::Throttled { destination, until });
         }
-        if flow.is_up() != was_up {
-            let held_because = flow.last_failure().filter(|_| was_up);
+        if after.is_up != was_up {
+            let held_because = after.last_failure.filter(|_| was_up).map(str::to_owned);
             self.actions.push_back(Action::Availability { destination, held_because });
         }
     }
 
     fn start_messages(&mut self, now: Instant) {
-        self.queues.start(&mut self.flows, self.lanes.in_recovery(), now);
+        self.queues.start(self.lanes.in_recovery(), now);
         self.apply_effects(now);
     }
 
     fn release_drained_lanes(&mut self) {
         for id in self.writes.abandon_refused(self.queues.messages(), self.lanes.draining()) {
-            let message = self.queues.remove_message(&mut self.flows, id);
+            let message = self.queues.remove_message(id);
             self.actions.extend(message.filter(|message| message.published_at.is_some()).map(Action::Lost));
         }
         let drained = self.lanes.take_drained(self.queues.lanes_in_memory());
@@ -275,15 +280,15 @@ impl Scheduler {
     fn apply_effects(&mut self, now: Instant) {
         while let Some(effect) = self.queues.next_effect() {
             match effect {
-                Effect::Publish { messages, is_probe } => {
-                    self.actions.push_back(Action::Publish { messages, is_probe })
+                Effect::Publish { messages, is_probe, fresh_until } => {
+                    self.actions.push_back(Action::Publish { messages, is_probe, fresh_until })
                 }
                 Effect::Claim(id) => self.writes.add_claim(id),
                 Effect::Settle(id) if self.trial.is_on() => self.settle_on_trial(id, now),
                 Effect::Settle(id) => self.writes.add_outcome(id),
                 Effect::Revisit { row, .. } if self.postponed.contains(row) => {}
                 Effect::Revisit { reader, row } => self.search.revisit(reader, row),
-                Effect::Filled { room } => self.search.shorten_next_scan(room),
+                Effect::Filled { capacity } => self.search.shorten_next_scan(capacity),
                 Effect::ComesDue { in_us } => self.search.expect_due(in_us, now),
                 Effect::Route(row) => self.route(row, now),
                 Effect::ReadForRouter(position, row) => self.evaluate(position, row, now),
@@ -297,16 +302,16 @@ impl Scheduler {
     fn route(&mut self, row: FoundRow, now: Instant) {
         if self.router.is_deciding(row.position)
             || self.postponed.contains(row.position)
-            || self.message(row.position.id).is_some()
+            || self.queues.messages().contains_key(&row.position.id)
         {
             return;
         }
         if !self.queues.router_may_take(&row) {
-            return self.search.revisit(self.queues.router(), row.position);
+            return self.search.revisit(Holder::Router, row.position);
         }
         match self.router.way_of(&row) {
             Way::Undecided => {
-                self.queues.read_for_router(&mut self.flows, &row, now);
+                self.queues.read_for_router(&row, now);
                 self.router.add_undecided(row);
             }
             way => {
@@ -338,7 +343,7 @@ impl Scheduler {
     fn write_decisions(&mut self, now: Instant) {
         while self.writes.has_room_for_copies() {
             let Some((row, decision)) = self.router.next_decision() else { return };
-            self.queues.remove_batch(&mut self.flows, &QueueId::Single(row.position.id));
+            self.queues.remove_buffer(&QueueId::Single(row.position.id));
             if matches!(decision, Decision::Postponed) {
                 self.postponed.add(row.position, now);
             }
@@ -351,7 +356,7 @@ impl Scheduler {
     fn abandon_undecided(&mut self, rows: Vec<Position>, now: Instant) {
         for position in rows {
             self.router.remove_undecided(position);
-            self.queues.remove_batch(&mut self.flows, &QueueId::Single(position.id));
+            self.queues.remove_buffer(&QueueId::Single(position.id));
             self.search.revisit_all(position);
         }
         self.write_decisions(now);
@@ -386,7 +391,7 @@ impl Scheduler {
                 Repeat::Statement(statement) => return Some(*statement),
                 Repeat::Start(ids) => {
                     for id in ids {
-                        self.queues.remove_message(&mut self.flows, id);
+                        self.queues.remove_message(id);
                     }
                     self.start_messages(now);
                 }
@@ -416,7 +421,7 @@ impl Scheduler {
     pub fn succeeded(&mut self, statement: Statement, response: Polled, now: Instant) -> bool {
         for id in statement.ids {
             let is_lost = response.lost.contains(&id);
-            if let Some(message) = self.queues.written(&mut self.flows, id, is_lost, now) {
+            if let Some(message) = self.queues.written(id, is_lost, now) {
                 self.message_ended(message, is_lost, statement.is_repeat, now);
             }
         }
@@ -431,14 +436,14 @@ impl Scheduler {
     pub fn failed(&mut self, statement: Statement, fault: &Fault, now: Instant) -> bool {
         if let Request::Poll(_, Some(_)) = statement.request {
             self.search.expect_due(0, now);
-            self.queues.read_failed(&mut self.flows);
+            self.queues.read_failed();
         }
         match self.writes.failed(self.queues.messages(), statement, fault, now) {
             WriteFailure::OfDatabase => return true,
             WriteFailure::Divided => {}
             WriteFailure::Refused { ids, action } => {
                 let refusal = self.writes.postpone(&ids, action, fault, self.queues.refusal_of(ids[0]), now);
-                self.queues.refused(&mut self.flows, &ids, refusal.clone());
+                self.queues.refused(&ids, refusal.clone());
                 self.actions.push_back(Action::Refused(refusal));
                 self.apply_effects(now);
             }
@@ -454,11 +459,11 @@ impl Scheduler {
         }
         let is_for_endpoint = endpoint_of(message.row.destination.as_deref()).is_some();
         match &message.stage {
-            _ if message.destination != self.queues.router() => {}
+            _ if message.holder != Holder::Router => {}
             Stage::Settle(Outcome::Dead { error, .. })
                 if (DeadCode::Expired.begins(error) || is_for_endpoint) && !is_lost =>
             {
-                self.queues.recheck_after_expiry(&mut self.flows, &message.row, now);
+                self.queues.recheck_after_expiry(&message.row, now);
             }
             _ => self.left_router(&message, is_lost),
         }
@@ -471,18 +476,18 @@ impl Scheduler {
 
     fn next_read(&mut self, look: Look, now: Instant) -> Option<Read> {
         for row in self.search.take_routed(self.lanes.active()) {
-            self.queues.found(&mut self.flows, row, now);
+            self.queues.found(row, now);
         }
         if look != Look::No {
-            self.queues.review_lines(&mut self.flows, now);
+            self.queues.review_cohorts(now);
         }
-        let (mut read, limit) = (self.queues.begin_read(&mut self.flows, now), self.config.outbox.bounds.scan);
+        let (mut read, limit) = (self.queues.begin_read(now), self.config.outbox.bounds.scan);
         self.apply_effects(now);
         if look != Look::No && !read.lanes.is_empty() {
             read.scan = self.next_scan(now);
             read.scan_until = read.scan.and_then(|_| self.search.step_end());
             // Retries have their own room, so they are looked for even if no new rows are.
-            if read.scan.is_some() || (0..self.flows.len()).any(|to| self.queues.may_read(&self.flows, to, now)) {
+            if read.scan.is_some() || self.destinations().any(|to| self.queues.may_read(to, now)) {
                 read.due = self.search.next_due_scan(look == Look::Everything && read.scan.is_some(), limit, now);
             }
         }
@@ -495,24 +500,25 @@ impl Scheduler {
     }
 
     fn next_scan(&mut self, now: Instant) -> Option<Scan> {
-        let (queues, flows) = (&self.queues, &self.flows);
-        let mut wants: Vec<bool> = (0..flows.len()).map(|to| queues.wants_scan(flows, to, now)).collect();
+        let queues = &self.queues;
+        let mut wants =
+            Vec::from_iter(self.destinations().filter(|to| queues.wants_scan(*to, now)).map(Holder::Destination));
         // Rows for the router may come after those of destinations that take nothing.
-        let none_is_full = wants.contains(&true) || !flows.iter().any(|flow| flow.takes_messages(now));
-        wants.push(queues.router_wants_scan(self.writes.has_repeats()) && none_is_full);
-        let lines: Vec<_> =
-            (0..flows.len()).filter_map(|to| Some((to, queues.line_to_scan(flows, to, now)?))).collect();
-        if lines.is_empty() && !wants.contains(&true) {
+        let none_is_full = !wants.is_empty() || !queues.outlets().iter().any(|outlet| outlet.flow.takes_messages(now));
+        wants.extend((queues.router_wants_scan(self.writes.has_repeats()) && none_is_full).then_some(Holder::Router));
+        let cohorts = Vec::from_iter(self.destinations().filter_map(|to| Some((to, queues.cohort_to_scan(to, now)?))));
+        if cohorts.is_empty() && wants.is_empty() {
             return None;
         }
-        let places: Vec<Position> = lines.iter().map(|(_, (_, at))| *at).collect();
+        let places: Vec<Position> = cohorts.iter().map(|(_, (_, at))| *at).collect();
         let (last_sweep, limit) = (self.search.sweep_began(), self.config.outbox.bounds.scan);
         let scan = self.search.next_scan(self.lanes.active(), &wants, &places, !queues.is_rechecking(), limit, now);
         if self.search.sweep_began() != last_sweep {
             self.queues.sweep_begins(now);
         }
-        for (to, (line, _)) in lines.into_iter().filter(|(_, (_, at))| self.search.cursor().min(*at) == scan.after) {
-            self.flows[to].scanning(line);
+        for (to, (cohort, _)) in cohorts.into_iter().filter(|(_, (_, at))| self.search.cursor().min(*at) == scan.after)
+        {
+            self.queues.outlets_mut()[to].scanning(cohort);
         }
         Some(scan)
     }
@@ -526,9 +532,9 @@ impl Scheduler {
         let step_end = read.scan_until.filter(|_| polled.scan_ended).map(after_sequence);
         polled.scan_ended &= step_end.is_none();
         self.queues.check_routed_rows(read.scan, &polled, |row| self.router.is_outdated(row));
-        self.queues.recheck_released_keys(&mut self.flows, &survey, now);
+        self.queues.recheck_released_keys(&survey, now);
         let highest_floor = self.search.highest_floor(now);
-        let mut has_more = self.queues.take_rows(&mut self.flows, &mut read, &mut polled, highest_floor, now);
+        let mut has_more = self.queues.take_rows(&mut read, &mut polled, highest_floor, now);
         self.apply_effects(now);
         has_more |= self.search.polled(&read, &polled, survey.writers, now);
         let last = step_end.or(polled.scanned.last().map(|row| row.position));
@@ -540,7 +546,7 @@ impl Scheduler {
                 self.take_scanned(scan, scan.lanes == read.lanes, polled.scanned, (last, polled.scan_ended), now);
         }
         for row in polled.due {
-            self.queues.found(&mut self.flows, row, now);
+            self.queues.found(row, now);
         }
         self.apply_effects(now);
         self.end_idle_recoveries(now);
@@ -556,43 +562,42 @@ impl Scheduler {
         (last, is_end): (Option<Position>, bool),
         now: Instant,
     ) -> bool {
-        let router = self.queues.router();
-        let passed: Vec<Position> = (0..=router).map(|reader| self.search.passed_until(reader)).collect();
+        let passed = Vec::from_iter(self.destinations().map(|to| self.search.passed_until(Holder::Destination(to))));
+        let router_at = self.search.passed_until(Holder::Router);
         if self.search.is_rescanning() {
-            self.queues.recheck(&mut self.flows, &rows, &passed, now);
+            self.queues.recheck(&rows, &passed, now);
         }
-        let (mut first_unread, is_gaining) = (vec![None; router], self.search.is_gaining() || !is_of_all_lanes);
-        // A line leaves the rows after the position of its destination to that destination's catch-up.
-        (0..router).filter(|to| self.flows[*to].has_skipped_rows()).for_each(|to| self.search.catch_up_fully(to));
+        let (mut first_unread, is_gaining) = (vec![None; passed.len()], self.search.is_gaining() || !is_of_all_lanes);
+        // A cohort scans only up to the position of its destination, so the destination must scan the rest.
+        for to in self.destinations().filter(|to| self.queues.outlets()[*to].has_skipped_rows()) {
+            self.search.catch_up_fully(Holder::Destination(to));
+        }
         let has_more = self.search.scanned(last, is_end, now);
         for row in rows {
             let position = row.position;
             // New rows are decided in their order. Otherwise queues would be read in vain, up to an undecided row.
-            if scan.after > passed[router]
-                && self.router.needs_first_decision(&row)
-                && !self.postponed.contains(position)
-            {
-                self.search.revisit(router, position);
+            if scan.after > router_at && self.router.needs_first_decision(&row) && !self.postponed.contains(position) {
+                self.search.revisit(Holder::Router, position);
                 continue;
             }
-            let Some(to) = self.queues.offer(&mut self.flows, row, now) else { continue };
-            if is_gaining || position > passed[to] || !self.flows[to].takes_messages(now) {
-                self.search.revisit(to, position);
+            let Some(to) = self.queues.offer(row, now) else { continue };
+            if is_gaining || position > passed[to] || !self.flow(to).takes_messages(now) {
+                self.search.revisit(Holder::Destination(to), position);
             } else {
                 // Some group has skipped this row. If the destination went back, it would read all later ones again.
                 first_unread[to].get_or_insert(before(position));
             }
         }
-        for (to, flow) in self.flows.iter_mut().enumerate().filter(|_| is_of_all_lanes) {
+        for (to, outlet) in self.queues.outlets_mut().iter_mut().enumerate().filter(|_| is_of_all_lanes) {
             let until = Some(last.unwrap_or(scan.after)).filter(|last| !is_end && *last < passed[to]);
-            flow.scanned(scan.after, first_unread[to].or(until));
+            outlet.scanned(scan.after, first_unread[to].or(until), now);
         }
         has_more
     }
 
     /// Ends the recovery of lanes in which nothing can start.
     fn end_idle_recoveries(&mut self, now: Instant) {
-        if self.search.has_seen_all() && !self.search.has_skipped_rows(self.queues.router()) {
+        if self.search.has_seen_all() && !self.search.has_skipped_rows(Holder::Router) {
             self.lanes.router_has_seen_all();
         }
         if !self.lanes.in_recovery().is_empty() && !self.search.has_routed_rows() && self.has_taken_all_rows(now) {
@@ -607,14 +612,15 @@ impl Scheduler {
         &self.lanes
     }
 
-    /// A message between its start and the write of its outcome.
-    pub fn message(&self, id: Uuid) -> Option<&Message> {
-        self.queues.messages().get(&id)
+    /// A message of a destination, between its start and the write of its outcome.
+    pub fn message(&self, id: Uuid) -> Option<Outgoing<'_>> {
+        let message = self.queues.messages().get(&id)?;
+        Some(Outgoing { destination: message.holder.destination()?, message })
     }
 
     /// The value of `groupBy` for the first message of a request.
-    pub fn group_of(&self, message: &Message) -> Option<&str> {
-        self.flows[message.destination].group_value(message.ticket.as_ref()?)
+    pub fn group_of(&self, message: Outgoing<'_>) -> Option<&str> {
+        self.queues.outlets()[message.destination].group_value(message.flight.as_ref()?)
     }
 
     /// The deliveries that are not written yet, for a later registration to write.
@@ -624,16 +630,17 @@ impl Scheduler {
 
     /// Whether all rows were looked at, and none was left in the table only for lack of room.
     fn has_taken_all_rows(&self, now: Instant) -> bool {
-        let is_behind = |(to, flow): (usize, &Flow)| {
-            flow.is_behind(now) || (flow.takes_messages(now) && self.search.has_skipped_rows(to))
+        let is_behind = |(to, outlet): (usize, &Outlet)| {
+            outlet.flow.takes_messages(now)
+                && (outlet.is_behind() || self.search.has_skipped_rows(Holder::Destination(to)))
         };
-        self.search.has_seen_all() && !self.flows.iter().enumerate().any(is_behind)
+        self.search.has_seen_all() && !self.queues.outlets().iter().enumerate().any(is_behind)
     }
 
     /// Whether there is no backlog, so that only new messages are to be found.
     pub fn keeps_up(&self, now: Instant) -> bool {
         !self.queues.last_read_left_rows()
-            && !self.search.has_skipped_rows(self.queues.router())
+            && !self.search.has_skipped_rows(Holder::Router)
             && self.has_taken_all_rows(now)
     }
 
@@ -647,10 +654,10 @@ impl Scheduler {
 
     /// Whether many messages wait in memory, and no scan is due.
     pub fn has_read_ahead(&self, look: Look, now: Instant) -> bool {
-        let (queues, flows) = (&self.queues, &self.flows);
-        let wants_scan = |to| queues.wants_scan(flows, to, now) || queues.line_to_scan(flows, to, now).is_some();
-        flows.iter().map(Flow::ready_batches).sum::<usize>() >= WORTH_A_STATEMENT
-            && (look == Look::No || !(0..flows.len()).any(wants_scan))
+        let queues = &self.queues;
+        let wants_scan = |to| queues.wants_scan(to, now) || queues.cohort_to_scan(to, now).is_some();
+        queues.outlets().iter().flat_map(|outlet| outlet.ready_keys(now)).nth(WORTH_A_STATEMENT - 1).is_some()
+            && (look == Look::No || !self.destinations().any(wants_scan))
     }
 
     /// Whether all rows were looked at, and nothing is in memory.
@@ -660,8 +667,9 @@ impl Scheduler {
 
     /// Whether rows wait for a destination that is held or full, or for the router.
     pub fn has_skipped_rows(&self) -> bool {
-        (0..=self.queues.router()).any(|reader| self.search.has_skipped_rows(reader))
-            || self.flows.iter().any(Flow::has_skipped_rows)
+        self.search.readers().any(|reader| self.search.has_skipped_rows(reader))
+            || self.queues.outlets().iter().any(Outlet::has_skipped_rows)
+            || self.queues.next_pause_end().is_some()
             || self.postponed.next_timer().is_some()
     }
 
@@ -696,9 +704,7 @@ impl Scheduler {
 
     /// `is_busy` says that the worker is short of processor time.
     pub fn status(&self, is_busy: bool, now: Instant) -> (Vec<DestinationState>, Startable) {
-        let named = self.config.destinations.keys().zip(&self.flows);
-        let mut states: Vec<_> = named.map(|(name, flow)| flow.status(name, is_busy, now)).collect();
-        let startable = self.queues.count_into(&self.flows, &mut states, now);
+        let (states, startable) = self.queues.status(is_busy, now);
         (states, Startable { more: !self.search.has_seen_all(), ..startable })
     }
 
@@ -709,7 +715,7 @@ impl Scheduler {
             in_recovery: self.lanes.in_recovery(),
             has_outdated_routes: self.router.has_outdated_routes(),
         };
-        let mut rows = self.queues.inspect(&mut self.flows, rows, &hindrances, now);
+        let mut rows = self.queues.inspect(rows, &hindrances, now);
         rows.iter_mut().for_each(|due| due.could_start &= !self.postponed.contains(due.row.position));
         rows
     }

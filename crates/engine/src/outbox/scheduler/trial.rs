@@ -73,10 +73,10 @@ impl Scheduler {
     pub(super) fn release_withheld(&mut self, now: Instant) {
         let kept = if self.trial.is_on() { self.lanes.active() } else { LaneSet::EMPTY };
         for (id, until) in std::mem::take(&mut self.trial.withheld) {
-            if now < until && self.message(id).is_some_and(|message| kept.contains(message.row.lane)) {
+            if now < until && self.queues.messages().get(&id).is_some_and(|message| kept.contains(message.row.lane)) {
                 self.trial.withheld.push((id, until));
             } else {
-                self.queues.release(&mut self.flows, id);
+                self.queues.release(id);
                 self.apply_effects(now);
             }
         }

@@ -93,6 +93,18 @@ mod thorough {
     use super::*;
 
     #[tokio::test(start_paused = true)]
+    async fn probes_find_a_receiver_that_is_up_for_four_seconds_of_ten() {
+        for from in 20..30 {
+            let is_up = move |second: u64| second.checked_sub(from).is_some_and(|since| since % 10 < 4);
+            let relay =
+                Relay::start(1, defaults, move |it| if is_up(it.at.as_secs()) { OK } else { status(502) }).await;
+            relay.insert("all", 100);
+            sleep(160 * SECOND).await;
+            assert!(relay.count(State::Sent) > 0, "up from second {from}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn probe_takes_a_message_that_arrives_while_the_breaker_is_open() {
         for (keys, arrives_after) in [(5_000, 3), (5_000, 13), (30, 45)] {
             let relay = Relay::start(1, defaults, failing_for_broken(status(500))).await;

@@ -1,6 +1,7 @@
 //! Flow control against models of receivers that are small or fail in part. All settings have their defaults, and the
 //! topic of a message is its tenant.
 
+mod combined;
 mod failures;
 mod generated;
 mod groups;

@@ -1,7 +1,8 @@
 //! A circuit breaker. Failures in a row open it, an open breaker lets only probes through, and any success closes it.
 
-use std::time::Duration;
+use std::{hash::BuildHasher, time::Duration};
 
+use foldhash::fast::FixedState;
 use tokio::time::Instant;
 
 use crate::config::BreakerConfig;
@@ -19,6 +20,18 @@ struct Probes {
     next_at: Instant,
     pause: Duration,
     longest_pause: Duration,
+    count: u64,
+}
+
+impl Probes {
+    /// Every fourth pause is shorter by a varying part. Even probes could always miss a receiver that is up in a rhythm.
+    fn next_pause(&mut self) -> Duration {
+        self.pause = self.pause.saturating_mul(2).min(self.longest_pause);
+        self.count += 1;
+        let percent =
+            if self.count.is_multiple_of(4) { 67 + FixedState::default().hash_one(self.count) % 16 } else { 100 };
+        self.pause / 100 * percent as u32
+    }
 }
 
 impl Breaker {
@@ -37,7 +50,7 @@ impl Breaker {
 
     pub fn open(&mut self, config: BreakerConfig, now: Instant) {
         let pause = config.first_probe_after;
-        self.probes.get_or_insert(Probes { next_at: now + pause, pause, longest_pause: config.open_for });
+        self.probes.get_or_insert(Probes { next_at: now + pause, pause, longest_pause: config.open_for, count: 0 });
     }
 
     /// `success` is the number of the request that has succeeded, if that is why the breaker closes.
@@ -60,8 +73,7 @@ impl Breaker {
 
     pub fn schedule_next_probe(&mut self, now: Instant) {
         if let Some(probes) = &mut self.probes {
-            probes.pause = probes.pause.saturating_mul(2).min(probes.longest_pause);
-            probes.next_at = now + probes.pause;
+            probes.next_at = now + probes.next_pause();
         }
     }
 
@@ -90,8 +102,8 @@ mod tests {
     #[test]
     fn pauses_double_from_the_first_one_up_to_open_for() {
         let config = BreakerConfig::default();
-        assert_eq!(seconds_of_probes(config), [1, 3, 7, 15, 25, 35]);
+        assert!(matches!(seconds_of_probes(config), [1, 3, 7, 15, early @ 21..=23, next] if next == early + 10));
         let even = BreakerConfig { first_probe_after: config.open_for, ..config };
-        assert_eq!(seconds_of_probes(even), [10, 20, 30, 40, 50, 60]);
+        assert!(matches!(seconds_of_probes(even), [10, 20, 30, 40, 46..=48, 56..=58]));
     }
 }

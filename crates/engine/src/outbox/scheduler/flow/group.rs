@@ -1,25 +1,19 @@
-//! A group of messages, and the lines in which they wait.
+//! What is known about the receiver of one group.
 //!
 //! When the breaker of a group opens, nothing tells an outage from a backlog of messages that are all refused. So the
-//! messages that wait become the *backlog*, which gets a line and a breaker of its own. If only that backlog fails,
+//! messages that wait become the *backlog*, which gets a cohort and a breaker of its own. If only that backlog fails,
 //! later messages pass it.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use queuebox_core::{Lane, message::Position};
 use tokio::time::Instant;
 
 use super::{breaker::Breaker, scope::Scope};
-use crate::outbox::scheduler::{message::QueueId, position::earliest};
 
 /// How long the failures of a group without messages are remembered. It outlasts the longest default back-off.
 const REMEMBERED_FOR: Duration = Duration::from_secs(15 * 60);
 
-/// What the messages of a line have been through.
+/// What the messages of a cohort have been through.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Kind {
     /// Their first attempt is still to come.
@@ -37,45 +31,28 @@ impl Kind {
     pub const ALL: [Self; 4] = [Self::New, Self::Backlog, Self::Retry, Self::Newest];
 }
 
-/// The messages of one kind in one group.
+/// The requests of one cohort.
 #[derive(Default)]
-pub struct Line {
-    /// Batches in memory, and their size when they were read.
-    pub batches: usize,
-    pub bytes: u64,
+pub struct Record {
     pub in_flight: usize,
-    pub ready: Ready,
-    pub waits_for_turn: bool,
-    /// A scan from here finds the rows that were left in the table.
-    pub skipped: Option<Position>,
-    /// The same for the rows that were skipped since the last scan began. That scan does not pass them.
-    pub just_skipped: Option<Position>,
+    pub has_asked: bool,
     /// One of its messages has succeeded since the breaker of its group last opened.
     pub has_succeeded: bool,
     pub failures_in_a_row: usize,
 }
 
-/// The batches of a line whose next message can start. An entry may be out of date.
-#[derive(Default)]
-pub struct Ready {
-    pub to_publish: VecDeque<QueueId>,
-    /// The next message of these waits for its turn to be claimed.
-    pub to_claim: VecDeque<QueueId>,
-}
-
-impl Line {
-    pub fn has_just_succeeded(&self) -> bool {
-        self.has_succeeded && self.failures_in_a_row == 0
-    }
-
-    pub fn ready_batches(&self) -> usize {
-        self.ready.to_publish.len() + self.ready.to_claim.len()
-    }
-
-    pub fn skip_from(&mut self, position: Option<Position>) {
-        self.skipped = earliest(self.skipped, position);
-        self.just_skipped = earliest(self.just_skipped, position);
-    }
+/// What the queues need to know about a group before a scan.
+pub struct GroupView {
+    pub index: usize,
+    /// One of its cohorts has a permit, or has asked for one.
+    pub is_busy: bool,
+    pub is_in_trouble: bool,
+    /// Whether a breaker or `Retry-After` holds each [`Kind`].
+    pub holds: [bool; Kind::ALL.len()],
+    /// The breaker of the destination is due for a probe, and this group may send it.
+    pub may_probe_for_all: bool,
+    pub is_failing: bool,
+    pub failed_at: Option<Instant>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -98,15 +75,8 @@ pub struct Group {
     pub scope: Scope,
     /// The end of the pause that the receiver asked for.
     pub throttled_until: Option<Instant>,
-    pub lines: [Line; Kind::ALL.len()],
+    pub cohorts: [Record; Kind::ALL.len()],
     pub backlog_breaker: Breaker,
-    /// Untried rows up to here are the backlog.
-    pub backlog_end: Option<Position>,
-    /// The last untried rows that were skipped. Scans only go forwards, so they could not find these quickly.
-    pub newest: BTreeMap<Position, (QueueId, Lane)>,
-    /// The line that last had its regular turn to be probed, and the probes of new arrivals since then.
-    probe_turn: (Kind, u32),
-    backlog_end_at_last_probe: Option<Position>,
     /// Attempts that failed since the last success, and the number of the first of these requests.
     pub failures: u32,
     pub first_failure: u64,
@@ -115,59 +85,24 @@ pub struct Group {
     /// The last run of failures in which the breaker of the destination has counted this group.
     pub counted_in_run: Option<u64>,
     pub last_failure: Option<(String, Instant)>,
-    /// Since when it has had messages that could not start.
-    pub waiting_since: Option<Instant>,
 }
 
 impl Group {
-    pub fn line(&self, kind: Kind) -> &Line {
-        &self.lines[kind as usize]
+    pub fn cohort(&self, kind: Kind) -> &Record {
+        &self.cohorts[kind as usize]
     }
 
     pub fn is_part(&self) -> bool {
         matches!(self.name, GroupName::Part(_))
     }
 
-    /// Makes all untried rows that were skipped so far the backlog.
-    pub fn begin_backlog(&mut self) {
-        let [new, backlog, ..] = &mut self.lines;
-        backlog.skip_from(new.skipped.take());
-        new.just_skipped = None;
-        self.lines.iter_mut().for_each(|line| line.has_succeeded = false);
-        self.backlog_end = self.backlog_end.max(self.last_skipped());
-        (self.probe_turn, self.backlog_end_at_last_probe) = Default::default();
-    }
-
-    pub fn newest_of_backlog(&self) -> Option<Position> {
-        self.newest.range(..=self.backlog_end?).next_back().map(|(position, _)| *position)
-    }
-
-    /// The line that the next probe comes from. Lines take turns, but a new arrival goes first.
-    pub fn line_to_probe(&self) -> Option<Kind> {
-        let mut kinds = Kind::ALL;
-        kinds.rotate_left(self.probe_turn.0 as usize + 1);
-        self.probes_arrival().then_some(Kind::Newest).into_iter().chain(kinds).find(|kind| self.has_messages(*kind))
-    }
-
-    /// Arrivals get only two probes in a row, because they may all be of a tenant that fails.
-    pub fn probes_arrival(&self) -> bool {
-        self.backlog_end > self.backlog_end_at_last_probe && self.probe_turn.1 < 2
-    }
-
-    pub fn probe_started(&mut self, kind: Kind, now: Instant) {
-        self.scope.breaker.schedule_next_probe(now);
-        self.backlog_breaker.schedule_next_probe(now);
-        if kind == Kind::Newest && self.probes_arrival() {
-            self.probe_turn.1 += 1;
-            self.backlog_end_at_last_probe = self.backlog_end;
-        } else {
-            self.probe_turn = (kind, 0);
-        }
+    pub fn forget_successes(&mut self) {
+        self.cohorts.iter_mut().for_each(|cohort| cohort.has_succeeded = false);
     }
 
     pub fn close_breakers(&mut self, success: Option<u64>) {
         if self.scope.breaker.is_open() {
-            self.lines[Kind::Newest as usize].failures_in_a_row = 0;
+            self.cohorts[Kind::Newest as usize].failures_in_a_row = 0;
         }
         self.scope.breaker.close(success);
         self.backlog_breaker.close(success);
@@ -182,37 +117,6 @@ impl Group {
         self.is_throttled(now)
             || self.scope.breaker.is_open()
             || (kind == Kind::Backlog && self.backlog_breaker.is_open())
-    }
-
-    pub fn has_messages(&self, kind: Kind) -> bool {
-        let line = self.line(kind);
-        line.batches > line.in_flight
-            || line.skipped.is_some()
-            || (kind == Kind::Newest && self.newest_of_backlog().is_some())
-    }
-
-    pub fn is_in_memory(&self) -> bool {
-        self.lines.iter().any(|line| line.batches > 0 || line.in_flight > 0 || line.waits_for_turn)
-    }
-
-    pub fn first_skipped(&self) -> Option<Position> {
-        self.lines.iter().filter_map(|line| line.skipped).min()
-    }
-
-    pub fn last_skipped(&self) -> Option<Position> {
-        self.newest.keys().next_back().copied()
-    }
-
-    /// Drops what is out of date. It runs before each scan.
-    pub fn review(&mut self, now: Instant) {
-        self.scope.limiter.end_idle_pace(now);
-        self.lines.iter_mut().for_each(|line| line.just_skipped = None);
-        let has_skipped = self.first_skipped().is_some();
-        if !has_skipped {
-            self.newest.clear();
-        }
-        let waits = has_skipped || self.lines.iter().any(|line| line.ready_batches() > 0);
-        self.waiting_since = waits.then_some(self.waiting_since.unwrap_or(now));
     }
 
     pub fn is_in_trouble(&self, now: Instant) -> bool {

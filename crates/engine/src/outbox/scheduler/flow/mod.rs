@@ -1,28 +1,27 @@
-//! Flow control of one destination: whether a message may start, and which one.
+//! Flow control of one destination: it grants permits for requests, and holds no messages.
 //!
 //! > A failure holds back only the messages that it says something about.
 //!
 //! ```text
 //!  destination     pause, connection, the limits of its manifest, a scope for all groups together
 //!   └─ group       a scope: one for each value of `groupBy`, each endpoint, and each part of a broker that is down
-//!       └─ line    new messages, the backlog of an outage from either end, retries
+//!       └─ cohort  new messages, the backlog of an outage from either end, retries
 //! ```
 //!
 //! Each [`scope`] has a [`breaker`] for outages and a [`limiter`] for overload, and [`results`] decides which scopes learn
-//! from a response. The lines of all [groups](group) take [`turns`], and each has its own [`room`] in memory.
+//! from a response. A cohort [asks](Flow::ask), gets a [permit](permits) in its turn, and [returns](Flow::finish) it with
+//! the response.
 //!
 //! Flow control only chooses among the fronts of key queues, so it cannot change the order of a key. The generated
 //! receivers in `tests/simulation/flow/generated` judge its rules. Run them before you add one.
 
 mod breaker;
-mod endpoints;
 mod group;
 mod limiter;
+mod permits;
 mod report;
 mod results;
-mod room;
 mod scope;
-mod turns;
 mod unavailable;
 
 use std::collections::VecDeque;
@@ -32,31 +31,52 @@ use tokio::time::Instant;
 
 use self::{
     breaker::Breaker,
-    group::{Group, Line},
+    group::{Group, Record},
     scope::Scope,
 };
 pub use self::{
-    group::{GroupName, Kind, Ready},
+    group::{GroupName, GroupView, Kind},
+    permits::{Access, Permit},
     report::{DestinationState, FlowState, GroupState, SharedLimit, Slowdown},
-    room::Room,
-    turns::Ticket,
+    results::{Outage, Response, is_refusal},
 };
 use super::Map;
 use crate::config::DestinationConfig;
 
 /// The group with the empty name. It has the messages whose group cannot be computed, and all without `groupBy`.
-const DEFAULT_GROUP: usize = 0;
+pub const DEFAULT_GROUP: usize = 0;
 
-/// Names a line for as long as its group has something in memory.
+/// The messages of one kind in one group. The index is valid until the group is [forgotten](Flow::review).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LineId {
-    group: usize,
+pub struct Cohort {
+    pub group: usize,
     pub kind: Kind,
 }
 
-impl LineId {
-    /// The line of all messages of a destination that has no groups and no failures.
-    const MAIN: Self = Self { group: DEFAULT_GROUP, kind: Kind::New };
+impl Cohort {
+    /// The cohort of all messages of a destination that has no groups and no failures.
+    pub const MAIN: Self = Self { group: DEFAULT_GROUP, kind: Kind::New };
+}
+
+/// What the groups of a destination have in common.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Grouping {
+    None,
+    /// They share one receiver, so the failures of many say something about all.
+    Shared,
+    /// Each has a receiver of its own, such as a customer's endpoint. Only those that fail slowly can harm the others.
+    Separate,
+}
+
+/// All that flow control sees of the messages that wait.
+pub trait Demand {
+    /// Whether the cohort could fill a permit.
+    fn is_ready(&self, id: Cohort) -> bool;
+    /// Whether it has messages in memory or in the table that are in no request.
+    fn has_messages(&self, id: Cohort) -> bool;
+    /// Whether it has the best message for the next probe of its group, or of all groups.
+    fn has_best_probe(&self, id: Cohort, of_all_groups: bool) -> bool;
+    fn waiting_since(&self, group: usize) -> Option<Instant>;
 }
 
 pub struct Flow {
@@ -71,8 +91,7 @@ pub struct Flow {
     is_connecting: bool,
     /// All groups together. Without `groupBy` it only counts requests, and the default group does the rest.
     scope: Scope,
-    /// The group that gets the next probe of that scope.
-    group_to_probe: Option<usize>,
+    grouping: Grouping,
     groups: Vec<Group>,
     /// The indexes of the groups that are in use, and the other ones.
     by_name: Map<GroupName, usize>,
@@ -82,11 +101,12 @@ pub struct Flow {
     /// How many groups had failed their last attempt before the last scan. Those with an open breaker are left
     /// out: they accept nothing, so they show no rate limit.
     failing_groups: u32,
-    /// Lines with ready batches, in the order of their turns.
-    turns: VecDeque<LineId>,
-    /// When the pace of a group lets one of those lines start.
+    /// Cohorts that have asked for a permit, in the order of their turns.
+    turns: VecDeque<Cohort>,
+    /// When the pace of a group lets one of those cohorts start.
     paced_until: Option<Instant>,
-    usage: room::Usage,
+    /// Permits whose requests have not started.
+    reserved: usize,
     run: results::FailureRun,
     history: report::History,
 }
@@ -100,7 +120,11 @@ impl Flow {
             connection: Breaker::default(),
             is_connecting: false,
             scope: Scope::default(),
-            group_to_probe: None,
+            grouping: match (&config.endpoints, &config.group_by) {
+                (Some(_), _) => Grouping::Separate,
+                (None, Some(_)) => Grouping::Shared,
+                (None, None) => Grouping::None,
+            },
             groups: vec![Group::default()],
             by_name: [(GroupName::default(), DEFAULT_GROUP)].into_iter().collect(),
             unused: Vec::new(),
@@ -108,19 +132,19 @@ impl Flow {
             failing_groups: 0,
             turns: VecDeque::new(),
             paced_until: None,
-            usage: Default::default(),
+            reserved: 0,
             run: Default::default(),
             history: Default::default(),
             config,
         }
     }
 
-    /// Forgets all messages, and keeps what is known about the receiver.
+    /// Forgets all permits, and keeps what is known about the receiver.
     pub fn clear(&mut self) {
-        (self.turns, self.usage) = Default::default();
+        (self.turns, self.reserved) = Default::default();
         self.scope.limiter.cancel_requests();
         for group in &mut self.groups {
-            (group.lines, group.newest) = Default::default();
+            group.cohorts = Default::default();
             group.scope.limiter.cancel_requests();
         }
     }
@@ -138,10 +162,6 @@ impl Flow {
         std::mem::replace(&mut self.pause, pause).is_some()
     }
 
-    pub fn config(&self) -> &DestinationConfig {
-        &self.config
-    }
-
     pub fn ceiling(&self) -> usize {
         self.ceiling
     }
@@ -151,7 +171,7 @@ impl Flow {
     }
 
     fn has_group_by(&self) -> bool {
-        self.config.group_by.is_some() || self.has_endpoints()
+        self.grouping != Grouping::None
     }
 
     /// Whether a message must be read to learn its group.
@@ -166,7 +186,7 @@ impl Flow {
     }
 
     /// The index of a group, which gets its state if it has none.
-    fn group(&mut self, name: &GroupName) -> usize {
+    pub fn group(&mut self, name: &GroupName) -> usize {
         if let Some(index) = self.by_name.get(name) {
             return *index;
         }
@@ -180,30 +200,60 @@ impl Flow {
         index
     }
 
-    pub fn group_name(&self, id: LineId) -> GroupName {
-        self.groups[id.group].name.clone()
+    pub fn group_name(&self, id: Cohort) -> &GroupName {
+        &self.groups[id.group].name
     }
 
-    /// The value of `groupBy` for a request, if its messages have one.
-    pub fn group_value(&self, ticket: &Ticket) -> Option<&str> {
-        let GroupName::Value(value) = &self.groups[ticket.line.group].name else { return None };
-        (self.config.group_by.is_some() && !value.is_empty()).then_some(value)
+    pub fn groups(&self, now: Instant) -> impl Iterator<Item = GroupView> {
+        let probe_of_all = self.scope.breaker.next_probe_at();
+        self.used_groups().map(move |(index, group)| GroupView {
+            index,
+            is_busy: group.cohorts.iter().any(|it| it.in_flight > 0 || it.has_asked),
+            is_in_trouble: group.is_in_trouble(now),
+            holds: Kind::ALL.map(|kind| probe_of_all.is_some() || group.holds(kind, now)),
+            may_probe_for_all: probe_of_all.is_some_and(|at| at <= now)
+                && !group.is_throttled(now)
+                && group.scope.breaker.next_probe_at() <= Some(now),
+            is_failing: group.failures > 0,
+            failed_at: group.last_failure.as_ref().map(|(_, at)| *at),
+        })
+    }
+
+    /// Drops what is out of date, and the `forgotten` groups. It runs before each scan.
+    pub fn review(&mut self, forgotten: &[usize], demand: &impl Demand, now: Instant) {
+        for index in forgotten {
+            let group = std::mem::take(&mut self.groups[*index]);
+            self.parts -= usize::from(group.is_part());
+            self.by_name.remove(&group.name);
+        }
+        self.unused.extend(forgotten);
+        self.turns.retain(|id| {
+            self.groups[id.group].cohorts[id.kind as usize].has_asked = demand.is_ready(*id);
+            demand.is_ready(*id)
+        });
+        self.scope.limiter.end_idle_pace(now);
+        self.failing_groups = 0;
+        for index in self.by_name.values() {
+            let group = &mut self.groups[*index];
+            group.scope.limiter.end_idle_pace(now);
+            self.failing_groups += u32::from(group.failures > 0 && !group.scope.breaker.is_open());
+        }
     }
 
     fn used_groups(&self) -> impl Iterator<Item = (usize, &Group)> {
         self.by_name.values().map(|index| (*index, &self.groups[*index]))
     }
 
-    fn lines(&self) -> impl Iterator<Item = LineId> {
-        self.by_name.values().flat_map(|group| Kind::ALL.map(|kind| LineId { group: *group, kind }))
+    fn cohorts(&self) -> impl Iterator<Item = Cohort> {
+        self.by_name.values().flat_map(|group| Kind::ALL.map(|kind| Cohort { group: *group, kind }))
     }
 
-    fn line(&self, id: LineId) -> &Line {
-        self.groups[id.group].line(id.kind)
+    fn cohort(&self, id: Cohort) -> &Record {
+        self.groups[id.group].cohort(id.kind)
     }
 
-    fn line_mut(&mut self, id: LineId) -> &mut Line {
-        &mut self.groups[id.group].lines[id.kind as usize]
+    fn cohort_mut(&mut self, id: Cohort) -> &mut Record {
+        &mut self.groups[id.group].cohorts[id.kind as usize]
     }
 
     fn is_paused(&self) -> bool {
@@ -211,7 +261,7 @@ impl Flow {
     }
 
     /// The end of the pause that the receiver asked for, while it holds the whole destination.
-    pub fn throttled_until(&self, now: Instant) -> Option<Instant> {
+    fn throttled_until(&self, now: Instant) -> Option<Instant> {
         self.groups[DEFAULT_GROUP].throttled_until.filter(|until| now < *until && !self.has_group_by())
     }
 

@@ -6,7 +6,7 @@ use queuebox_core::{Class, Fault, Uuid, ports::pauses::Pause, redact::redact};
 use rand::Rng;
 use tokio::time::Instant;
 
-use super::{DEFAULT_GROUP, Flow, GroupName, Kind, group::Group, scope::Scope, unavailable::Unavailable};
+use super::{Cohort, DEFAULT_GROUP, Demand, Flow, GroupName, Grouping, Kind, scope::Scope, unavailable::Unavailable};
 
 /// How long a limit counts after it kept a message waiting. It is free for moments, such as between two reads.
 const LIMITED_FOR: Duration = Duration::from_secs(5);
@@ -198,8 +198,12 @@ impl History {
     }
 }
 
-fn is_held(group: &Group, now: Instant) -> bool {
-    group.is_throttled(now) || Kind::ALL.iter().any(|kind| group.holds(*kind, now) && group.has_messages(*kind))
+/// Whether a destination works, for logs and the watchdog.
+pub struct Availability<'a> {
+    /// It is connected, and its breaker is closed.
+    pub is_up: bool,
+    pub throttled_until: Option<Instant>,
+    pub last_failure: Option<&'a str>,
 }
 
 impl Flow {
@@ -219,17 +223,13 @@ impl Flow {
             || (always_fails && (!self.has_group_by() || self.scope.breaker.failures() > 1))
     }
 
-    /// Whether it is connected, and its breaker is closed.
-    pub fn is_up(&self) -> bool {
+    fn is_up(&self) -> bool {
         !self.connection.is_open() && !self.is_broken()
     }
 
-    pub fn last_failure(&self) -> Option<String> {
-        self.history.last_failure.clone().map(|(why, _)| why)
-    }
-
-    pub fn responded_at(&self) -> Option<Instant> {
-        self.history.responded_at
+    pub fn availability(&self, now: Instant) -> Availability<'_> {
+        let last_failure = self.history.last_failure.as_ref().map(|(why, _)| why.as_str());
+        Availability { is_up: self.is_up(), throttled_until: self.throttled_until(now), last_failure }
     }
 
     /// Draws the time until the next attempt of a message, and remembers it for the status.
@@ -243,14 +243,14 @@ impl Flow {
     }
 
     /// Records which shared limit keeps the next message waiting, after everything that may start has started.
-    pub fn note_limit(&mut self, now: Instant) {
+    pub(super) fn note_limit(&mut self, demand: &impl Demand, now: Instant) {
         let limit = if self.turns.is_empty() {
             return;
         } else if self.rate.as_ref().is_some_and(|rate| rate.wait(now.into()).is_some()) {
             SharedLimit::Rate
-        } else if self.in_flight() >= self.common_places() {
+        } else if self.in_flight() >= self.common_permits() {
             SharedLimit::MaxInFlight
-        } else if !self.has_endpoints() && self.holds_ready_messages(now) {
+        } else if self.grouping != Grouping::Separate && self.holds_ready_messages(demand, now) {
             SharedLimit::Receiver
         } else {
             return;
@@ -281,7 +281,14 @@ impl Flow {
 
     /// The state without the messages in memory. `is_busy` says that the worker is short of processor time. It then
     /// fills `maxInFlight` with its own delays, and more workers do help.
-    pub fn status(&self, name: &str, is_busy: bool, now: Instant) -> DestinationState {
+    pub fn status(
+        &self,
+        name: &str,
+        is_busy: bool,
+        oldest_request: Option<Instant>,
+        demand: &impl Demand,
+        now: Instant,
+    ) -> DestinationState {
         let (history, held_because) = (&self.history, self.held_because(now));
         let recent_limit = history.limited.filter(|(_, at)| now < *at + LIMITED_FOR && held_because.is_none());
         DestinationState {
@@ -293,16 +300,18 @@ impl Flow {
             throttled_until: self.throttled_until(now).filter(|_| self.is_up()),
             is_paused: self.is_paused(),
             pause: self.pause.clone(),
-            failing: history.failing.filter(|_| !self.has_endpoints()),
-            last_failure: history.last_failure.clone().filter(|_| !self.has_endpoints()),
+            failing: history.failing.filter(|_| self.grouping != Grouping::Separate),
+            last_failure: history.last_failure.clone().filter(|_| self.grouping != Grouping::Separate),
             retries_until: history.retries_until,
-            silent_since: None,
+            silent_since: oldest_request
+                .and(oldest_request.max(history.responded_at))
+                .filter(|_| self.grouping != Grouping::Separate),
             limited_by: recent_limit.map(|(limit, _)| limit).filter(|it| *it != SharedLimit::MaxInFlight || !is_busy),
-            flow: self.state(now),
+            flow: self.state(demand, now),
         }
     }
 
-    fn state(&self, now: Instant) -> FlowState {
+    fn state(&self, demand: &impl Demand, now: Instant) -> FlowState {
         let limiter = &self.main_scope().limiter;
         let state = FlowState {
             window: limiter.window().min(self.ceiling),
@@ -316,24 +325,28 @@ impl Flow {
         if !self.has_group_by() {
             return state;
         }
-        let groups = || self.used_groups().map(|(_, group)| group).filter(|group| !group.is_part());
-        let notable = groups().filter(|group| group.failures > 0 || group.waiting_since.is_some());
-        let (mut failing, mut waiting): (Vec<_>, Vec<_>) = notable.partition(|group| group.failures > 0);
-        failing.sort_unstable_by_key(|group| Reverse((is_held(group, now), group.failures)));
-        waiting.sort_unstable_by_key(|group| group.waiting_since);
+        let is_held = |index: usize| {
+            let (group, waits) = (&self.groups[index], |kind| demand.has_messages(Cohort { group: index, kind }));
+            group.is_throttled(now) || Kind::ALL.into_iter().any(|kind| group.holds(kind, now) && waits(kind))
+        };
+        let groups = || self.used_groups().filter(|(_, group)| !group.is_part());
+        let notable = groups().filter(|&(index, group)| group.failures > 0 || demand.waiting_since(index).is_some());
+        let (mut failing, mut waiting): (Vec<_>, Vec<_>) = notable.partition(|(_, group)| group.failures > 0);
+        failing.sort_unstable_by_key(|&(index, group)| Reverse((is_held(index), group.failures)));
+        waiting.sort_unstable_by_key(|&(index, _)| demand.waiting_since(index));
         let named = [failing, waiting].into_iter().flat_map(|groups| groups.into_iter().take(NAMED_GROUPS));
-        let named = named.map(|group| GroupState {
+        let named = named.map(|(index, group)| GroupState {
             name: match &group.name {
                 GroupName::Value(name) | GroupName::Part(name) => name.to_string(),
             },
-            is_held: is_held(group, now),
+            is_held: is_held(index),
             slowdown: group.scope.limiter.slowdown(),
             in_flight: group.scope.limiter.in_flight(),
             failures: group.failures,
             last_error: if group.failures > 0 { group.last_failure.clone().map(|(why, _)| why) } else { None },
-            waiting_since: group.waiting_since,
+            waiting_since: demand.waiting_since(index),
         });
-        let held_groups = groups().filter(|group| is_held(group, now)).count();
+        let held_groups = groups().filter(|&(index, _)| is_held(index)).count();
         FlowState { known_groups: self.by_name.len(), held_groups, groups: named.collect(), ..state }
     }
 }

@@ -5,12 +5,28 @@ use std::time::Duration;
 use queuebox_core::{Class, Fault, Signal, Uuid, settings::RetryAfterScope};
 use tokio::time::Instant;
 
-use super::{Flow, GroupName, Kind, Ticket, endpoints::QUICK_FAILURE, group::Group, limiter::FailedRequest};
+use super::{Flow, GroupName, Grouping, Kind, Permit, group::Group, limiter::FailedRequest};
 use crate::config::BreakerConfig;
 
 /// A template can name any number of parts of a broker, and each would get probes. Outages of further parts count as
 /// failures of the destination.
 const PARTS_MAX: usize = 256;
+/// A failure that takes longer than this keeps its permit from other groups for too long.
+const QUICK_FAILURE: Duration = Duration::from_secs(1);
+
+/// What a receiver has made of a request.
+pub struct Response<'a> {
+    pub first_message: Uuid,
+    pub took: Duration,
+    pub ended_at: Instant,
+    pub result: Result<(), &'a Fault>,
+}
+
+/// A breaker has opened, so the messages that wait behind it become the backlog.
+pub enum Outage {
+    OfGroup,
+    OfAll,
+}
 
 /// The failures of a destination since it last showed that it works.
 #[derive(Default)]
@@ -21,52 +37,71 @@ pub struct FailureRun {
     failed_together_at: Option<Instant>,
 }
 
-fn is_refusal(signal: Signal) -> bool {
+pub fn is_refusal(signal: Signal) -> bool {
     matches!(signal, Signal::RateLimited | Signal::Unavailable)
 }
 
 impl Flow {
-    pub fn succeeded(&mut self, message: Uuid, ticket: &mut Ticket, took: Duration, now: Instant) {
-        ticket.probe_began = None;
+    /// Takes a permit back. Without a `response`, it was not used or has shown nothing about the receiver.
+    pub fn finish(&mut self, mut permit: Permit, response: Option<Response<'_>>) -> Option<Outage> {
+        let group = permit.cohort.group;
+        let open = |flow: &Self| [&flow.scope, &flow.groups[group].scope].map(|scope| scope.breaker.is_open());
+        let before = open(self);
+        if let Some(Response { first_message, took, ended_at: now, result }) = response {
+            match result {
+                Ok(()) => self.succeeded(first_message, &mut permit, took, now),
+                Err(fault) => self.failed(first_message, &mut permit, fault, took, now),
+            }
+        }
+        self.release(permit);
+        match (before, open(self)) {
+            ([false, _], [true, _]) => Some(Outage::OfAll),
+            ([_, false], [_, true]) if !self.groups[group].is_part() => Some(Outage::OfGroup),
+            _ => None,
+        }
+    }
+
+    fn succeeded(&mut self, message: Uuid, permit: &mut Permit, took: Duration, now: Instant) {
+        permit.probe_began = None;
         self.history.record(message, None, self.config.timeout, now);
         self.connection.close(None);
-        self.close_breakers(ticket, true);
-        let group = &mut self.groups[ticket.line.group];
+        self.close_breakers(permit, true);
+        let group = &mut self.groups[permit.cohort.group];
         (group.failures, group.does_not_hang) = (0, true);
-        for (scope, entry) in [(&mut self.scope, ticket.in_destination), (&mut group.scope, ticket.in_group)] {
+        for (scope, entry) in [(&mut self.scope, permit.in_destination), (&mut group.scope, permit.in_group)] {
             scope.forget_rejections();
             scope.limiter.succeeded(entry, took, self.ceiling, now);
         }
-        let line = self.line_mut(ticket.line);
-        (line.has_succeeded, line.failures_in_a_row) = (true, 0);
+        let cohort = self.cohort_mut(permit.cohort);
+        (cohort.has_succeeded, cohort.failures_in_a_row) = (true, 0);
     }
 
-    pub fn failed(&mut self, message: Uuid, ticket: &mut Ticket, fault: &Fault, took: Duration, now: Instant) {
+    fn failed(&mut self, message: Uuid, permit: &mut Permit, fault: &Fault, took: Duration, now: Instant) {
         self.history.record(message, Some(fault), self.config.timeout, now);
         // Neither a connection nor a part costs attempts, so `breaker` in the manifest does not apply to them.
         if fault.class == Class::NotConnected {
             return self.connection.open(BreakerConfig::default(), now);
         }
-        let is_probe = ticket.probe_began.take().is_some();
-        if let Some(part) = self.part_to_blame(fault, ticket, now - took) {
-            self.note_failure(part, ticket);
+        let is_probe = permit.probe_began.take().is_some();
+        if let Some(part) = self.part_to_blame(fault, permit, now - took) {
+            self.note_failure(part, permit);
             return self.groups[part].scope.breaker.open(BreakerConfig::default(), now);
         }
-        self.note_failure(ticket.line.group, ticket);
-        self.groups[ticket.line.group].does_not_hang = took < QUICK_FAILURE && fault.signal != Signal::TimedOut;
-        let is_expected = self.slow_down(ticket, fault, took, now);
-        let (group, is_first_attempt) = (&mut self.groups[ticket.line.group], ticket.line.kind != Kind::Retry);
+        self.note_failure(permit.cohort.group, permit);
+        self.groups[permit.cohort.group].does_not_hang = took < QUICK_FAILURE && fault.signal != Signal::TimedOut;
+        let is_expected = self.slow_down(permit, fault, took, now);
+        let (group, is_first_attempt) = (&mut self.groups[permit.cohort.group], permit.cohort.kind != Kind::Retry);
         let [of_all, of_group] =
             [&mut self.scope, &mut group.scope].map(|it| it.blames_receiver(fault.signal, is_first_attempt));
-        if !of_group && (!of_all || self.config.endpoints.is_some()) {
+        if !of_group && (!of_all || self.grouping == Grouping::Separate) {
             // The receiver works. But a request from before a breaker opened says nothing about the present.
             if is_probe || !(self.scope.breaker.is_open() || group.scope.breaker.is_open()) {
-                self.close_breakers(ticket, false);
+                self.close_breakers(permit, false);
             }
         } else if !is_expected && !self.was_counted_with_another(fault.signal, now - took, now) {
-            self.count_for_breakers(ticket, fault.signal, is_probe, now);
+            self.count_for_breakers(permit, fault.signal, is_probe, now);
         }
-        self.line_mut(ticket.line).failures_in_a_row += 1;
+        self.cohort_mut(permit.cohort).failures_in_a_row += 1;
     }
 
     /// Takes the result of a probe of the connection.
@@ -87,19 +122,19 @@ impl Flow {
     }
 
     /// The group of the part that has an outage, unless holding that group would not have held this message.
-    fn part_to_blame(&mut self, fault: &Fault, ticket: &Ticket, began: Instant) -> Option<usize> {
+    fn part_to_blame(&mut self, fault: &Fault, permit: &Permit, began: Instant) -> Option<usize> {
         let name = GroupName::Part(fault.part.as_deref()?.into());
         let index = (self.parts < PARTS_MAX || self.by_name.contains_key(&name)).then(|| self.group(&name))?;
         let part = &self.groups[index];
         // A message can start although its part is down if only a transform gives it that address.
         let was_down = part.scope.breaker.is_open() && part.last_failure.as_ref().is_some_and(|(_, at)| *at < began);
-        (index == ticket.line.group || !was_down).then_some(index)
+        (index == permit.cohort.group || !was_down).then_some(index)
     }
 
-    fn note_failure(&mut self, group: usize, ticket: &Ticket) {
+    fn note_failure(&mut self, group: usize, permit: &Permit) {
         let group = &mut self.groups[group];
         if group.failures == 0 {
-            group.first_failure = ticket.in_destination.number;
+            group.first_failure = permit.in_destination.number;
         }
         group.failures = group.failures.saturating_add(1);
         group.last_failure.clone_from(&self.history.last_failure);
@@ -107,10 +142,10 @@ impl Flow {
 
     /// Applies `Retry-After` and tells the limiters. Returns whether a pause or a pace was already dealing with this
     /// failure, so that it is no matter for the breakers.
-    fn slow_down(&mut self, ticket: &Ticket, fault: &Fault, took: Duration, now: Instant) -> bool {
+    fn slow_down(&mut self, permit: &Permit, fault: &Fault, took: Duration, now: Instant) -> bool {
         let pause = fault.retry_after.filter(|_| self.config.retry_after_scope != RetryAfterScope::Message);
         let pause = pause.unwrap_or_default().min(self.config.schedule.retry_after_max);
-        let (shares_receiver, group) = (self.config.group_by.is_some(), &mut self.groups[ticket.line.group]);
+        let (shares_receiver, group) = (self.grouping == Grouping::Shared, &mut self.groups[permit.cohort.group]);
         // The first pause counts as one failure, or the breaker would open at once and could outlast it.
         let is_first_pause = group.scope.breaker.failures() + group.backlog_breaker.failures() <= 1;
         let extends_pause = is_first_pause && !pause.is_zero() && group.is_throttled(now);
@@ -118,23 +153,23 @@ impl Flow {
         if !self.config.is_adaptive {
             return extends_pause;
         }
-        let line = group.line(ticket.line.kind);
-        let is_surprise = line.failures_in_a_row == 0 && (line.has_succeeded || ticket.line.kind != Kind::Retry);
+        let cohort = group.cohort(permit.cohort.kind);
+        let is_surprise = cohort.failures_in_a_row == 0 && (cohort.has_succeeded || permit.cohort.kind != Kind::Retry);
         let own_share = self.ceiling as f64 / f64::from(self.config.max_in_flight);
         let request = FailedRequest { signal: fault.signal, took, is_surprise, pause, own_share };
         let is_refusal = is_refusal(fault.signal);
         let is_paced_in_group = is_refusal && group.scope.limiter.rate().is_some();
-        group.scope.limiter.failed(ticket.in_group, request);
+        group.scope.limiter.failed(permit.in_group, request);
         // The rate limit of a few tenants must not slow down the others, so only many groups start a pace for all.
         if shares_receiver && !is_paced_in_group {
             let is_surprise = is_surprise && self.failing_groups >= BreakerConfig::default().failures;
-            self.scope.limiter.failed(ticket.in_destination, FailedRequest { is_surprise, ..request });
+            self.scope.limiter.failed(permit.in_destination, FailedRequest { is_surprise, ..request });
         }
         extends_pause || is_paced_in_group || (is_refusal && self.scope.limiter.rate().is_some())
     }
 
     fn was_counted_with_another(&mut self, signal: Signal, began: Instant, now: Instant) -> bool {
-        if signal != Signal::FailedTogether || self.has_endpoints() {
+        if signal != Signal::FailedTogether || self.grouping == Grouping::Separate {
             return false;
         }
         let earlier = self.run.failed_together_at;
@@ -143,20 +178,20 @@ impl Flow {
     }
 
     /// Only a success excuses the failures of earlier requests. A rejection may be the first of a long run.
-    fn close_breakers(&mut self, ticket: &Ticket, is_success: bool) {
-        let request = ticket.in_destination.number;
+    fn close_breakers(&mut self, permit: &Permit, is_success: bool) {
+        let request = permit.in_destination.number;
         self.run = FailureRun { after_request: request, failed_together_at: None };
         self.scope.breaker.close(is_success.then_some(request));
-        self.groups[ticket.line.group].close_breakers(is_success.then_some(request));
+        self.groups[permit.cohort.group].close_breakers(is_success.then_some(request));
     }
 
     /// A failure counts for a scope only if the message was expected to succeed, or was a probe.
-    fn count_for_breakers(&mut self, ticket: &Ticket, signal: Signal, is_probe: bool, now: Instant) {
+    fn count_for_breakers(&mut self, permit: &Permit, signal: Signal, is_probe: bool, now: Instant) {
         let Some(config) = self.config.breaker else { return };
-        let (request, shares_receiver) = (ticket.in_destination.number, self.config.group_by.is_some());
-        let group = &mut self.groups[ticket.line.group];
-        let has_succeeded = group.line(ticket.line.kind).has_succeeded;
-        let speaks_for_group = match ticket.line.kind {
+        let (request, shares_receiver) = (permit.in_destination.number, self.grouping == Grouping::Shared);
+        let group = &mut self.groups[permit.cohort.group];
+        let has_succeeded = group.cohort(permit.cohort.kind).has_succeeded;
+        let speaks_for_group = match permit.cohort.kind {
             Kind::New => true,
             // With many small groups, each failure is the first of its group.
             Kind::Backlog | Kind::Newest if group.failures == 1 => true,
@@ -166,13 +201,13 @@ impl Flow {
             Kind::Newest => false,
         };
         if !speaks_for_group && !is_probe {
-            if ticket.line.kind == Kind::Backlog {
+            if permit.cohort.kind == Kind::Backlog {
                 group.backlog_breaker.count_failure(request, config, now);
             }
             return;
         }
         if group.scope.breaker.count_failure(request, config, now) {
-            group.begin_backlog();
+            group.forget_successes();
         }
         // The destination counts groups instead of messages. A group that already failed before the last success of
         // another one has trouble of its own, and its `first_failure` is too old to count.
@@ -180,7 +215,7 @@ impl Flow {
         if shares_receiver && group.counted_in_run.replace(run) != Some(run) {
             let config = BreakerConfig { failures: config.failures.max(2), ..config };
             if self.scope.breaker.count_failure(group.first_failure, config, now) {
-                self.groups.iter_mut().for_each(Group::begin_backlog);
+                self.groups.iter_mut().for_each(Group::forget_successes);
             }
         }
     }

@@ -28,9 +28,9 @@ const SURVEY_BYTES: u64 = 1 << 20;
 /// Why the first row of a queue waits.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// Its line is held or full.
-    Line,
-    /// It goes to another destination than later rows of its key.
+    /// Its cohort is held or full.
+    Cohort,
+    /// It goes to another destination than later rows of its key, or its last request is paused.
     Destination,
     /// It is not due yet.
     Retry { bytes: u64 },
@@ -43,8 +43,8 @@ pub struct Front {
     pub position: Position,
     pub lane: Lane,
     pub reason: Reason,
-    /// Its group, and whether it has failed before. A dead letter is in no line.
-    pub line: Option<(GroupName, bool)>,
+    /// Its group, and whether it has failed before. A dead letter is in no cohort.
+    pub cohort: Option<(GroupName, bool)>,
     pub read_at: Instant,
 }
 
@@ -59,8 +59,8 @@ pub struct BlockedKeys {
     fronts: Map<QueueId, (Front, u64)>,
     generation: u64,
     capacity: usize,
-    /// Entries with [`Reason::Line`] that were added since those last had to make room.
-    added_for_lines: usize,
+    /// Entries with [`Reason::Cohort`] that were added since those last had to make room.
+    added_for_cohorts: usize,
     /// The queues that the current round of surveys has still to ask about, and those of the running survey.
     to_ask: VecDeque<QueueId>,
     asked: Vec<(QueueId, Position, Reason)>,
@@ -73,21 +73,21 @@ impl BlockedKeys {
             fronts: Map::default(),
             generation: 0,
             capacity,
-            added_for_lines: 0,
+            added_for_cohorts: 0,
             to_ask: VecDeque::new(),
             asked: Vec::new(),
             next_survey_at: None,
         }
     }
 
-    /// When the map is full, the entries of lines make room first. The sweep takes care of keys that still do not fit.
+    /// When the map is full, the entries of cohorts make room first. The sweep takes care of keys that still do not fit.
     pub fn insert(&mut self, queue: QueueId, front: Front) {
-        if self.fronts.len() >= self.capacity && self.added_for_lines * 8 >= self.capacity {
-            self.fronts.retain(|_, (front, _)| front.reason != Reason::Line);
-            self.added_for_lines = 0;
+        if self.fronts.len() >= self.capacity && self.added_for_cohorts * 8 >= self.capacity {
+            self.fronts.retain(|_, (front, _)| front.reason != Reason::Cohort);
+            self.added_for_cohorts = 0;
         }
         if self.fronts.len() < self.capacity {
-            self.added_for_lines += usize::from(front.reason == Reason::Line);
+            self.added_for_cohorts += usize::from(front.reason == Reason::Cohort);
             if front.is_surveyed() {
                 self.next_survey_at.get_or_insert(front.read_at + SURVEY_EVERY);
             }
@@ -101,22 +101,22 @@ impl BlockedKeys {
         }
     }
 
-    /// Whether a scan can pass this row. The first row of its queue is found by itself, and its batch takes the others.
+    /// Whether a scan can pass this row. The first row of its queue is found by itself, and its buffer takes the others.
     pub fn blocks(&self, queue: &QueueId, row: &FoundRow) -> bool {
         self.fronts.get(queue).is_some_and(|(front, generation)| {
             *generation == self.generation
-                && front.reason != Reason::Line
+                && front.reason != Reason::Cohort
                 && front.position.sequence < row.position.sequence
         })
     }
 
     /// Whether this row hides the later rows of its queue from scans.
     pub fn waits_for(&self, queue: &QueueId, row: Position) -> bool {
-        self.fronts.get(queue).is_some_and(|(front, _)| front.reason != Reason::Line && front.position == row)
+        self.fronts.get(queue).is_some_and(|(front, _)| front.reason != Reason::Cohort && front.position == row)
     }
 
-    pub fn line_of(&self, queue: &QueueId) -> Option<&(GroupName, bool)> {
-        self.fronts.get(queue)?.0.line.as_ref()
+    pub fn cohort_of(&self, queue: &QueueId) -> Option<&(GroupName, bool)> {
+        self.fronts.get(queue)?.0.cohort.as_ref()
     }
 
     /// Makes the next scan read each blocked queue again.
@@ -124,8 +124,18 @@ impl BlockedKeys {
         self.generation += 1;
     }
 
+    /// Notes that a scan has seen this row. While it is the front of its queue, its group need not be read again.
+    pub fn confirm(&mut self, queue: &QueueId, row: Position, now: Instant) {
+        let entry = self.fronts.get_mut(queue);
+        if let Some((front, generation)) = entry.filter(|(it, _)| it.reason == Reason::Cohort && it.position == row) {
+            (front.read_at, *generation) = (now, self.generation);
+        }
+    }
+
+    /// A sweep may take longer than [`CACHED_FOR`], so what the last one has seen stays in any case.
     pub fn expire(&mut self, now: Instant) {
-        self.fronts.retain(|_, (front, _)| front.is_surveyed() || now < front.read_at + CACHED_FOR);
+        self.fronts
+            .retain(|_, (it, seen)| it.is_surveyed() || *seen == self.generation || now < it.read_at + CACHED_FOR);
     }
 
     pub fn next_survey_at(&self) -> Option<Instant> {
@@ -155,7 +165,7 @@ impl BlockedKeys {
                     survey.retries.push(front.position.id);
                     read += bytes;
                 }
-                Reason::Line | Reason::Destination => continue,
+                Reason::Cohort | Reason::Destination => continue,
             }
             self.asked.push((queue, front.position, front.reason));
         }

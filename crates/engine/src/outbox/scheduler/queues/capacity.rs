@@ -1,40 +1,40 @@
 //! How much each destination may hold in memory. Each has its own capacity, so a slow one takes nothing from the others.
 
-use std::time::Duration;
+use std::{
+    ops::{Index, IndexMut},
+    time::Duration,
+};
 
 use queuebox_core::{message::Position, ports::outbox::FoundRow};
 use tokio::time::Instant;
 
-use super::Queues;
+use super::{Outlet, Queues, prefetch::PrefetchBudget};
 use crate::outbox::{
     scheduler::{
-        flow::{Flow, LineId, Room},
-        message::QueueId,
+        flow::Cohort,
+        message::{Holder, QueueId},
     },
     trail::Trail,
 };
 
-/// A fast destination holds as many batches as it ends in this time.
+/// A fast destination holds as many buffers as it ends in this time.
 const READ_AHEAD: Duration = Duration::from_millis(150);
-/// A destination that ends this many batches in that time delivers rows about as quickly as it could read past them.
-const FAST_BATCHES: usize = 1_200;
-/// The rate of starts is measured over this time. Twice as much is well within the time for which a read is fresh.
-const RATE_PERIOD: Duration = Duration::from_millis(500);
-/// All lines of a destination together may hold this many times its room.
-const ROOMS: usize = 4;
+/// A destination that ends this many buffers in that time delivers rows about as quickly as it could read past them.
+const FAST_BUFFERS: usize = 1_200;
+/// All cohorts of a destination together may hold this many times its capacity.
+const BUDGETS: usize = 4;
+/// With `batch`, the budget has at most one key for this many of its bytes, because parked keys take memory too.
+const BYTES_PER_KEY: u64 = 1024;
 
 /// What the worker holds for one destination.
 #[derive(Clone, Default)]
 pub struct Load {
     /// Those that are still to be read included.
-    pub batches: usize,
-    /// Batches that have ended so far.
+    pub buffers: usize,
+    /// Buffers that have ended so far.
     pub ended: usize,
     /// The same, [`READ_AHEAD`] ago.
     ended_before: Option<Trail<usize>>,
-    /// Messages that have started so far, and the same [`RATE_PERIOD`] ago.
-    pub starts: usize,
-    starts_before: Option<Trail<usize>>,
     pub bytes: u64,
     /// Outcomes and routings that have changed their rows so far.
     pub written: u64,
@@ -43,12 +43,6 @@ pub struct Load {
 impl Load {
     fn record_progress(&mut self, now: Instant) {
         self.ended_before.get_or_insert_with(|| Trail::new(self.ended, READ_AHEAD, now)).record(self.ended, now);
-        self.starts_before.get_or_insert_with(|| Trail::new(self.starts, RATE_PERIOD, now)).record(self.starts, now);
-    }
-
-    /// How many messages will probably start before a read that begins now is stale.
-    pub fn expected_starts(&self) -> usize {
-        self.starts_before.as_ref().map_or(0, |before| self.starts - before.earlier()) * 2
     }
 
     fn recently_ended(&self) -> usize {
@@ -56,94 +50,157 @@ impl Load {
     }
 }
 
+#[derive(Default)]
+pub struct Loads {
+    pub destinations: Vec<Load>,
+    pub router: Load,
+    pub rechecks: Load,
+}
+
+impl Loads {
+    pub fn all(&self) -> impl Iterator<Item = &Load> {
+        self.destinations.iter().chain([&self.router, &self.rechecks])
+    }
+}
+
+impl Index<Holder> for Loads {
+    type Output = Load;
+
+    fn index(&self, holder: Holder) -> &Load {
+        match holder {
+            Holder::Destination(to) => &self.destinations[to],
+            Holder::Router => &self.router,
+            Holder::Recheck => &self.rechecks,
+        }
+    }
+}
+
+impl IndexMut<Holder> for Loads {
+    fn index_mut(&mut self, holder: Holder) -> &mut Load {
+        match holder {
+            Holder::Destination(to) => &mut self.destinations[to],
+            Holder::Router => &mut self.router,
+            Holder::Recheck => &mut self.rechecks,
+        }
+    }
+}
+
 impl Queues {
-    /// Lets the room of each destination follow its speed.
+    /// Lets the capacity of each destination follow its speed.
     pub fn adapt_capacity(&mut self, now: Instant) {
-        self.loads.iter_mut().for_each(|load| load.record_progress(now));
+        self.loads.destinations.iter_mut().for_each(|load| load.record_progress(now));
     }
 
     /// The outbox's `maxInFlight` bounds all destinations together, but each may always use its share of it.
-    pub(super) fn may_start(&self, flows: &[Flow], to: usize, now: Instant) -> bool {
+    pub(super) fn may_start(&self, to: usize, now: Instant) -> bool {
         let limit = self.config.outbox.max_in_flight as usize;
-        let is_within_share = flows[to].in_flight() < (limit / flows.len()).max(1);
-        flows[to].may_start(now) && (is_within_share || flows.iter().map(Flow::in_flight).sum::<usize>() < limit)
+        let is_within_share = self.outlets[to].flow.in_flight() < (limit / self.outlets.len()).max(1);
+        self.outlets[to].flow.may_start(now) && (is_within_share || self.in_flight() < limit)
+    }
+
+    pub(super) fn in_flight(&self) -> usize {
+        self.outlets.iter().map(|outlet| outlet.flow.in_flight()).sum()
     }
 
     /// Twice what may be in flight and at least one read, so that a destination never waits for the database.
-    /// Batches of a single message end quickly, so a fast destination needs more of them.
-    fn max_batches(&self, flows: &[Flow], to: usize) -> usize {
+    /// Buffers of a single message end quickly, so a fast destination needs more of them.
+    fn max_buffers(&self, to: usize) -> usize {
         let outbox = &self.config.outbox;
-        let least = (flows[to].ceiling() * 2).max(outbox.batch_size.min(512) as usize);
-        least.max(self.loads[to].recently_ended()).min(outbox.bounds.batches)
+        let least = (self.outlets[to].flow.ceiling() * 2).max(outbox.batch_size.min(512) as usize);
+        least.max(self.loads.destinations[to].recently_ended()).min(outbox.bounds.batches)
     }
 
-    /// Each destination has an equal share of `maxInFlightBytes`, and the router as much for conditions.
-    fn max_bytes(&self) -> u64 {
-        (self.config.outbox.max_in_flight_bytes / self.destination_names.len().max(1) as u64).max(1)
+    /// With `batch`, the keys for twice this many requests.
+    fn keys_for_requests(&self, to: usize, requests: usize) -> usize {
+        let Some(batch) = &self.outlets[to].config.batch else { return 0 };
+        let fitting = (self.max_bytes(Holder::Destination(to)) / BYTES_PER_KEY) as usize;
+        (batch.settings.max_messages * requests * 2).min(fitting).min(self.config.outbox.bounds.batches * 8)
     }
 
-    pub(super) fn free_bytes(&self, to: usize) -> u64 {
-        self.max_bytes().saturating_sub(self.loads[to].bytes)
+    /// Each destination has an equal share of `maxInFlightBytes`, and the router as much for conditions. With `batch`, half
+    /// of it is for the bodies of requests, which are copies of the payloads.
+    fn max_bytes(&self, holder: Holder) -> u64 {
+        let has_bodies = holder.destination().is_some_and(|to| self.outlets[to].config.batch.is_some());
+        (self.config.outbox.max_in_flight_bytes / self.outlets.len().max(1) as u64 / (1 + u64::from(has_bodies))).max(1)
     }
 
-    pub(super) fn room(&self, flows: &[Flow], to: usize) -> Room {
-        Room { batches: self.max_batches(flows, to), bytes: self.max_bytes() }
+    pub(super) fn free_bytes(&self, holder: Holder) -> u64 {
+        self.max_bytes(holder).saturating_sub(self.loads[holder].bytes)
     }
 
-    /// The batches of all lines together. A destination with groups reads rows only to learn their group, and so gets
+    pub(super) fn budget(&self, to: usize) -> PrefetchBudget {
+        let buffers = self.max_buffers(to).max(self.keys_for_requests(to, self.outlets[to].most_in_flight + 1));
+        PrefetchBudget { buffers, bytes: self.max_bytes(Holder::Destination(to)) }
+    }
+
+    /// How many more bytes a cohort may read before its turn. The last quarter is for learning groups, and for turns.
+    pub(super) fn prefetch_bytes(&self, to: usize, id: Cohort, now: Instant) -> u64 {
+        let (outlet, budget) = (&self.outlets[to], self.budget(to));
+        let is_full = outlet.flow.has_groups() && self.loads.destinations[to].bytes > budget.bytes / 4 * 3;
+        if is_full { 0 } else { outlet.share(id, budget, now).bytes.saturating_sub(outlet.ready[id].bytes) }
+    }
+
+    /// The buffers of all cohorts together. A destination with groups reads rows only to learn their group, and so gets
     /// past those of a full group. A fast one is better off delivering them.
-    fn max_batches_of_all(&self, flows: &[Flow], to: usize) -> usize {
-        let is_fast = self.loads[to].recently_ended() >= FAST_BATCHES;
-        self.max_batches(flows, to) * if is_fast && flows[to].has_groups() { 1 } else { ROOMS }
+    fn max_buffers_of_all(&self, to: usize) -> usize {
+        let is_fast = self.loads.destinations[to].recently_ended() >= FAST_BUFFERS;
+        self.budget(to).buffers.max(self.keys_for_requests(to, self.outlets[to].usage.cohorts))
+            * if is_fast && self.outlets[to].flow.has_groups() { 1 } else { BUDGETS }
     }
 
     /// One read may take a destination beyond its share, so it leaves half of what is free to the others.
     pub(super) fn bytes_per_read(&self) -> u64 {
-        let used = self.loads.iter().map(|load| load.bytes).sum();
+        let used = self.loads.all().map(|load| load.bytes).sum();
         (self.config.outbox.max_in_flight_bytes.saturating_sub(used) / 2).max(1)
     }
 
-    pub fn may_read(&self, flows: &[Flow], to: usize, now: Instant) -> bool {
-        flows[to].takes_messages(now) && self.free_bytes(to) > 0
+    pub fn may_read(&self, to: usize, now: Instant) -> bool {
+        self.outlets[to].flow.takes_messages(now) && self.free_bytes(Holder::Destination(to)) > 0
     }
 
-    /// Whether there is room for one more batch, in this line or in one that is not known yet.
-    pub(super) fn has_room(&self, flows: &[Flow], to: usize, line: Option<LineId>, now: Instant) -> bool {
-        self.may_read(flows, to, now)
-            && self.loads[to].batches < self.max_batches_of_all(flows, to)
-            && line.map_or(flows[to].has_room_for_groups(), |line| flows[to].has_room(line, self.room(flows, to), now))
+    /// Whether there is capacity for one more buffer, in this cohort or in one that is not known yet.
+    pub(super) fn has_capacity(&self, to: usize, cohort: Option<Cohort>, now: Instant) -> bool {
+        self.may_read(to, now)
+            && self.loads.destinations[to].buffers < self.max_buffers_of_all(to)
+            && cohort.map_or(!self.outlets[to].usage.has_too_many_groups, |cohort| {
+                self.outlets[to].admits(cohort, self.budget(to), now)
+            })
     }
 
-    /// A destination scans only with half of its capacity free, or each message would cost a scan.
-    fn is_half_empty(&self, flows: &[Flow], to: usize, now: Instant) -> bool {
-        self.may_read(flows, to, now) && self.loads[to].batches * 2 <= self.max_batches_of_all(flows, to)
+    /// A destination scans only with half of its capacity free, or each message would cost a scan. The further capacity of
+    /// `batch` is for more keys in each group, so it allows neither more groups nor more keys whose group is unknown.
+    fn is_half_empty(&self, to: usize, now: Instant) -> bool {
+        let (Outlet { usage, .. }, buffers) = (&self.outlets[to], self.loads.destinations[to].buffers);
+        self.may_read(to, now)
+            && buffers * 2 <= self.max_buffers_of_all(to)
+            && (buffers - usage.buffers).max(usage.cohorts / 2) * 2 <= self.max_buffers(to) * BUDGETS
     }
 
     /// Whether to scan from the position of the destination.
-    pub fn wants_scan(&self, flows: &[Flow], to: usize, now: Instant) -> bool {
-        if flows[to].has_groups() {
-            return self.is_half_empty(flows, to, now) && flows[to].has_room_for_groups();
+    pub fn wants_scan(&self, to: usize, now: Instant) -> bool {
+        if self.outlets[to].flow.has_groups() {
+            return self.is_half_empty(to, now) && !self.outlets[to].usage.has_too_many_groups;
         }
-        self.has_room(flows, to, None, now) && flows[to].batches_of_main_line() * 2 <= self.max_batches(flows, to)
+        self.has_capacity(to, None, now) && self.outlets[to].ready[Cohort::MAIN].buffers * 2 <= self.budget(to).buffers
     }
 
-    /// A line of the destination that wants a scan from its own position.
-    pub fn line_to_scan(&self, flows: &[Flow], to: usize, now: Instant) -> Option<(LineId, Position)> {
-        let may_scan = flows[to].has_skipped_rows() && self.is_half_empty(flows, to, now);
-        may_scan.then(|| flows[to].next_scan(self.room(flows, to), now))?
+    /// A cohort of the destination that wants a scan from its own position.
+    pub fn cohort_to_scan(&self, to: usize, now: Instant) -> Option<(Cohort, Position)> {
+        let may_scan = self.outlets[to].has_skipped_rows() && self.is_half_empty(to, now);
+        may_scan.then(|| self.outlets[to].next_scan(self.budget(to), now))?
     }
 
-    pub(super) fn router_has_room(&self) -> bool {
-        self.loads[self.router()].batches < self.config.outbox.bounds.routings
+    pub(super) fn router_has_capacity(&self) -> bool {
+        self.loads[Holder::Router].buffers < self.config.outbox.bounds.routings
     }
 
     pub fn router_may_take(&self, row: &FoundRow) -> bool {
-        self.router_has_room() && !self.batches.contains_key(&QueueId::Single(row.position.id))
+        self.router_has_capacity() && !self.buffers.contains_key(&QueueId::Single(row.position.id))
     }
 
-    /// The router also waits for half of its room, unless rows whose writes have failed may keep that room for long.
+    /// The router also waits for half of its capacity, unless rows whose writes have failed may keep that capacity for long.
     pub fn router_wants_scan(&self, writes_have_failed: bool) -> bool {
-        self.loads[self.router()].batches * 2 <= self.config.outbox.bounds.routings
-            || (self.router_has_room() && writes_have_failed)
+        self.loads[Holder::Router].buffers * 2 <= self.config.outbox.bounds.routings
+            || (self.router_has_capacity() && writes_have_failed)
     }
 }

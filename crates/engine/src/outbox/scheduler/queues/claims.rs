@@ -38,10 +38,10 @@ impl Claims {
         let group = self.claimed.iter().filter(|claim| claim.destination == destination);
         let crashed = group.clone().filter(|claim| claim.has_crashed);
         let joined = group.clone().filter(|claim| claim.has_joined).count();
-        let has_room = group.count() - joined < bounds.claims && joined < JOINED_MAX;
+        let has_capacity = group.count() - joined < bounds.claims && joined < JOINED_MAX;
         let is_admitted = match self.alone {
             Some(alone) => alone == id && self.claimed.is_empty(),
-            None => has_room && (!has_crashed || crashed.count() < bounds.crashed_claims),
+            None => has_capacity && (!has_crashed || crashed.count() < bounds.crashed_claims),
         };
         self.claimed.extend(is_admitted.then_some(Claim { id, destination, has_crashed, has_joined: false }));
         is_admitted

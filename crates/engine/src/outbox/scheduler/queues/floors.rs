@@ -20,7 +20,7 @@ use queuebox_core::{
 use super::Queues;
 use crate::outbox::scheduler::{
     Map,
-    message::{Message, QueueId},
+    message::{Holder, Message, QueueId},
 };
 
 /// Further queues are read from their fronts. Among so many keys, each has few dead rows.
@@ -107,7 +107,7 @@ impl Queues {
 
     /// The router moves this row into a queue that it was not in.
     fn changes_queue(&self, message: &Message) -> bool {
-        message.destination == self.router() && message.row.destination.is_some()
+        message.holder == Holder::Router && message.row.destination.is_some()
     }
 
     /// `is_lost`: another process has changed the row, so the statement that tried to write it may have hidden it.

@@ -1,62 +1,221 @@
-//! Keeps what was read ahead from going out after its row has changed.
+//! Reads the rows of a cohort again when its turn has come.
 //!
 //! > No message starts if its read ended more than [`FRESH_FOR`] ago.
 //!
-//! A stale batch is read again when its turn comes, and keeps that turn meanwhile. Otherwise new messages would overtake it
-//! for ever. Only as many batches and rows are read again as the destination has lately used, so a slow destination causes
-//! small reads. A fast one has no stale batches.
+//! A cohort keeps its permit during that read, and each key its position in the ready queue. Otherwise new messages would
+//! overtake them for ever. The read also covers the turns of the next second, and no more, so reading follows sending.
+//! A key that would wait long or does not fit into memory is *parked*: it waits without its rows.
+
+use std::time::Duration;
 
 use queuebox_core::ports::outbox::FRESH_FOR;
 use tokio::time::Instant;
 
 use super::{
     Queues,
-    batch::{Batch, BatchStage},
+    buffer::{BufferStage, KeyBuffer},
+    requests::MISSES_MAX,
 };
 use crate::outbox::scheduler::{
-    flow::{Flow, LineId},
-    message::QueueId,
+    flow::Cohort,
+    message::{Holder, QueueId},
 };
 
-impl Batch {
-    pub fn is_fresh(&self, now: Instant) -> bool {
-        now <= self.read_at + FRESH_FOR
+/// After this time, a request starts with the rows that it has. The first ones would otherwise go stale for the last ones.
+const FILLING_MAX: Duration = Duration::from_secs(1);
+const EVICT_EVERY: Duration = Duration::from_millis(250);
+
+/// A moving average of the requests in a second.
+#[derive(Default)]
+pub struct StartRate(Option<(f64, Instant)>);
+
+impl StartRate {
+    pub fn count(&mut self, now: Instant) {
+        self.0 = Some((self.at(now) + 1.0, now));
     }
 
-    /// A batch is also read again after `batch.maxWait`, for the rows that its key has got meanwhile.
-    fn is_stale_in(&self, to: usize, line: LineId, now: Instant) -> bool {
-        let has_waited = self.waiting.front().and_then(|next| next.waits_until).is_some_and(|at| at <= now);
-        (has_waited || !self.is_fresh(now)) && self.is_ready_in(to, line)
+    fn at(&self, now: Instant) -> f64 {
+        self.0.map_or(0.0, |(rate, at)| rate * (-(now - at).as_secs_f64()).exp())
     }
 }
 
+/// A turn in which rows are read to fill a request.
+#[derive(Clone, Copy)]
+pub struct Filling {
+    until: Instant,
+    /// The messages that were missing when longer parts of its keys were last asked for.
+    missing: usize,
+}
+
+/// What the next requests of a cohort still need.
+#[derive(Default)]
+struct Needs {
+    /// The keys without fresh rows, and how many each is to get.
+    stale: Vec<(QueueId, usize)>,
+    /// The fresh keys that may have more rows in the table, and how many each has.
+    cut: Vec<(QueueId, usize)>,
+    is_reading: bool,
+    /// The size of all their messages.
+    bytes: u64,
+    /// The messages that would still fit, if they are more than a tenth.
+    missing: usize,
+}
+
 impl Queues {
-    /// Refreshes the batch whose turn it is, and the next ones, if it is stale. Returns whether its line must wait for that read.
-    pub(super) fn awaits_refresh(
-        &mut self,
-        flows: &mut [Flow],
-        queue: &QueueId,
-        to: usize,
-        line: LineId,
-        now: Instant,
-    ) -> bool {
-        let Some(batch) = self.batches.get(queue) else { return false };
-        if !batch.is_stale_in(to, line, now) {
-            return batch.keeps_turn && batch.destination == to && batch.line == Some(line);
-        }
-        let count = self.loads[to].expected_starts().max(flows[to].ceiling()) / flows[to].lines_in_memory().max(1);
-        let per_request = flows[to].config().batch.as_ref().map_or(1, |batch| batch.settings.max_messages);
-        let (ready, count) = (flows[to].ready(line), count.max(per_request - 1));
-        let next: Vec<QueueId> = ready.to_claim.iter().chain(&ready.to_publish).take(count).cloned().collect();
-        for queue in [queue].into_iter().chain(&next) {
-            let Some(batch) = self.batches.get_mut(queue).filter(|it| it.is_stale_in(to, line, now)) else { continue };
-            batch.rows_wanted = (batch.rows_read - batch.waiting.len() + per_request) * 2;
-            self.read_again(flows, queue);
-            if let Some(batch) = self.batches.get_mut(queue) {
-                // A batch that first waits for a write has just had its turn, and that write may take long.
-                batch.keeps_turn = batch.stage == BatchStage::Wanted;
+    /// The transforms of a request run one after the other, so half of the time is left to them.
+    pub(super) fn fresh_for(&self, to: usize) -> Duration {
+        let (config, relay) = (&self.outlets[to].config, &self.config);
+        let transforms = || {
+            config.transform.is_some()
+                || relay.routes.iter().any(|route| route.transform.is_some())
+                || !relay.outbox.bounds.transform_time.is_zero()
+        };
+        if config.batch.is_some() && transforms() { FRESH_FOR / 2 } else { FRESH_FOR }
+    }
+
+    /// The buffer for an entry of a ready queue, unless that entry is out of date.
+    pub(super) fn listed(&self, queue: &QueueId, to: usize, id: Cohort) -> Option<&KeyBuffer> {
+        let buffer =
+            self.buffers.get(queue).filter(|it| it.holder == Holder::Destination(to) && it.cohort == Some(id))?;
+        (buffer.keeps_turn || (buffer.current.is_none() && !buffer.waiting.is_empty())).then_some(buffer)
+    }
+
+    /// How many more bytes a cohort may send. Without this bound, one that hangs would take the memory of all.
+    pub(super) fn sendable_bytes(&self, to: usize, id: Cohort, now: Instant) -> u64 {
+        let outlet = &self.outlets[to];
+        outlet.share(id, self.budget(to), now).bytes.saturating_sub(outlet.ready[id].sending.bytes)
+    }
+
+    fn needs(&self, to: usize, id: Cohort, requests: usize, now: Instant) -> Needs {
+        let (outlet, sendable, mut needs) = (&self.outlets[to], self.sendable_bytes(to, id, now), Needs::default());
+        let ready = &outlet.ready[id];
+        let mut listed = ready.keys().filter_map(|queue| Some((queue, self.listed(queue, to, id)?))).peekable();
+        let Some((_, first)) = listed.peek().copied().filter(|_| sendable > 0) else { return needs };
+        let (per_request, max_bytes) = self.request_limits(to, id, first.position.id, now).unwrap_or((1, sendable));
+        let mut bytes = max_bytes.saturating_mul(requests as u64).min(sendable).max(max_bytes);
+        let (mut messages, mut row_bytes) = (per_request * requests, 1);
+        // A key is in one request at a time, so free permits are no reason to read more of its rows.
+        let per_key = (per_request * requests.min(1 + ready.starts.at(now) as usize)).div_ceil(ready.len());
+        for (queue, buffer) in listed.take(messages + MISSES_MAX) {
+            let has_other_url = requests == 1 && buffer.url.zip(first.url).is_some_and(|(own, first)| own != first);
+            row_bytes = buffer.row_bytes.unwrap_or(ready.row_bytes).clamp(1, max_bytes);
+            let fitting = messages.min((bytes / row_bytes) as usize);
+            let rows = if fitting == 0 || has_other_url {
+                0
+            } else if buffer.is_stale(now) {
+                needs.stale.push((queue.clone(), per_key.min(fitting)));
+                per_key
+            } else if buffer.keeps_turn {
+                needs.is_reading = true;
+                buffer.rows_wanted
+            } else {
+                let rows = buffer.waiting.len();
+                if buffer.read_again && buffer.started == 0 && rows < self.config.outbox.batch_size as usize {
+                    needs.cut.push((queue.clone(), rows));
+                }
+                (rows - buffer.waiting.iter().take_while(|it| it.has_expired(now)).count())
+                    .min(per_key.max(per_request))
+            };
+            (messages, bytes) = (messages - rows.min(fitting), bytes - rows.min(fitting) as u64 * row_bytes);
+            needs.bytes += rows.min(fitting) as u64 * row_bytes;
+            if messages == 0 || bytes < max_bytes / 10 {
+                return needs;
             }
         }
-        self.batches.get(queue).is_some_and(|batch| batch.keeps_turn)
+        Needs {
+            missing: if messages * 10 > per_request { messages.min((bytes / row_bytes) as usize) } else { 0 },
+            ..needs
+        }
+    }
+
+    /// Reads the stale keys for the permit that this cohort has, and for those that will follow while the read is fresh.
+    fn read_ahead(&mut self, to: usize, id: Cohort, now: Instant) {
+        let (outlet, seconds) = (&self.outlets[to], self.fresh_for(to).as_secs_f64() / 2.0);
+        let (spare, next) = outlet.flow.forecast(id, now);
+        // After many rows were deleted, each read is twice as long as the last, until one finds a message.
+        let at_once = 1 + spare + outlet.futile_reads / outlet.batch_of(id).map_or(1, |batch| batch.max_messages);
+        let expected = |starts: &StartRate| at_once + (starts.at(now) * seconds) as usize;
+        let cohorts: Vec<Cohort> = [id].into_iter().chain(next).take(expected(&outlet.starts)).collect();
+        let share = expected(&outlet.starts) / cohorts.len();
+        let mut free = self.free_bytes(Holder::Destination(to)) / 2;
+        for id in cohorts {
+            if free == 0 {
+                return;
+            }
+            let needs = self.needs(to, id, share.min(expected(&self.outlets[to].ready[id].starts)), now);
+            free = free.saturating_sub(needs.bytes);
+            needs.stale.iter().for_each(|(queue, rows)| self.reload(queue, *rows));
+        }
+    }
+
+    fn reload(&mut self, queue: &QueueId, rows: usize) {
+        let Some(buffer) = self.buffers.get_mut(queue).filter(|buffer| !buffer.is_being_read()) else { return };
+        // A buffer that first waits for a write has just had its turn, and that write may take long.
+        buffer.keeps_turn = buffer.started == 0;
+        buffer.rows_wanted = if buffer.keeps_turn { rows } else { (buffer.rows_read - buffer.waiting.len()).max(1) };
+        self.read_again(queue);
+    }
+
+    /// Reads a stale key whose turn it is, unless its cohort is sending all the bytes that it may.
+    pub(super) fn refresh(&mut self, queue: &QueueId, to: usize, id: Cohort, now: Instant) {
+        if self.sendable_bytes(to, id, now) > 0 {
+            self.read_ahead(to, id, now);
+            if self.listed(queue, to, id).is_some() {
+                self.reload(queue, 1);
+            }
+        }
+    }
+
+    /// Reads what the next request of a cohort with `batch` lacks. Returns whether the request must wait for that.
+    pub(super) fn fills_request(&mut self, to: usize, id: Cohort, now: Instant) -> bool {
+        let outlet = &self.outlets[to];
+        let mut filling = outlet.ready[id].filling.unwrap_or(Filling { until: now + FILLING_MAX, missing: usize::MAX });
+        if outlet.batch_of(id).is_none() || now >= filling.until || self.free_bytes(Holder::Destination(to)) == 0 {
+            return false;
+        }
+        // Next to other requests and with permits to spare, a short request costs less than a further read.
+        let is_worth_more = outlet.ready[id].sending.buffers == 0 || outlet.flow.forecast(id, now).0 == 0;
+        let mut needs = self.needs(to, id, 1, now);
+        if !needs.stale.is_empty() {
+            self.read_ahead(to, id, now);
+        }
+        while !needs.stale.is_empty() {
+            needs = self.needs(to, id, 1, now);
+            needs.stale.iter().for_each(|(queue, rows)| self.reload(queue, *rows));
+        }
+        if !needs.is_reading {
+            if !is_worth_more || needs.cut.is_empty() || !(1..filling.missing).contains(&needs.missing) {
+                return false;
+            }
+            needs
+                .cut
+                .iter()
+                .for_each(|(queue, rows)| self.reload(queue, rows + needs.missing.div_ceil(needs.cut.len())));
+            filling.missing = needs.missing;
+        }
+        self.outlets[to].ready[id].filling = Some(filling);
+        self.wake_at(filling.until);
+        true
+    }
+
+    /// Lets a buffer that is in its ready queue wait without rows. None of its messages may have started.
+    pub(super) fn park(&mut self, to: usize, queue: &QueueId) {
+        self.drop_waiting(queue);
+        let Some(buffer) = self.buffers.get_mut(queue) else { return };
+        (buffer.stage, buffer.keeps_turn, buffer.waiting) = (BufferStage::Parked, true, Default::default());
+        buffer.move_to(buffer.cohort, 0, &mut self.outlets);
+        self.outlets[to].may_have_parked = true;
+    }
+
+    /// Parks the stale buffers of a destination if they take the memory that the reads for its turns need.
+    pub(super) fn evict_stale(&mut self, to: usize, now: Instant) {
+        let holder = Holder::Destination(to);
+        let is_due = self.outlets[to].evicted_at.is_none_or(|at| now >= at + EVICT_EVERY);
+        if is_due && self.loads[holder].bytes > self.free_bytes(holder) {
+            self.outlets[to].evicted_at = Some(now);
+            let is_useless =
+                |it: &KeyBuffer| it.holder == holder && it.started == 0 && !it.keeps_turn && it.is_stale(now);
+            self.queues_where(is_useless).iter().for_each(|queue| self.park(to, queue));
+        }
     }
 }

@@ -7,12 +7,12 @@ use foldhash::HashSet;
 use queuebox_core::{LaneSet, Uuid, ports::outbox::FoundRow};
 use tokio::time::Instant;
 
-use super::{Queues, claims::needs_claim};
+use super::{Outlet, Queues, claims::needs_claim};
 use crate::outbox::{
     routing::Way,
     scheduler::{
-        flow::{DestinationState, Flow},
-        message::{QueueId, Stage},
+        flow::DestinationState,
+        message::{Holder, QueueId, Stage},
     },
 };
 
@@ -60,7 +60,7 @@ pub struct Hindrances {
 /// What the first row of a queue waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wait {
-    /// The database refuses to write this row, or rows that take its room.
+    /// The database refuses to write this row, or rows that take its capacity.
     Database,
     /// The receiver has not responded yet.
     Response,
@@ -74,16 +74,11 @@ enum Wait {
 
 impl Queues {
     /// Takes consecutive pending rows of the worker's lanes. A row counts as the first of its key if it is among these.
-    pub fn inspect(
-        &mut self,
-        flows: &mut [Flow],
-        rows: Vec<FoundRow>,
-        hindrances: &Hindrances,
-        now: Instant,
-    ) -> Vec<DueRow> {
+    pub fn inspect(&mut self, rows: Vec<FoundRow>, hindrances: &Hindrances, now: Instant) -> Vec<DueRow> {
         let (mut queues, mut unrouted_keys, mut keys) = (HashSet::default(), HashSet::default(), HashSet::default());
-        let (mut due, written) = (Vec::new(), self.loads.iter().map(|load| load.written).sum());
-        let lets_all_start: Vec<bool> = flows.iter().map(|flow| flow.lets_start(None, now)).collect();
+        let (mut due, written) = (Vec::new(), self.loads.all().map(|load| load.written).sum());
+        let lets_all_start: Vec<bool> =
+            self.outlets.iter().map(|it| it.flow.lets_start(None, &it.ready, now)).collect();
         for row in rows.into_iter().filter(|row| !row.joins_later()) {
             let queue = self.queue_of(&row);
             // A row that is not routed yet is in the queue of its key at every destination.
@@ -97,16 +92,18 @@ impl Queues {
                 continue;
             }
             let destination = queue.as_ref().map(|(destination, _)| *destination);
-            let wait = is_first.then(|| self.why_waiting(flows, &row, queue, &lets_all_start, hindrances, now));
+            let wait = is_first.then(|| self.why_waiting(&row, queue, &lets_all_start, hindrances, now));
             let has_started = self.started.contains_key(&row.position.id);
-            let is_limited = wait == Some(Some(Wait::Limit)) && destination.is_some();
+            // The watchdog suspects rows that start again and again without a change. Those of a divided request do that.
+            let is_divided = self.divisions.limit_of(row.position.id).is_some();
+            let is_limited = wait == Some(Some(Wait::Limit)) && destination.is_some() && !is_divided;
             due.push(DueRow {
                 row,
                 destination,
                 could_start: wait == Some(None),
                 is_behind_limit: is_limited && !has_started && hindrances.refused.is_empty(),
                 has_started,
-                progress: destination.map_or(written, |to| self.loads[to].written),
+                progress: destination.map_or(written, |to| self.loads.destinations[to].written),
             });
         }
         due
@@ -116,7 +113,6 @@ impl Queues {
     /// to be routed.
     fn why_waiting(
         &mut self,
-        flows: &mut [Flow],
         row: &FoundRow,
         queue: Option<(usize, QueueId)>,
         lets_all_start: &[bool],
@@ -126,18 +122,19 @@ impl Queues {
         let has_refusals = !refused.is_empty();
         let Some((to, queue)) = queue else {
             return match self.routes.way(&row.topic, row.destination.as_deref(), row.parent_id.is_some()) {
-                _ if refused.contains(&row.position.id) || (has_refusals && !self.router_has_room()) => {
+                _ if refused.contains(&row.position.id) || (has_refusals && !self.router_has_capacity()) => {
                     Some(Wait::Database)
                 }
                 Way::Nowhere | Way::Dropped | Way::Undecided if *has_outdated_routes => Some(Wait::NewerRoutes),
-                _ if (0..flows.len()).any(|to| self.would_take(flows, to, has_refusals, now)) => None,
+                _ if (0..self.outlets.len()).any(|to| self.would_take(to, has_refusals, now)) => None,
                 _ => Some(Wait::Limit),
             };
         };
-        let batch = self.batches.get(&queue);
-        let current = batch.and_then(|batch| batch.current);
-        // Refused rows may also fill the room of its group, which is only a part of the destination's.
-        let waits_for_refused = batch.map_or(has_refusals && flows[to].has_groups(), |batch| batch.refusal.is_some());
+        let buffer = self.buffers.get(&queue);
+        let current = buffer.and_then(|buffer| buffer.current);
+        // Refused rows may also fill the capacity of its group, which is only a part of the destination's.
+        let waits_for_refused =
+            buffer.map_or(has_refusals && self.outlets[to].flow.has_groups(), |buffer| buffer.refusal.is_some());
         if waits_for_refused || current.into_iter().chain([row.position.id]).any(|id| refused.contains(&id)) {
             return Some(Wait::Database);
         }
@@ -146,48 +143,60 @@ impl Queues {
         {
             return message.published_at.is_none_or(|at| now - at >= SLOW_PUBLISH).then_some(Wait::Response);
         }
-        let line = self.expected_line(&mut flows[to], &queue, row);
-        let flow_allows = if line.is_some() { flows[to].lets_start(line, now) } else { lets_all_start[to] };
-        let waits_to_claim =
-            needs_claim(row, *in_recovery) && (has_refusals || flows.iter().any(|flow| flow.in_flight() > 0));
-        if flow_allows && !waits_to_claim && self.would_take(flows, to, has_refusals, now) {
+        if self.divisions.is_paused(row.position.id) {
+            return Some(Wait::Destination);
+        }
+        if buffer
+            .and_then(|it| it.holder.destination().zip(it.cohort))
+            .is_some_and(|(to, id)| self.sendable_bytes(to, id, now) == 0)
+        {
+            return Some(Wait::Limit);
+        }
+        let cohort = self.expected_cohort(to, &queue, row);
+        let Outlet { flow, ready, .. } = &self.outlets[to];
+        let flow_allows = if cohort.is_some() { flow.lets_start(cohort, ready, now) } else { lets_all_start[to] };
+        let waits_to_claim = needs_claim(row, *in_recovery) && (has_refusals || self.in_flight() > 0);
+        if flow_allows && !waits_to_claim && self.would_take(to, has_refusals, now) {
             return None;
         }
-        Some(if flows[to].is_up() && flows[to].takes_messages(now) { Wait::Limit } else { Wait::Destination })
+        Some(if flow.availability(now).is_up && flow.takes_messages(now) { Wait::Limit } else { Wait::Destination })
     }
 
     /// A destination whose memory is full has a reason only while something in there is published, refused or
     /// held back by its receiver.
-    fn would_take(&self, flows: &[Flow], to: usize, has_refusals: bool, now: Instant) -> bool {
-        let is_busy = flows[to].in_flight() > 0 || has_refusals || flows[to].holds_ready_messages(now);
-        self.may_start(flows, to, now) && (self.wants_scan(flows, to, now) || !is_busy)
+    fn would_take(&self, to: usize, has_refusals: bool, now: Instant) -> bool {
+        let Outlet { flow, ready, .. } = &self.outlets[to];
+        let is_busy = flow.in_flight() > 0 || has_refusals || flow.holds_ready_messages(ready, now);
+        self.may_start(to, now) && (self.wants_scan(to, now) || !is_busy)
     }
 
-    /// Adds the messages in memory to the states of their destinations, and counts those that could start.
-    pub fn count_into(&self, flows: &[Flow], states: &mut [DestinationState], now: Instant) -> Startable {
-        let mut startable = Startable::default();
-        let mut lanes = LaneSet::EMPTY;
-        for batch in self.batches.values() {
-            let Some(state) = states.get_mut(batch.destination) else { continue };
-            state.queued += batch.waiting.len();
-            let current = batch.current.and_then(|id| self.started.get(&id));
-            let in_flight = current.filter(|message| matches!(message.stage, Stage::Publish { .. }));
-            if let Some(message) = in_flight {
-                let since = message.published_at.max(flows[batch.destination].responded_at());
-                let since = since.filter(|_| !flows[batch.destination].has_endpoints());
-                state.silent_since = state.silent_since.into_iter().chain(since).min();
-                state.in_flight += 1;
-            }
-            // A batch counts once: its messages go one after the other, however many workers there are.
+    /// Returns the states of the destinations, and counts the messages that could start.
+    pub fn status(&self, is_busy: bool, now: Instant) -> (Vec<DestinationState>, Startable) {
+        let mut oldest = vec![None; self.outlets.len()];
+        for message in self.started.values().filter(|message| message.flight.is_some()) {
+            let Holder::Destination(to) = message.holder else { continue };
+            oldest[to] = message.published_at.into_iter().chain(oldest[to]).min();
+        }
+        let named = self.destination_names.iter().zip(&self.outlets).zip(oldest);
+        let mut states =
+            Vec::from_iter(named.map(|((name, it), at)| it.flow.status(name, is_busy, at, &it.ready, now)));
+        let (mut startable, mut lanes) = (Startable::default(), LaneSet::EMPTY);
+        for buffer in self.buffers.values() {
+            let Holder::Destination(to) = buffer.holder else { continue };
+            let (state, current) = (&mut states[to], buffer.current.and_then(|id| self.started.get(&id)));
+            let is_in_flight = current.is_some_and(|message| matches!(message.stage, Stage::Publish { .. }));
+            state.queued += buffer.waiting.len();
+            state.in_flight += u32::from(is_in_flight);
+            // A buffer counts once: its messages go one after the other, however many workers there are.
             let is_free = state.held_because.is_none()
                 && state.limited_by.is_none()
-                && !batch.line.is_some_and(|line| flows[batch.destination].waits_for_endpoint(line));
-            if is_free && (in_flight.is_some() || !batch.waiting.is_empty()) {
+                && !buffer.cohort.is_some_and(|id| self.outlets[to].flow.standing(id).waits_alone);
+            if is_free && (is_in_flight || buffer.keeps_turn || !buffer.waiting.is_empty()) {
                 startable.rows += 1;
-                startable.oldest_read = Some(startable.oldest_read.unwrap_or(now).min(batch.read_at));
-                lanes.insert(batch.lane);
+                startable.oldest_read = Some(startable.oldest_read.unwrap_or(now).min(buffer.read_at));
+                lanes.insert(buffer.lane);
             }
         }
-        Startable { lanes: lanes.len(), ..startable }
+        (states, Startable { lanes: lanes.len(), ..startable })
     }
 }

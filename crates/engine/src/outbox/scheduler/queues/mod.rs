@@ -1,32 +1,37 @@
-//! The messages that the worker holds in memory, as one [`batch`] for each key queue.
+//! The messages that the worker holds in memory, as one [`buffer`] for each key queue.
 //!
-//! > While a queue has a batch, nothing else reads that queue, and one of its messages is in flight at most.
+//! > While a queue has a buffer, nothing else reads that queue, and one of its messages is in flight at most.
 //!
 //! ```text
-//!  found row ──► batch: wanted ─► reading ─► held ──► gone, or wanted again
+//!  found row ──► buffer: wanted ─► reading ─► held ──► gone, or wanted again
 //!                  │                          └─ one message at a time: (claim) ─► publish ─► settle
-//!                  └─ its line is held or full: the row stays in the table, for a later scan
+//!                  └─ its cohort is held or full: the row stays in the table, for a later scan
 //! ```
 //!
-//! [`admission`] gives found rows a batch as far as the [`capacity`] allows, [`reading`] fills the batches, and
-//! [`publishing`] starts their messages if [`freshness`] and [`expiry`] allow it. The map of [`blocked`] keys saves
-//! reads. Two modules decide where a queue begins and ends, and so carry order: [`floors`] and [`rerouting`].
+//! [`admission`] gives found rows a buffer as far as [`capacity`] and [`prefetch`] allow, and [`reading`] fills the buffers.
+//! They then wait in the [`ready`] queues of their destination's [`outlet`]. [`turns`] gets permits from flow control,
+//! [`freshness`] reads what a permit lacks, and [`requests`] fills it. The map of [`blocked`] keys saves reads. Two modules
+//! decide where a queue begins and ends, and so carry order: [`floors`] and [`rerouting`].
 
 mod admission;
-mod batch;
 mod blocked;
+mod buffer;
 mod capacity;
-mod claimed_requests;
 mod claims;
+mod divisions;
 mod expiry;
 mod floors;
 mod freshness;
 mod inspection;
+mod outlet;
+mod prefetch;
 mod publishing;
 mod reading;
+mod ready;
 mod requests;
 mod rerouting;
 mod trial;
+mod turns;
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -39,15 +44,17 @@ use queuebox_core::{
         outbox::{FoundRow, KeyQueue},
     },
 };
+use tokio::time::Instant;
 
-use self::batch::Batch;
+use self::buffer::KeyBuffer;
 pub use self::{
     inspection::{DueRow, Hindrances, Startable},
-    requests::Published,
+    outlet::{Flight, Outlet},
+    publishing::Published,
 };
 use super::{
     Map,
-    message::{Loaded, Message, Messages, QueueId},
+    message::{Holder, Loaded, Message, Messages, QueueId},
 };
 use crate::{
     config::RelayConfig,
@@ -59,6 +66,7 @@ pub enum Effect {
     Publish {
         messages: Vec<Loaded>,
         is_probe: bool,
+        fresh_until: Instant,
     },
     /// The claim of this message is to be written.
     Claim(Uuid),
@@ -66,12 +74,12 @@ pub enum Effect {
     Settle(Uuid),
     /// A destination or the router could not take this row, and must scan from there again.
     Revisit {
-        reader: usize,
+        reader: Holder,
         row: Position,
     },
-    /// A scan has filled a destination, which will ask for the next one when it has this much room.
+    /// A scan has filled a destination, which will ask for the next one when it has this much capacity.
     Filled {
-        room: usize,
+        capacity: usize,
     },
     ComesDue {
         in_us: i64,
@@ -89,12 +97,14 @@ pub struct Queues {
     /// The active lanes.
     lanes: LaneSet,
     is_on_trial: bool,
-    batches: Map<QueueId, Batch>,
-    /// One for each destination, then one for the router and one for rechecks.
-    loads: Vec<capacity::Load>,
-    /// Batches to be read, in the order in which they were found.
+    buffers: Map<QueueId, KeyBuffer>,
+    outlets: Vec<Outlet>,
+    loads: capacity::Loads,
+    /// Buffers to be read, in the order in which they were found.
     wanted: VecDeque<QueueId>,
-    /// Batches of the router that are read once an evaluation has freed memory.
+    /// The same for those that keep their turn meanwhile.
+    wanted_for_turns: VecDeque<QueueId>,
+    /// Buffers of the router that are read once an evaluation has freed memory.
     wanted_later: Vec<QueueId>,
     last_read: reading::LastRead,
     started: Messages,
@@ -104,24 +114,33 @@ pub struct Queues {
     floors: floors::Floors,
     checked: rerouting::Checked,
     claims: claims::Claims,
-    requests: requests::Requests,
-    claimed_requests: Vec<claimed_requests::ClaimedRequest>,
+    divisions: divisions::Divisions,
+    /// The requests that wait for their claims.
+    drafts: Vec<requests::Draft>,
+    /// When the first request stops waiting for more messages.
+    next_timer: Option<Instant>,
     effects: VecDeque<Effect>,
 }
 
 impl Queues {
-    pub fn new(config: Arc<RelayConfig>) -> Self {
+    pub fn new(config: Arc<RelayConfig>, now: Instant) -> Self {
         Self {
             routes: Routes::new(config.clone()),
             destination_names: config.destinations.keys().map(|name| name.as_str().into()).collect(),
             lanes: LaneSet::EMPTY,
             is_on_trial: false,
-            batches: Map::default(),
-            loads: vec![Default::default(); config.destinations.len() + 2],
+            buffers: Map::default(),
+            outlets: config.destinations.values().map(|config| Outlet::new(config.clone(), now)).collect(),
+            loads: capacity::Loads {
+                destinations: vec![Default::default(); config.destinations.len()],
+                ..Default::default()
+            },
+            wanted_for_turns: VecDeque::new(),
             wanted: VecDeque::new(),
             wanted_later: Vec::new(),
-            requests: Default::default(),
-            claimed_requests: Vec::new(),
+            divisions: Default::default(),
+            drafts: Vec::new(),
+            next_timer: None,
             last_read: Default::default(),
             started: Map::default(),
             just_ended: HashSet::default(),
@@ -138,14 +157,12 @@ impl Queues {
         self.effects.pop_front()
     }
 
-    /// The router has batches like a destination, under this index.
-    pub fn router(&self) -> usize {
-        self.destination_names.len()
+    pub fn outlets(&self) -> &[Outlet] {
+        &self.outlets
     }
 
-    /// Rechecks have batches like a destination, under this index.
-    fn rechecks(&self) -> usize {
-        self.router() + 1
+    pub fn outlets_mut(&mut self) -> &mut [Outlet] {
+        &mut self.outlets
     }
 
     pub fn set_lanes(&mut self, active: LaneSet) {
@@ -166,19 +183,25 @@ impl Queues {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.batches.is_empty()
+        self.buffers.is_empty()
     }
 
     pub fn lanes_in_memory(&self) -> LaneSet {
-        self.batches.values().map(|batch| batch.lane).collect()
+        self.buffers.values().map(|buffer| buffer.lane).collect()
     }
 
     pub fn messages(&self) -> &Messages {
         &self.started
     }
 
-    pub fn into_messages(self) -> impl Iterator<Item = Message> {
-        self.started.into_values()
+    /// Takes over what `old` knows about the receivers, and returns its started messages.
+    pub fn inherit(&mut self, old: Self) -> impl Iterator<Item = Message> + use<> {
+        for (outlet, old) in self.outlets.iter_mut().zip(old.outlets) {
+            outlet.flow = old.flow;
+            outlet.flow.clear();
+        }
+        self.divisions = old.divisions;
+        old.started.into_values()
     }
 
     /// Destination and queue of a row, or `None` if it needs the router first.

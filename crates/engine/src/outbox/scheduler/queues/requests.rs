@@ -1,210 +1,221 @@
-//! Which messages share a request, for a destination with `batch`.
+//! Fills a permit with messages, and sends them once they are claimed, if they must be.
 //!
-//! - A request begins with the message whose turn it is, and takes what is ready in the same line.
-//! - If one message may have caused a failure, all are sent again in two halves, and none counts an attempt.
-//! - Any other failure counts for the first message only, as if that had been sent alone.
+//! - A request begins with the message whose turn it is. With `batch`, it takes what is ready in the same cohort.
 //! - Retries, probes and possible poison messages are sent alone.
-//!   So a message fails at most once because of another.
+//! - Any message may crash the worker, so a request waits for all its [claims](super::claims). If one fails, the others are
+//!   released, and the request is [divided](super::divisions).
+//!
+//! Payloads stay in their buffers until the request is sent. So whatever drops a buffer's rows also stops the request.
 
-use std::{collections::VecDeque, hash::BuildHasher, time::Duration};
+use std::{collections::VecDeque, time::Duration};
 
-use foldhash::fast::FixedState;
-use queuebox_core::{Class, LaneSet, Signal, Uuid, message::OutboxRow, ports::outbox::FoundRow};
+use queuebox_core::{
+    LaneSet, Uuid,
+    ports::outbox::{FRESH_FOR, FoundRow, Outcome},
+    settings::BatchSettings,
+};
 use tokio::time::Instant;
 
-use super::{Queues, admission::line_of, claims::needs_claim};
-use crate::outbox::{
-    expiry::time_left,
-    publish::render,
-    scheduler::{
-        Map,
-        flow::{Flow, LineId, Ready},
-        message::{Failure, Loaded, QueueId, Stage},
-    },
+use super::{
+    Effect, Queues,
+    claims::needs_claim,
+    ready::{ReadyQueue, Sending},
+};
+use crate::outbox::scheduler::{
+    flow::{Cohort, Permit},
+    message::{QueueId, Stage},
 };
 
-/// The search for messages passes over at most this many ready queues that do not fit the request.
-const MISSES_MAX: usize = 512;
-/// After this time, a size that was too large is tried again.
-const SIZE_HOLDS_FOR: Duration = Duration::from_secs(600);
-/// The halves of deleted rows are never used, so all are forgotten at this number. That only repeats some divisions.
-const HALVES_MAX: usize = 200_000;
+/// The search for messages passes over at most this many ready keys that do not fit the request.
+pub const MISSES_MAX: usize = 512;
+/// While a backlog is being read, a request that is not full waits this long for the next rows.
+const BACKLOG_WAIT: Duration = Duration::from_millis(500);
 
-/// The result of a request.
-pub struct Published {
-    /// Its messages in order. There is at least one.
-    pub ids: Vec<Uuid>,
-    /// That of the first row.
-    pub max_attempts: Option<i32>,
-    /// A success has the status of its response, if an endpoint's delivery log is to get that.
-    pub result: Result<Option<u16>, Failure>,
+/// A request that is not sent yet.
+pub struct Draft {
+    to: usize,
+    ids: Vec<Uuid>,
+    size: Sending,
+    claimed: usize,
+    /// The oldest read of its rows. A claim confirms a row as a read does.
+    read_at: Instant,
 }
 
-impl Published {
-    /// The messages for which the result counts. There are none if the request is to be divided.
-    pub fn attempted(&self) -> &[Uuid] {
-        match &self.result {
-            Ok(_) => &self.ids,
-            Err(failure) if self.ids.len() > 1 && may_be_of_one_message(failure) => &[],
-            Err(_) => &self.ids[..1],
-        }
-    }
-}
-
-fn may_be_of_one_message(failure: &Failure) -> bool {
-    let Failure::Attempt(fault) = failure else { return true };
-    match (fault.class, fault.signal) {
-        (Class::Refused, _) => true,
-        (Class::NotConnected, _) | (_, Signal::Rejected(401 | 407)) => false,
-        (_, Signal::None | Signal::Rejected(_)) => true,
-        // Many receivers respond with 500 to a message that they cannot handle.
-        _ => fault.code == "http_500",
-    }
-}
-
-#[derive(Default)]
-pub struct Requests {
-    /// The number of the half for each message of a divided request. Only messages of the same half share a request.
-    halves: Map<Uuid, u64>,
-    last_half: u64,
-    /// The size for each destination that has had too large a request, and until when it holds.
-    sizes: Map<usize, (u64, Instant)>,
-    /// When the first `maxWait` ends.
-    pub next_at: Option<Instant>,
-}
-
-impl Requests {
-    /// Keeps the halves of a request apart when their rows are read again.
-    pub fn halve(&mut self, ids: &[Uuid]) {
-        if self.halves.len() > HALVES_MAX {
-            self.halves.clear();
-        }
-        for half in ids.chunks(ids.len().div_ceil(2)) {
-            self.last_half += 1;
-            self.halves.extend(half.iter().map(|id| (*id, self.last_half)));
-        }
-    }
-}
-
-/// A request that is being filled.
-struct Draft {
-    messages: Vec<Loaded>,
+/// Which messages may join a request.
+struct Terms {
+    cohort: Cohort,
     max_messages: usize,
-    free_bytes: u64,
-    line: LineId,
-    half: Option<u64>,
-    in_recovery: LaneSet,
-}
-
-/// The connector compares the real URLs again, so a collision only divides a request.
-pub fn url_hash(flow: &Flow, row: &OutboxRow) -> u64 {
-    let url = flow.config().batch.as_ref().and_then(|batch| batch.url.as_ref());
-    url.map_or(0, |url| FixedState::default().hash_one(render(url, row)))
-}
-
-/// `maxWait` counts from the due time, so a backlog never waits.
-pub fn wait_end(flow: &Flow, row: &OutboxRow, now: Instant) -> Option<Instant> {
-    let left = time_left(flow.config().batch.as_ref()?.settings.max_wait, None, row.due_in_us);
-    (row.attempt == 0 && !left.is_zero()).then(|| now + left)
+    max_bytes: u64,
+    url: u64,
+    without_lanes: LaneSet,
 }
 
 impl Queues {
-    pub fn next_request_at(&self) -> Option<Instant> {
-        self.requests.next_at
+    /// The most messages and bytes of a request that begins with `first`, if others may join that message.
+    pub(super) fn request_limits(&self, to: usize, id: Cohort, first: Uuid, now: Instant) -> Option<(usize, u64)> {
+        let (outlet, batch) = (&self.outlets[to], self.outlets[to].batch_of(id)?);
+        let messages = self.divisions.limit_of(first).unwrap_or(batch.max_messages);
+        let learned = outlet.learned_bytes.filter(|(_, until)| now < *until).map_or(u64::MAX, |(bytes, _)| bytes);
+        let fitting = (self.budget(to).bytes / 2).max(BatchSettings::default().max_bytes);
+        Some((
+            messages.min(outlet.ready.groups[id.group].request_size.limit()),
+            batch.max_bytes.min(learned).min(fitting),
+        ))
     }
 
-    /// Whether the ready messages of a line do not fill a request, and all of them may still wait.
-    pub(super) fn waits_for_more(&mut self, flow: &mut Flow, line: LineId, now: Instant) -> bool {
-        let Some(limits) = flow.config().batch.as_ref().map(|batch| batch.settings) else { return false };
-        let (ready, mut bytes, mut until) = (flow.ready(line), 0, None);
-        let batches = ready.to_claim.iter().chain(&ready.to_publish).filter_map(|queue| self.batches.get(queue));
-        for (place, message) in batches.flat_map(|batch| &batch.waiting).enumerate() {
-            bytes += message.bytes;
-            if message.waits_until <= Some(now) || place + 1 >= limits.max_messages || bytes >= limits.max_bytes {
-                return false;
+    /// Until when a cohort waits, if its ready messages do not fill a request and all of them may still wait.
+    pub(super) fn waits_for_more(&self, to: usize, id: Cohort, now: Instant) -> Option<Instant> {
+        let (outlet, mut count, mut bytes, mut until) = (&self.outlets[to], 0, 0, None);
+        outlet.batch_of(id)?;
+        let mut buffers = outlet.ready[id].keys().filter_map(|queue| self.listed(queue, to, id)).peekable();
+        let (max_messages, max_bytes) = self.request_limits(to, id, buffers.peek()?.position.id, now)?;
+        let expects_rows = outlet.has_unread_keys && outlet.ready[id].filling.is_none();
+        for buffer in buffers {
+            let own = buffer.waiting.front()?.waits_until.max(expects_rows.then(|| buffer.read_at + BACKLOG_WAIT));
+            count += buffer.waiting.len();
+            bytes += buffer.waiting.len() as u64 * buffer.row_bytes?;
+            if own <= Some(now) || count >= max_messages || bytes >= max_bytes {
+                return None;
             }
-            until = until.into_iter().chain(message.waits_until).min();
+            until = until.into_iter().chain(own).min();
         }
-        self.requests.next_at = self.requests.next_at.into_iter().chain(until).min();
-        until.is_some()
+        until
     }
 
-    /// Starts the messages that go out with `first`. Returns them all.
-    pub(super) fn fill_request(
+    /// Starts the next message of a queue, and those that go out with it.
+    pub(super) fn begin_request(
         &mut self,
-        flow: &mut Flow,
-        first: Loaded,
-        shares: Option<(LineId, LaneSet)>,
+        to: usize,
+        permit: Permit,
+        (queue, row): (QueueId, FoundRow),
+        in_recovery: LaneSet,
         now: Instant,
-    ) -> Vec<Loaded> {
-        let Some(limits) = flow.config().batch.as_ref().map(|batch| batch.settings) else { return vec![first] };
-        let (to, half) = (first.destination, self.requests.halves.remove(&first.row.id));
-        let own_queue = self.started.get(&first.row.id).map(|message| message.queue.clone());
-        let (Some((line, in_recovery)), Some(own_queue), 0) = (shares, own_queue, first.row.attempt) else {
-            return vec![first];
-        };
-        let learned = self.requests.sizes.get(&to).filter(|(_, until)| now < *until);
-        let free_bytes = learned.map_or(limits.max_bytes, |(bytes, _)| *bytes).saturating_sub(first.bytes);
-        let mut draft =
-            Draft { messages: vec![first], max_messages: limits.max_messages, free_bytes, line, half, in_recovery };
-        self.add_from_queue(flow, &mut draft, &own_queue, now);
-        let lists: [fn(&mut Ready) -> &mut VecDeque<QueueId>; 2] = [|it| &mut it.to_claim, |it| &mut it.to_publish];
+    ) {
+        let (id, cohort, is_claimed) = (row.position.id, permit.cohort(), needs_claim(&row, in_recovery));
+        let is_alone = permit.is_probe() || row.crashes > 0 || (is_claimed && self.claims.isolates_one());
+        let buffer = &self.buffers[&queue];
+        let (size, url) = (Sending { buffers: 1, bytes: buffer.waiting[0].bytes }, buffer.waiting[0].url);
+        let mut draft = Draft { to, ids: vec![id], size, claimed: 0, read_at: buffer.read_at };
+        self.add_message(queue.clone(), row, Stage::Claim);
+        if let Some((max_messages, max_bytes)) = self.request_limits(to, cohort, id, now).filter(|_| !is_alone) {
+            let without_lanes = if is_claimed { LaneSet::EMPTY } else { in_recovery };
+            self.fill(&mut draft, Terms { cohort, max_messages, max_bytes, url, without_lanes }, &queue, now);
+        }
+        let flight = self.outlets[to].begin_flight(permit, draft.size, now);
+        self.started.entry(id).and_modify(|first| first.flight = Some(flight));
+        if !is_claimed {
+            return self.send(draft, now);
+        }
+        draft.ids[1..].iter().for_each(|other| self.claims.join(*other, to));
+        self.effects.extend(draft.ids.iter().copied().map(Effect::Claim));
+        self.drafts.push(draft);
+    }
+
+    fn fill(&mut self, draft: &mut Draft, mut terms: Terms, first: &QueueId, now: Instant) {
+        self.add_from_queue(draft, &mut terms, first, 1, now);
+        let (to, id) = (draft.to, terms.cohort);
+        let lists: [fn(&mut ReadyQueue) -> &mut VecDeque<QueueId>; 2] =
+            [|it| &mut it.to_claim, |it| &mut it.to_publish];
         for list in lists {
             let mut missed = Vec::new();
-            while draft.messages.len() < draft.max_messages
+            while draft.ids.len() < terms.max_messages
                 && missed.len() < MISSES_MAX
-                && let Some(queue) = list(flow.ready(line)).pop_front()
+                && let Some(queue) = list(&mut self.outlets[to].ready[id]).pop_front()
             {
-                let is_ready = self.batches.get(&queue).is_some_and(|it| it.is_ready_in(to, line) && it.is_fresh(now));
-                if !(is_ready && self.add_from_queue(flow, &mut draft, &queue, now)) {
+                let Some(buffer) = self.listed(&queue, to, id) else { continue };
+                if now <= buffer.fresh_until && self.add_from_queue(draft, &mut terms, &queue, 0, now) {
+                    draft.size.buffers += 1;
+                } else {
                     missed.push(queue);
                 }
             }
-            missed.into_iter().rev().for_each(|queue| list(flow.ready(line)).push_front(queue));
+            missed.into_iter().rev().for_each(|queue| list(&mut self.outlets[to].ready[id]).push_front(queue));
         }
-        self.loads[to].starts += draft.messages.len() - 1;
-        draft.messages
     }
 
-    /// Takes messages from the front of a queue, up to the first that does not fit. Returns whether it took any.
-    fn add_from_queue(&mut self, flow: &mut Flow, draft: &mut Draft, queue: &QueueId, now: Instant) -> bool {
-        let before = draft.messages.len();
-        while let Some(row) = self.next_that_fits(flow, draft, queue, now) {
-            let id = row.position.id;
-            self.requests.halves.remove(&id);
-            self.add_message(queue.clone(), row, Stage::Claim, None);
-            let Some(message) = self.take_payload(id, now) else { break };
-            draft.free_bytes -= message.bytes;
-            draft.messages.push(message);
+    /// Takes the messages of a buffer from index `from` on, up to the first that does not fit. Returns whether it took any.
+    fn add_from_queue(
+        &mut self,
+        draft: &mut Draft,
+        terms: &mut Terms,
+        queue: &QueueId,
+        from: usize,
+        now: Instant,
+    ) -> bool {
+        let mut index = from;
+        while let Some(buffer) = self.buffers.get(queue)
+            && let Some(next) = buffer.waiting.get(index)
+        {
+            let most = terms.max_messages.min(self.divisions.limit_of(next.row.id).unwrap_or(usize::MAX));
+            let (outlet, route) = (&mut self.outlets[draft.to], &self.config.routes[next.route]);
+            let fits = draft.ids.len() < most
+                && draft.size.bytes + next.bytes <= terms.max_bytes
+                && next.url == terms.url
+                && !next.has_expired(now)
+                && !self.started.contains_key(&next.row.id)
+                && outlet.cohort_of(&next.row, route, Some(terms.cohort)) == terms.cohort;
+            let row = fits.then(|| FoundRow::from(&*next.row));
+            let Some(row) = row.filter(|row| !needs_claim(row, terms.without_lanes)) else { break };
+            (terms.max_messages, draft.read_at, index) = (most, draft.read_at.min(buffer.read_at), index + 1);
+            draft.size.bytes += next.bytes;
+            draft.ids.push(next.row.id);
+            self.add_message(queue.clone(), row, Stage::Claim);
         }
-        draft.messages.len() > before
+        index > from
     }
 
-    fn next_that_fits(&self, flow: &mut Flow, draft: &Draft, queue: &QueueId, now: Instant) -> Option<FoundRow> {
-        let next = self.batches.get(queue)?.waiting.front()?;
-        let fits = draft.messages.len() < draft.max_messages
-            && next.bytes <= draft.free_bytes
-            && next.url == draft.messages[0].url
-            && self.requests.halves.get(&next.row.id) == draft.half.as_ref()
-            && !next.has_expired(now)
-            && !self.started.contains_key(&next.row.id)
-            && line_of(flow, &next.row, &self.config.routes[next.route], Some(draft.line)) == draft.line;
-        fits.then(|| FoundRow::from(&*next.row)).filter(|row| !needs_claim(row, draft.in_recovery))
+    fn send(&mut self, draft: Draft, now: Instant) {
+        let (mut messages, mut is_probe) = (Vec::with_capacity(draft.ids.len()), false);
+        for id in &draft.ids {
+            let Some(message) = self.started.get_mut(id) else { continue };
+            let Some(next) = self.buffers.get_mut(&message.queue).and_then(|it| it.waiting.pop_front()) else {
+                continue;
+            };
+            (message.stage, message.published_at) = (Stage::Publish { bytes: next.bytes }, Some(now));
+            message.created_at_us = Some(next.row.created_at_us);
+            is_probe |= message.flight.as_ref().is_some_and(|flight| flight.permit.is_probe());
+            messages.push(next);
+        }
+        self.effects.push_back(Effect::Publish { messages, is_probe, fresh_until: draft.read_at + FRESH_FOR });
     }
 
-    /// Divides a request that has failed.
-    pub(super) fn divide(&mut self, flows: &mut [Flow], Published { ids, result, .. }: &Published, now: Instant) {
-        let requests = &mut self.requests;
-        requests.halve(ids);
-        let stages = ids.iter().filter_map(|id| self.started.get(id)).map(|message| &message.stage);
-        let bytes: u64 = stages.map(|stage| if let Stage::Publish { bytes } = stage { *bytes } else { 0 }).sum();
-        let (Err(Failure::Attempt(fault)), Some(first)) = (result, self.started.get_mut(&ids[0])) else { return };
-        if fault.is_too_large {
-            requests.sizes.insert(first.destination, (bytes / 2, now + SIZE_HOLDS_FOR));
+    /// Takes a claim that is written, and sends its request if that was the last one.
+    pub(super) fn claimed(&mut self, id: Uuid, now: Instant) {
+        self.started.entry(id).and_modify(|message| message.row.version.claimed = true);
+        let Some(index) = self.drafts.iter().position(|draft| draft.ids.contains(&id)) else {
+            return self.finish(id, Outcome::Release);
+        };
+        let draft = &mut self.drafts[index];
+        draft.read_at = if draft.claimed == 0 { now } else { draft.read_at };
+        draft.claimed += 1;
+        if draft.claimed < draft.ids.len() {
+            return;
         }
-        // If the receiver fails for every message, the breaker ends the division.
-        if let Some(ticket) = first.ticket.as_mut().filter(|_| fault.trips_breaker()) {
-            flows[first.destination].failed(ids[0], ticket, fault, now - first.published_at.unwrap_or(now), now);
+        let may_start = |id: &Uuid| {
+            let buffer = self.started.get(id).and_then(|message| self.buffers.get(&message.queue));
+            buffer.is_some_and(|buffer| buffer.waiting.iter().any(|it| it.row.id == *id && !it.has_expired(now)))
+        };
+        let is_fresh = now <= draft.read_at + FRESH_FOR;
+        if !is_fresh || !self.outlets[draft.to].flow.takes_messages(now) || !draft.ids.iter().all(may_start) {
+            return self.abandon_request(id);
+        }
+        let draft = self.drafts.swap_remove(index);
+        self.send(draft, now);
+    }
+
+    /// Gives up the unsent request with this message. Those that are not claimed yet are released after their claims.
+    pub(super) fn abandon_request(&mut self, id: Uuid) {
+        let Some(index) = self.drafts.iter().position(|draft| draft.ids.contains(&id)) else { return };
+        let ids = self.drafts.swap_remove(index).ids;
+        if ids.len() > 1 {
+            self.divisions.halve(&ids);
+        }
+        for id in &ids {
+            match self.started.get(id) {
+                Some(message) if message.row.version.claimed => self.finish(*id, Outcome::Release),
+                Some(message) if ids.len() > 1 => self.drop_waiting(&message.queue.clone()),
+                _ => {}
+            }
         }
     }
 }

@@ -3,7 +3,7 @@
 use queuebox_core::{Uuid, ports::outbox::Outcome};
 
 use super::Queues;
-use crate::outbox::scheduler::{flow::Flow, message::Message};
+use crate::outbox::scheduler::message::Message;
 
 impl Queues {
     pub fn set_on_trial(&mut self, is_on_trial: bool) {
@@ -15,7 +15,7 @@ impl Queues {
     }
 
     /// Leaves the row of a started message as it was, and reads its queue again.
-    pub fn release(&mut self, flows: &mut [Flow], id: Uuid) {
-        self.finish(flows, id, Outcome::Release);
+    pub fn release(&mut self, id: Uuid) {
+        self.finish(id, Outcome::Release);
     }
 }

@@ -8,7 +8,7 @@
 //! | Scan | Finds | Begins at |
 //! |---|---|---|
 //! | New rows | What was inserted | The cursor. A short step is repeated, for rows that were just being committed |
-//! | Catch-up | What a reader or one of its lines had no room for | The first row that it skipped |
+//! | Catch-up | What a reader or one of its cohorts had no room for | The first row that it skipped |
 //! | Gained lanes | The rows of lanes that another worker had | The start of the table |
 //! | Late commits | Rows that appeared below the cursor | Where [`commits`] may have been missed |
 //! | Remainder | The middle of a long scan for late commits | Where that scan jumped ahead to the newest rows |
@@ -22,7 +22,7 @@ mod due;
 mod rescan;
 mod scans;
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use queuebox_core::{
     LaneSet,
@@ -36,7 +36,10 @@ use self::{
     due::DueRows,
     rescan::{Remainder, Rescan},
 };
-use super::position::{START, before, earliest};
+use super::{
+    message::Holder,
+    position::{START, before},
+};
 
 /// From the end of a sweep to the next one.
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
@@ -52,7 +55,7 @@ struct Running {
     /// The earliest position that a destination or a gained lane was waiting for.
     first_wanted: Position,
     /// Positions that readers have asked for since the scan began. It may not show their rows, so it does not pass them.
-    revisits: Vec<Option<Position>>,
+    revisits: BTreeMap<Holder, Position>,
 }
 
 pub struct Search {
@@ -66,10 +69,9 @@ pub struct Search {
     /// The last scan reached the end of the table.
     at_end: bool,
     commits: Commits,
-    /// Where each reader goes on, or `None` if it has caught up with the cursor.
-    catch_up: Vec<Option<Position>>,
-    /// The number above which each catch-up has nothing to find.
-    catch_up_until: Vec<i64>,
+    destinations: usize,
+    /// Where each reader goes on that has not caught up with the cursor, and the number above which it has nothing to find.
+    catch_up: BTreeMap<Holder, (Position, i64)>,
     gained: Option<(LaneSet, Position)>,
     late: Rescan,
     late_until: Position,
@@ -90,7 +92,7 @@ pub struct Search {
 }
 
 impl Search {
-    pub fn new(readers: usize, now: Instant) -> Self {
+    pub fn new(destinations: usize, now: Instant) -> Self {
         Self {
             cursor: START,
             is_cursor_doubtful: false,
@@ -98,8 +100,8 @@ impl Search {
             routed_until: i64::MIN,
             at_end: false,
             commits: Commits::new(now),
-            catch_up: vec![None; readers],
-            catch_up_until: vec![i64::MIN; readers],
+            catch_up: BTreeMap::new(),
+            destinations,
             gained: None,
             late: Rescan::new(now, now),
             late_until: START,
@@ -148,33 +150,36 @@ impl Search {
     }
 
     /// Makes a reader look again from a row that it could not take.
-    pub fn revisit(&mut self, reader: usize, row: Position) {
+    pub fn revisit(&mut self, reader: Holder, row: Position) {
         self.revisit_until(reader, row, i64::MAX);
     }
 
+    pub fn readers(&self) -> impl Iterator<Item = Holder> + use<> {
+        (0..self.destinations).map(Holder::Destination).chain([Holder::Router])
+    }
+
     pub fn revisit_all(&mut self, row: Position) {
-        (0..self.catch_up.len()).for_each(|reader| self.revisit(reader, row));
+        self.readers().for_each(|reader| self.revisit(reader, row));
     }
 
     /// Makes all readers look again from a row that has left the router. Only routed rows can have waited for it, so the
     /// rest of a backlog is not scanned again.
     pub fn revisit_routed(&mut self, row: Position) {
         let until = self.routed_until.max(row.sequence);
-        (0..self.catch_up.len()).for_each(|reader| self.revisit_until(reader, row, until));
+        self.readers().for_each(|reader| self.revisit_until(reader, row, until));
     }
 
     /// Lets a catch-up that is under way go on to the cursor.
-    pub fn catch_up_fully(&mut self, reader: usize) {
-        self.catch_up_until[reader] = i64::MAX;
+    pub fn catch_up_fully(&mut self, reader: Holder) {
+        self.catch_up.entry(reader).and_modify(|(_, until)| *until = i64::MAX);
     }
 
-    fn revisit_until(&mut self, reader: usize, row: Position, sequence: i64) {
-        let (before, until) = (before(row), &mut self.catch_up_until[reader]);
-        *until = if self.catch_up[reader].is_some() { sequence.max(*until) } else { sequence };
-        let at = &mut self.catch_up[reader];
-        *at = earliest(*at, Some(before));
+    fn revisit_until(&mut self, reader: Holder, row: Position, sequence: i64) {
+        let before = before(row);
+        let (at, until) = self.catch_up.entry(reader).or_insert((before, sequence));
+        (*at, *until) = (before.min(*at), sequence.max(*until));
         if let Some(running) = &mut self.running {
-            running.revisits[reader] = earliest(running.revisits[reader], Some(before));
+            running.revisits.entry(reader).and_modify(|at| *at = before.min(*at)).or_insert(before);
         }
     }
 
@@ -183,8 +188,8 @@ impl Search {
     }
 
     /// No scan from the position of this reader will come to the rows up to here.
-    pub fn passed_until(&self, reader: usize) -> Position {
-        self.catch_up[reader].map_or(self.cursor, |at| at.min(self.cursor))
+    pub fn passed_until(&self, reader: Holder) -> Position {
+        self.catch_up.get(&reader).map_or(self.cursor, |(at, _)| self.cursor.min(*at))
     }
 
     /// Whether rows of gained lanes may still lie unseen below the cursor.
@@ -203,8 +208,8 @@ impl Search {
         self.at_end && self.gained.is_none()
     }
 
-    pub fn has_skipped_rows(&self, reader: usize) -> bool {
-        self.catch_up[reader].is_some()
+    pub fn has_skipped_rows(&self, reader: Holder) -> bool {
+        self.catch_up.contains_key(&reader)
     }
 
     pub fn cursor(&self) -> Position {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use queuebox_core::{LaneSet, message::Position, ports::outbox::Scan};
 use tokio::time::Instant;
 
-use super::{Running, SWEEP_EVERY, Search, commits::Commits};
+use super::{Holder, Running, SWEEP_EVERY, Search, commits::Commits};
 use crate::{
     budget,
     outbox::scheduler::position::{START, after_sequence, earliest},
@@ -58,20 +58,20 @@ impl Search {
         rescan.next = rescan.next.max(now + rest.min(SLEEP_MAX));
     }
 
-    /// Begins a scan. `wants` says which readers can take rows, and `lines` has the positions of lines that can. At least
+    /// Begins a scan. `wants` says which readers can take rows, and `cohorts` has the positions of cohorts that can. At least
     /// one of them must.
     pub fn next_scan(
         &mut self,
         lanes: LaneSet,
-        wants: &[bool],
-        lines: &[Position],
+        wants: &[Holder],
+        cohorts: &[Position],
         may_rescan: bool,
         limit: u32,
         now: Instant,
     ) -> Scan {
-        let wanted = self.catch_up.iter().zip(wants).filter(|(_, wants)| **wants);
-        let mut places: Vec<_> = wanted.map(|(at, _)| (lanes, at.or(self.overlap).unwrap_or(self.cursor))).collect();
-        places.extend(lines.iter().map(|at| (lanes, *at)));
+        let wanted = wants.iter().map(|reader| self.catch_up.get(reader).map(|(at, _)| *at));
+        let mut places: Vec<_> = wanted.map(|at| (lanes, at.or(self.overlap).unwrap_or(self.cursor))).collect();
+        places.extend(cohorts.iter().map(|at| (lanes, *at)));
         places.extend(self.gained.map(|(gained, at)| (gained.intersect(lanes), at)));
         // A row that was found as due may lie above the cursor. A scan from there would move the cursor over unseen rows.
         places.iter_mut().for_each(|(_, at)| *at = self.cursor.min(*at));
@@ -94,7 +94,7 @@ impl Search {
             is_for_gained,
             is_rescan,
             first_wanted: places[0].1,
-            revisits: vec![None; wants.len()],
+            revisits: Default::default(),
         });
         scan
     }
@@ -154,9 +154,11 @@ impl Search {
             return !is_end;
         }
         self.move_rescans(moved, scan.limit, now - began, now);
-        for ((at, until), revisit) in self.catch_up.iter_mut().zip(&self.catch_up_until).zip(revisits) {
-            *at = earliest(at.and_then(moved).filter(|at| at.sequence <= *until), revisit);
-        }
+        self.catch_up.retain(|reader, (at, until)| {
+            let next = earliest(moved(*at).filter(|at| at.sequence <= *until), revisits.get(reader).copied());
+            *at = next.unwrap_or(*at);
+            next.is_some()
+        });
         if is_end || last >= self.cursor {
             self.at_end = is_end;
         }
@@ -204,7 +206,7 @@ mod tests {
 
     /// Begins an ordinary scan. Returns the number above which it looks.
     fn begin(scans: &mut Search) -> i64 {
-        scans.next_scan(LaneSet::first(64), &[true], &[], false, 1_000, Instant::now()).after.sequence
+        scans.next_scan(LaneSet::first(64), &[Holder::Router], &[], false, 1_000, Instant::now()).after.sequence
     }
 
     /// A whole scan that ends with the last row of the table.
@@ -225,7 +227,7 @@ mod tests {
     fn no_scan_begins_above_the_cursor() {
         let mut scans = Search::new(1, Instant::now());
         scan_to(&mut scans, 100);
-        scans.revisit(0, at(5_000));
+        scans.revisit(Holder::Router, at(5_000));
         assert_eq!(begin(&mut scans), 100);
     }
 
@@ -233,9 +235,9 @@ mod tests {
     fn a_scan_does_not_pass_a_row_that_was_routed_while_it_ran() {
         let mut scans = Search::new(1, Instant::now());
         scan_to(&mut scans, 100);
-        scans.revisit(0, at(10));
+        scans.revisit(Holder::Router, at(10));
         assert_eq!(begin(&mut scans), 9);
-        scans.revisit(0, at(50));
+        scans.revisit(Holder::Router, at(50));
         scans.scanned(Some(at(900)), true, Instant::now());
         assert_eq!(begin(&mut scans), 49);
     }

@@ -32,7 +32,7 @@ pub struct Limiter {
 pub struct FailedRequest {
     pub signal: Signal,
     pub took: Duration,
-    /// Nothing suggested that messages of its line fail.
+    /// Nothing suggested that messages of its cohort fail.
     pub is_surprise: bool,
     /// The time for which `Retry-After` stops all requests.
     pub pause: Duration,
@@ -73,9 +73,12 @@ impl Limiter {
         ahead < self.window() && self.paced_until(now).is_none()
     }
 
-    pub fn enter(&mut self, is_suspect: bool, now: Instant) -> Entry {
+    pub fn enter(&mut self, is_suspect: bool) {
         self.in_flight += 1;
         self.suspects += usize::from(is_suspect);
+    }
+
+    pub fn started(&mut self, now: Instant) -> Entry {
         self.pace.started(now);
         self.window.started()
     }

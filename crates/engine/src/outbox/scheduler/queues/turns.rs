@@ -1,0 +1,132 @@
+//! Takes permits from flow control, and finds the first message for each.
+
+use queuebox_core::{LaneSet, ports::outbox::FoundRow};
+use tokio::time::Instant;
+
+use super::{Outlet, Queues, claims::needs_claim};
+use crate::outbox::scheduler::{
+    flow::{Cohort, Permit},
+    message::{Holder, QueueId},
+};
+
+/// Why a cohort does not use its permit now.
+enum Delay {
+    /// Its rows are being read, so no other cohort gets the permit.
+    Reading,
+    /// It has nothing to send, or waits for something that may take long.
+    Other,
+}
+
+impl Queues {
+    /// Starts as many requests as the destinations take.
+    pub fn start(&mut self, in_recovery: LaneSet, now: Instant) {
+        self.end_pauses(now);
+        self.next_timer = None;
+        for to in 0..self.outlets.len() {
+            let (outlet, holder) = (&mut self.outlets[to], Holder::Destination(to));
+            if !outlet.flow.takes_messages(now)
+                && (std::mem::take(&mut outlet.may_have_parked) || self.loads[holder].bytes > 0)
+            {
+                self.read_again_where(|it| it.holder == holder && (!it.waiting.is_empty() || it.is_stale(now)));
+            }
+            let (mut delayed, mut kept) = (Vec::new(), Vec::new());
+            while self.may_start(to, now) {
+                let Outlet { flow, ready, .. } = &mut self.outlets[to];
+                let Some(permit) = flow.grant(ready, now) else { break };
+                let first = self.first_message(to, &permit, in_recovery, now);
+                delayed.extend(first.is_err().then(|| permit.cohort()));
+                match first {
+                    Ok(first) => self.begin_request(to, permit, first, in_recovery, now),
+                    Err(Delay::Reading) => kept.push(permit),
+                    Err(Delay::Other) => _ = self.outlets[to].flow.finish(permit, None),
+                }
+            }
+            if !kept.is_empty() {
+                self.evict_stale(to, now);
+            }
+            // The next round grants these permits again, so none can be lost while its read runs.
+            let Outlet { flow, ready, .. } = &mut self.outlets[to];
+            kept.into_iter().for_each(|permit| _ = flow.finish(permit, None));
+            flow.keep_turns(&delayed, ready, now);
+        }
+    }
+
+    pub fn timers(&self, now: Instant) -> impl Iterator<Item = Instant> {
+        let flows = self.outlets.iter().filter_map(move |outlet| outlet.flow.next_timer(now));
+        flows.chain(self.next_timer).chain(self.next_pause_end())
+    }
+
+    pub(super) fn wake_at(&mut self, at: Instant) {
+        self.next_timer = Some(self.next_timer.unwrap_or(at).min(at));
+    }
+
+    fn first_message(
+        &mut self,
+        to: usize,
+        permit: &Permit,
+        in_recovery: LaneSet,
+        now: Instant,
+    ) -> Result<(QueueId, FoundRow), Delay> {
+        let id = permit.cohort();
+        if permit.is_probe() {
+            // A probe costs an attempt, so it takes the message that has had the fewest.
+            let attempts = |queue: &QueueId| Some(self.buffers.get(queue)?.waiting.front()?.row.attempt);
+            let keys = self.outlets[to].ready[id].to_publish.make_contiguous();
+            keys.sort_by_key(|queue| attempts(queue).unwrap_or(i32::MAX));
+        } else if let Some(until) = self.waits_for_more(to, id, now) {
+            self.wake_at(until);
+            return Err(Delay::Other);
+        } else if self.fills_request(to, id, now) {
+            return Err(Delay::Reading);
+        }
+        let mut may_claim = true;
+        loop {
+            let ready = &mut self.outlets[to].ready[id];
+            let is_claim = may_claim && !ready.to_claim.is_empty();
+            let Some(queue) = if is_claim { &ready.to_claim } else { &ready.to_publish }.front().cloned() else {
+                ready.filling.take_if(|_| may_claim);
+                return Err(Delay::Other);
+            };
+            let row = self.next_of(&queue, to, id, now)?;
+            let to_claim = row.as_ref().filter(|row| needs_claim(row, in_recovery));
+            if is_claim && to_claim.is_some_and(|row| !self.claims.admit(row, to, &self.config.outbox)) {
+                may_claim = false;
+                continue;
+            }
+            let ready = &mut self.outlets[to].ready[id];
+            let list = if is_claim { &mut ready.to_claim } else { &mut ready.to_publish };
+            list.pop_front();
+            if !is_claim && to_claim.is_some() {
+                ready.to_claim.push_back(queue);
+            } else if let Some(row) = row {
+                return Ok((queue, row));
+            }
+        }
+    }
+
+    /// The next message of a buffer, or `None` if it has none for this cohort any more.
+    fn next_of(&mut self, queue: &QueueId, to: usize, id: Cohort, now: Instant) -> Result<Option<FoundRow>, Delay> {
+        let mut listed = self.listed(queue, to, id);
+        if listed.is_some_and(|buffer| buffer.is_stale(now)) {
+            self.refresh(queue, to, id, now);
+            listed = self.listed(queue, to, id);
+        }
+        let next = match listed {
+            Some(buffer) if buffer.is_stale(now) => return Err(Delay::Other),
+            Some(buffer) => buffer.waiting.front().ok_or(Delay::Reading)?,
+            None => return Ok(None),
+        };
+        // If its key or topic was edited, another buffer may have found it.
+        let is_in_other_buffer = self.started.contains_key(&next.row.id);
+        let part = self.outlets[to].part_that_is_down(&next.row, &self.config.routes[next.route]);
+        if is_in_other_buffer || part.is_some_and(|part| part != *self.outlets[to].flow.group_name(id)) {
+            self.read_again(queue);
+        } else if next.has_expired(now) {
+            self.outlets[to].futile_reads += 1;
+            self.expire_next(queue);
+        } else {
+            return Ok(Some(next.row.as_ref().into()));
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,43 @@
+//! Judges batches, limits and tenants together, in worlds that draw their [settings].
+//!
+//! `QUEUEBOX_WORLDS=20000` runs more of them in the module `full`. With `QUEUEBOX_SEED=17`, that module prints the
+//! requests of one.
+
+mod promises;
+mod run;
+mod settings;
+
+use self::{promises::PROMISES, run::run, settings::World};
+use crate::tiers::{Tier, in_tiers, setting};
+
+const SEEDS: u64 = 150;
+
+fn promises_hold_for_combined_settings(tier: Tier) {
+    let (mut broken, only) = (Vec::new(), setting("QUEUEBOX_SEED").filter(|_| tier == Tier::Full));
+    for seed in only.map_or(tier.seeds(SEEDS), |seed| seed..seed + 1) {
+        let world = World::generate(seed);
+        let history = run(&world, world.max_messages);
+        history.requests.iter().filter(|_| only.is_some()).for_each(|request| println!("{request:.2?}"));
+        for promise in PROMISES.iter().filter(|promise| (promise.applies_to)(&world)) {
+            let miss = (promise.judge)(&world, &history).err();
+            broken.extend(miss.map(|how| format!("seed {seed}: {}: {how}: {world:?}", promise.name)));
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+in_tiers!(all: promises_hold_for_combined_settings);
+
+#[test]
+fn the_gate_has_each_pair_of_settings_and_judges_each_promise() {
+    let worlds: Vec<World> = (0..Tier::Thorough.seeds(SEEDS).end).map(World::generate).collect();
+    let names = worlds[0].settings().map(|(name, _)| name);
+    for (one, other) in (0..names.len()).flat_map(|other| (0..other).map(move |one| (one, other))) {
+        let is_allowed = !matches!((names[one], names[other]), ("batch" | "groupBy", "endpoints"));
+        let occurs = worlds.iter().map(World::settings).any(|has| has[one].1 && has[other].1);
+        assert_eq!(occurs, is_allowed, "{} with {}", names[one], names[other]);
+    }
+    for promise in PROMISES {
+        assert!(worlds.iter().filter(|world| (promise.applies_to)(world)).count() >= 2, "{}", promise.name);
+    }
+}
