@@ -33,6 +33,7 @@ RUN if [ "$WITH_PACKAGES" = yes ]; then \
     fi
 COPY --from=build /out/queuebox /usr/local/bin/queuebox
 COPY LICENSE /usr/share/doc/queuebox/LICENSE
+COPY THIRD-PARTY-NOTICES /usr/share/doc/queuebox/THIRD-PARTY-NOTICES
 # A library that is missing shows here and not in a cluster.
 RUN ! ldd /usr/local/bin/queuebox | grep "not found"
 # A container is reached from outside, unlike a local run. This is every address, IPv4 and IPv6.
