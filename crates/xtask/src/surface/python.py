@@ -16,6 +16,9 @@ def find(file: Path, name: str) -> ast.stmt:
 def show(owner: str, node: ast.stmt) -> None:
     if isinstance(node, ast.AnnAssign):
         print(f"{owner}: {ast.unparse(node)}")
+    elif isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
+        for member in node.orelse:
+            show(owner, member)
     elif isinstance(node, (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)):
         members, node.body = node.body, []
         head = " ".join(ast.unparse(node).split()).removesuffix(":")
