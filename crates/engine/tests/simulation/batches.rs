@@ -44,6 +44,9 @@ pub fn of_world(seed: u64) -> Option<BatchConfig> {
 /// Each request with the status of its response.
 type Requests = Arc<Mutex<Vec<(Vec<Delivery>, u16)>>>;
 
+/// A status that comes with a `Retry-After` of two seconds.
+const COME_BACK_LATER: u16 = 529;
+
 struct Receiver<F>(F, Requests);
 
 #[async_trait]
@@ -64,7 +67,8 @@ impl<F: Fn(&[Delivery]) -> u16 + Send + Sync + 'static> Destination for Receiver
         if status == 200 {
             Ok(())
         } else {
-            Err(Fault { signal: Signal::of_status(status), is_too_large: status == 413, ..fault })
+            let retry_after = (status == COME_BACK_LATER).then_some(2 * SECOND);
+            Err(Fault { retry_after, signal: Signal::of_status(status), is_too_large: status == 413, ..fault })
         }
     }
 
@@ -166,6 +170,16 @@ async fn status_413_for_one_message_does_not_end_batches() {
     let requests = start(&database, |_| {}, move |all| if all.iter().any(|it| it.id == bad) { 413 } else { 200 });
     drain(&database).await;
     assert!(sizes(&requests).len() <= 60, "{:?}", sizes(&requests));
+}
+
+#[tokio::test(start_paused = true)]
+async fn good_messages_do_not_expire_while_a_bad_one_is_sought() {
+    let database = database();
+    let bad = insert(&database, 100, 0)[7];
+    let status = move |all: &[Delivery]| if all.iter().any(|it| it.id == bad) { COME_BACK_LATER } else { 200 };
+    start(&database, |east| east.max_age = Some(5 * SECOND), status);
+    drain(&database).await;
+    assert_eq!(count(&database, State::Sent), 99);
 }
 
 mod thorough {

@@ -26,6 +26,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Smaller requests would only use up a rate limit. So a request is refused this often before it is divided, if others of
 /// its size were accepted.
 const REFUSALS_MAX: u8 = 4;
+/// A division takes up to ten rounds. Unless `maxAge` has time for twice as many, each message is sent alone at once.
+const ROUNDS_IN_MAX_AGE: u32 = 20;
 
 /// Where bad messages are frequent, dividing full requests costs more than sending each message alone. So the requests of
 /// a group halve with each bad message, and grow by half of what is delivered. It is `None` while they may be full.
@@ -127,7 +129,9 @@ impl Queues {
             size.0 = Some((size.0.unwrap_or(most) / 2.0).max(0.5));
         }
         match &published.result {
-            Err(failure) if count > 1 => self.divide(to, id.group, &published.ids, failure, has_hung, now),
+            Err(failure) if count > 1 => {
+                self.divide(to, id.group, &published.ids, failure, has_hung.then(|| now - began), now)
+            }
             _ if self.divisions.marks.is_empty() => {}
             _ => {
                 for id in &published.ids {
@@ -137,14 +141,25 @@ impl Queues {
         }
     }
 
-    fn divide(&mut self, to: usize, group: usize, ids: &[Uuid], failure: &Failure, has_hung: bool, now: Instant) {
+    fn divide(
+        &mut self,
+        to: usize,
+        group: usize,
+        ids: &[Uuid],
+        failure: &Failure,
+        hung_for: Option<Duration>,
+        now: Instant,
+    ) {
         let Some(fault) = failure.possible_outage() else { return self.divisions.halve(ids) };
         let (size, schedule) = (&self.outlets[to].ready.groups[group].request_size, self.outlets[to].config.schedule);
         let earlier = ids.iter().filter_map(|id| self.divisions.marks.get(id)).map(|mark| mark.failures).max();
         let failures = earlier.unwrap_or(0) + 1;
+        let retry_after = fault.retry_after.unwrap_or_default().min(schedule.retry_after_max);
+        let round = retry_after + hung_for.unwrap_or_default();
         let parts = match earlier {
+            _ if self.outlets[to].config.max_age.is_some_and(|age| age / ROUNDS_IN_MAX_AGE < round) => ids.len(),
             // Each round takes a whole time-out, so there must be few.
-            _ if has_hung => 10,
+            _ if hung_for.is_some() => 10,
             _ if size.0.is_some() => 2,
             _ if is_refusal(fault.signal)
                 && self.outlets[to].largest_accepted >= ids.len()
@@ -156,7 +171,7 @@ impl Queues {
             Some(_) => 2,
         };
         let (failures, pause) = if parts == 1 { (failures, PAUSE) } else { Default::default() };
-        let pause = pause.max(fault.retry_after.unwrap_or_default().min(schedule.retry_after_max));
+        let pause = pause.max(retry_after);
         self.divisions
             .mark(ids, Mark { max_messages: ids.len().div_ceil(parts), failures, is_paused: !pause.is_zero() });
         let oldest = ids.iter().filter_map(|id| self.started.get(id)).map(|message| message.row.position).min();
