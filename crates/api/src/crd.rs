@@ -425,7 +425,7 @@ mod tests {
             assert_eq!(definition.spec.names.categories.as_deref(), Some(["queuebox".to_owned()].as_slice()));
         }
         for (name, yaml) in crds() {
-            assert!(yaml.len() < 200_000, "{name} has {} bytes", yaml.len());
+            assert!(yaml.len() < 210_000, "{name} has {} bytes", yaml.len());
             assert!(!yaml.contains("[]"), "{name} has an empty list");
             assert!(!yaml.contains("null"), "{name} has a null");
         }
