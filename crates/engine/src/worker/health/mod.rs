@@ -384,7 +384,7 @@ impl HealthMonitor {
                 running().any(|other| other.evidence(&destination).is_none_or(|it| it.is_renamed))
             };
             self.terms = Terms {
-                routes: self.terms.routes.since(running().flat_map(|it| it.routes.iter().copied()).collect()),
+                routes: self.terms.routes.also_since(running().flat_map(|it| &it.routes)),
                 new_destinations: self.config.destinations.keys().filter(is_new).cloned().collect(),
             };
         }

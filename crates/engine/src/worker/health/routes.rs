@@ -42,6 +42,11 @@ impl RouteChange {
         Self { before: Some(before), ..self.clone() }
     }
 
+    /// Adds digests to those that it knows. A restarted worker lacks those of the topics that it has not seen yet.
+    pub(super) fn also_since<'a>(&'a self, digests: impl Iterator<Item = &'a Digest>) -> Self {
+        self.since(digests.chain(self.before.iter().flatten()).copied().collect())
+    }
+
     /// The digest of all routes together.
     pub(super) fn digest(&self) -> Digest {
         digest(&*self.routes)
