@@ -139,7 +139,9 @@ async fn logins_go_on_through_rotation_expiry_and_a_restart() {
     tokio::time::sleep(TOKEN_LIFETIME).await;
     let waiting = insert(&both).await;
     worker.process.wait_output("sign-in failed, no connection", PATIENCE).await;
-    let _server = keycloak.start().await;
+    let server = keycloak.start().await;
     assert!(keycloak.accepts(&world, &waiting).await.is_disjoint(&tokens));
     world.finish().await;
+    // A kill would end only Keycloak's script, and leave its JVM running.
+    server.terminate(PATIENCE).await;
 }
