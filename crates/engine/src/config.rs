@@ -92,8 +92,8 @@ pub struct OutboxConfig {
 /// from 1 to 8.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
-    /// Batches in memory per destination.
-    pub batches: usize,
+    /// Key buffers in memory per destination.
+    pub buffers: usize,
     /// Key queues, and messages without a key, of one read.
     pub queues: usize,
     /// Rows of one scan.
@@ -118,7 +118,7 @@ pub struct Bounds {
 impl Default for Bounds {
     fn default() -> Self {
         Self {
-            batches: 4096,
+            buffers: 4096,
             queues: 500,
             scan: 1000,
             routings: 1000,

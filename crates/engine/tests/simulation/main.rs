@@ -129,7 +129,7 @@ fn plan(seed: u64, kind: Kind, sabotage: Sabotage) -> Plan {
         max_in_flight: bound(32),
         payloads_in_memory: bound(10_000),
         bounds: Bounds {
-            batches: bound(4096) as usize,
+            buffers: bound(4096) as usize,
             queues: bound(500) as usize,
             scan: bound(1000),
             routings: bound(1000) as usize,

@@ -233,7 +233,7 @@ impl Scheduler {
         self.router.evaluated(evaluation, decision, is_last, now);
     }
 
-    /// Makes dead letters of rows that have expired or lost their endpoint. Returns those for which there is no room yet.
+    /// Makes dead letters of rows that have expired or lost their receiver. Returns those that exceed the capacity.
     pub fn expire(&mut self, mut rows: Vec<(FoundRow, String)>, now: Instant) -> Vec<(FoundRow, String)> {
         rows.retain(|(row, error)| !self.trial.is_on() && !self.queues.expire(row, error, now));
         self.apply_effects(now);
@@ -486,7 +486,7 @@ impl Scheduler {
         if look != Look::No && !read.lanes.is_empty() {
             read.scan = self.next_scan(now);
             read.scan_until = read.scan.and_then(|_| self.search.step_end());
-            // Retries have their own room, so they are looked for even if no new rows are.
+            // Retries have their own capacity, so they are looked for even if no new rows are.
             if read.scan.is_some() || self.destinations().any(|to| self.queues.may_read(to, now)) {
                 read.due = self.search.next_due_scan(look == Look::Everything && read.scan.is_some(), limit, now);
             }
@@ -510,9 +510,9 @@ impl Scheduler {
         if cohorts.is_empty() && wants.is_empty() {
             return None;
         }
-        let places: Vec<Position> = cohorts.iter().map(|(_, (_, at))| *at).collect();
+        let starts: Vec<Position> = cohorts.iter().map(|(_, (_, at))| *at).collect();
         let (last_sweep, limit) = (self.search.sweep_began(), self.config.outbox.bounds.scan);
-        let scan = self.search.next_scan(self.lanes.active(), &wants, &places, !queues.is_rechecking(), limit, now);
+        let scan = self.search.next_scan(self.lanes.active(), &wants, &starts, !queues.is_rechecking(), limit, now);
         if self.search.sweep_began() != last_sweep {
             self.queues.sweep_begins(now);
         }
@@ -628,7 +628,7 @@ impl Scheduler {
         writes::unwritten_deliveries(self.queues.messages())
     }
 
-    /// Whether all rows were looked at, and none was left in the table only for lack of room.
+    /// Whether all rows were looked at, and none was left in the table only for lack of capacity.
     fn has_taken_all_rows(&self, now: Instant) -> bool {
         let is_behind = |(to, outlet): (usize, &Outlet)| {
             outlet.flow.takes_messages(now)

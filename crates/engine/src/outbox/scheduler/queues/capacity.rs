@@ -107,14 +107,14 @@ impl Queues {
     fn max_buffers(&self, to: usize) -> usize {
         let outbox = &self.config.outbox;
         let least = (self.outlets[to].flow.ceiling() * 2).max(outbox.batch_size.min(512) as usize);
-        least.max(self.loads.destinations[to].recently_ended()).min(outbox.bounds.batches)
+        least.max(self.loads.destinations[to].recently_ended()).min(outbox.bounds.buffers)
     }
 
     /// With `batch`, the keys for twice this many requests.
     fn keys_for_requests(&self, to: usize, requests: usize) -> usize {
         let Some(batch) = &self.outlets[to].config.batch else { return 0 };
         let fitting = (self.max_bytes(Holder::Destination(to)) / BYTES_PER_KEY) as usize;
-        (batch.settings.max_messages * requests * 2).min(fitting).min(self.config.outbox.bounds.batches * 8)
+        (batch.settings.max_messages * requests * 2).min(fitting).min(self.config.outbox.bounds.buffers * 8)
     }
 
     /// Each destination has an equal share of `maxInFlightBytes`, and the router as much for conditions. With `batch`, half

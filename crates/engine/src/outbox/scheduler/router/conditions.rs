@@ -35,7 +35,7 @@ pub enum Decision {
     Postponed,
 }
 
-/// A row from when it is found until its decision is to be written. It has a batch in the router meanwhile.
+/// A row from when it is found until its decision is to be written. It has a buffer in the router meanwhile.
 struct Undecided {
     row: FoundRow,
     /// Tells the result of its evaluation from that of an earlier one.

@@ -1,7 +1,7 @@
 //! Rows whose endpoints cannot be looked up at present.
 //!
 //! They stay in the table as they are, so they hold their keys and use no attempts. The router passes them until their
-//! pause ends, so they take none of its room.
+//! pause ends, so they take none of its capacity.
 
 use std::time::Duration;
 

@@ -32,7 +32,7 @@ pub enum WriteFailure {
 
 pub enum Repeat {
     Statement(Box<Statement>),
-    /// The claims of these messages were refused. They gave up their turn then, and start again from their batches.
+    /// The claims of these messages were refused. They gave up their turn then, and start again from their buffers.
     Start(Vec<Uuid>),
 }
 
