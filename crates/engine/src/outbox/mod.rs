@@ -10,6 +10,7 @@ pub mod dispatcher;
 pub(crate) mod endpoints;
 pub(crate) mod expiry;
 pub(crate) mod holds;
+mod outcome;
 pub mod preview;
 mod publish;
 pub(crate) mod routing;

@@ -11,7 +11,15 @@
 use std::sync::Arc;
 
 use foldhash::HashMap;
-use queuebox_core::{ports::endpoints::endpoint_of, settings::OnDeadLetter};
+use queuebox_core::{
+    Uuid,
+    message::DROPPED,
+    ports::{
+        endpoints::{Recipient, endpoint_of},
+        outbox::{FoundRow, KeyQueue},
+    },
+    settings::OnDeadLetter,
+};
 
 use super::condition::Condition;
 use crate::config::{RelayConfig, Route};
@@ -52,6 +60,8 @@ pub struct Routes {
     config: Arc<RelayConfig>,
     /// Each destination has its own queue of a key.
     pub fans_out: bool,
+    /// The name of each destination.
+    pub names: Vec<Arc<str>>,
     targets: HashMap<String, Target>,
     cache: HashMap<String, (Way, Candidates)>,
 }
@@ -62,7 +72,13 @@ impl Routes {
             let own = (0..config.routes.len()).filter(|route| config.routes[*route].destinations == [name.as_str()]);
             (name.clone(), Target { index, has_endpoints: destination.endpoints.is_some(), own_routes: own.collect() })
         });
-        Self { fans_out: config.routes_in_database(), targets: targets.collect(), config, cache: HashMap::default() }
+        Self {
+            fans_out: config.routes_in_database(),
+            names: config.destinations.keys().map(|name| name.as_str().into()).collect(),
+            targets: targets.collect(),
+            config,
+            cache: HashMap::default(),
+        }
     }
 
     /// `to`: the destination that is written in the row.
@@ -84,6 +100,27 @@ impl Routes {
         let is_candidate = |route: &usize| candidates.binary_search_by_key(route, |(index, _)| *index).is_ok();
         let route = target.own_routes.iter().copied().find(is_candidate);
         route.map_or(way, |route| Way::One { destination: target.index, route })
+    }
+
+    /// Destination and route of a row, or `None` if it needs the router first.
+    pub fn target(
+        &mut self,
+        topic: &str,
+        has_key: bool,
+        to: Option<&str>,
+        parent: Option<Uuid>,
+    ) -> Option<(usize, usize)> {
+        let Way::One { destination, route } = self.way(topic, to, parent.is_some()) else { return None };
+        let needs_column = (self.fans_out && has_key) || to == Some(DROPPED);
+        let name = to.map(|to| if parent.is_some() { Recipient::parse(to).name } else { to });
+        (!needs_column || name == Some(&self.names[destination])).then_some((destination, route))
+    }
+
+    /// The queue of a row at its destination, if the row has a key. Each endpoint has its own queues.
+    pub fn key_queue(&self, row: &FoundRow, destination: usize) -> Option<KeyQueue> {
+        let of_endpoint = row.destination.as_deref().filter(|to| row.parent_id.and(endpoint_of(Some(to))).is_some());
+        let name = || of_endpoint.map_or_else(|| self.names[destination].clone(), Arc::from);
+        Some(KeyQueue { key: row.key.as_deref()?.into(), destination: self.fans_out.then(name) })
     }
 
     /// The routes that a topic could take.

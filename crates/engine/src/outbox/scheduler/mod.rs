@@ -50,7 +50,6 @@ use queuebox_core::{
     Fault, Lane, LaneSet, Uuid,
     message::{DeadCode, OutboxRow, Position},
     ports::{
-        endpoints::endpoint_of,
         outbox::{Destinations, FoundRow, Outcome, Polled, Read, Scan, Settle},
         pauses::Pause,
     },
@@ -63,7 +62,7 @@ use self::{
     lanes::Lanes,
     message::{QueueId, size},
     position::{after_sequence, before},
-    queues::{Effect, Outlet, Queues},
+    queues::{Effect, Outlet, Queues, stored_group},
     router::{Postponed, Router},
     search::Search,
     writes::{Repeat, WriteFailure, Writes},
@@ -457,11 +456,11 @@ impl Scheduler {
         if let Stage::Settle(Outcome::Retry { delay_us, .. } | Outcome::Postpone { delay_us, .. }) = message.stage {
             self.search.expect_due(delay_us, now);
         }
-        let is_for_endpoint = endpoint_of(message.row.destination.as_deref()).is_some();
+        let has_stored_group = || stored_group(message.row.destination.as_deref()).is_some();
         match &message.stage {
             _ if message.holder != Holder::Router => {}
             Stage::Settle(Outcome::Dead { error, .. })
-                if (DeadCode::Expired.begins(error) || is_for_endpoint) && !is_lost =>
+                if (DeadCode::Expired.begins(error) || has_stored_group()) && !is_lost =>
             {
                 self.queues.recheck_after_expiry(&message.row, now);
             }

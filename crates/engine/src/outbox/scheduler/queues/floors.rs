@@ -11,13 +11,10 @@
 
 use queuebox_core::{
     message::OutboxRow,
-    ports::{
-        endpoints::endpoint_of,
-        outbox::{FoundRow, KeyQueue, Polled, Read},
-    },
+    ports::outbox::{FoundRow, KeyQueue, Polled, Read},
 };
 
-use super::Queues;
+use super::{Queues, stored_group};
 use crate::outbox::scheduler::{
     Map,
     message::{Holder, Message, QueueId},
@@ -65,11 +62,11 @@ impl Floors {
         is_front
     }
 
-    /// The queues of endpoints get no floor, because a row that is not copied yet does not tell which of them it is in.
+    /// The queues of stored groups get no floor, because a row that is not copied yet does not tell which it is in.
     pub fn raise(&mut self, queue: &KeyQueue, sequence: i64) {
         if let Some(floor) = self.of_queues.get_mut(queue) {
             floor.sequence = sequence;
-        } else if self.of_queues.len() < FLOORS_MAX && endpoint_of(queue.destination.as_deref()).is_none() {
+        } else if self.of_queues.len() < FLOORS_MAX && stored_group(queue.destination.as_deref()).is_none() {
             self.of_queues.insert(queue.clone(), Floor { sequence, written: i64::MIN });
         }
     }
@@ -97,7 +94,7 @@ impl Queues {
                 continue;
             }
             let is_its = |name: &str| row.destination.as_deref().is_none_or(|to| to == name);
-            for name in self.destination_names.iter().filter(|name| is_its(name)) {
+            for name in self.routes.names.iter().filter(|name| is_its(name)) {
                 queue.destination = Some(name.clone());
                 self.floors.drop_above(&queue, row);
             }

@@ -177,7 +177,7 @@ impl Queues {
             let Holder::Destination(to) = message.holder else { continue };
             oldest[to] = message.published_at.into_iter().chain(oldest[to]).min();
         }
-        let named = self.destination_names.iter().zip(&self.outlets).zip(oldest);
+        let named = self.routes.names.iter().zip(&self.outlets).zip(oldest);
         let mut states =
             Vec::from_iter(named.map(|((name, it), at)| it.flow.status(name, is_busy, at, &it.ready, now)));
         let (mut startable, mut lanes) = (Startable::default(), LaneSet::EMPTY);

@@ -38,28 +38,22 @@ use std::{collections::VecDeque, sync::Arc};
 use foldhash::HashSet;
 use queuebox_core::{
     LaneSet, Uuid,
-    message::{DROPPED, OutboxRow, Position},
-    ports::{
-        endpoints::{Recipient, endpoint_of},
-        outbox::{FoundRow, KeyQueue},
-    },
+    message::{OutboxRow, Position},
+    ports::outbox::FoundRow,
 };
 use tokio::time::Instant;
 
 use self::buffer::KeyBuffer;
 pub use self::{
     inspection::{DueRow, Hindrances, Startable},
-    outlet::{Flight, Outlet},
+    outlet::{Flight, Outlet, stored_group},
     publishing::Published,
 };
 use super::{
     Map,
     message::{Holder, Loaded, Message, Messages, QueueId},
 };
-use crate::{
-    config::RelayConfig,
-    outbox::routing::{Routes, Way},
-};
+use crate::{config::RelayConfig, outbox::routing::Routes};
 
 /// What the queues have for the other parts of the scheduler.
 pub enum Effect {
@@ -93,7 +87,6 @@ pub enum Effect {
 pub struct Queues {
     config: Arc<RelayConfig>,
     routes: Routes,
-    destination_names: Vec<Arc<str>>,
     /// The active lanes.
     lanes: LaneSet,
     is_on_trial: bool,
@@ -126,7 +119,6 @@ impl Queues {
     pub fn new(config: Arc<RelayConfig>, now: Instant) -> Self {
         Self {
             routes: Routes::new(config.clone()),
-            destination_names: config.destinations.keys().map(|name| name.as_str().into()).collect(),
             lanes: LaneSet::EMPTY,
             is_on_trial: false,
             buffers: Map::default(),
@@ -206,25 +198,11 @@ impl Queues {
 
     /// Destination and queue of a row, or `None` if it needs the router first.
     fn queue_of(&mut self, row: &FoundRow) -> Option<(usize, QueueId)> {
-        let (destination, _) = self.target(&row.topic, row.key.is_some(), row.destination.as_deref(), row.parent_id)?;
-        let queue = row.key.as_deref().map_or(QueueId::Single(row.position.id), |key| {
-            let of_endpoint =
-                row.destination.as_deref().filter(|to| row.parent_id.and(endpoint_of(Some(to))).is_some());
-            let destination = self
-                .routes
-                .fans_out
-                .then(|| of_endpoint.map_or_else(|| self.destination_names[destination].clone(), Arc::from));
-            QueueId::Key(KeyQueue { key: key.into(), destination })
-        });
-        Some((destination, queue))
-    }
-
-    /// Destination and route of a row, or `None` if it needs the router first.
-    fn target(&mut self, topic: &str, has_key: bool, to: Option<&str>, parent: Option<Uuid>) -> Option<(usize, usize)> {
-        let Way::One { destination, route } = self.routes.way(topic, to, parent.is_some()) else { return None };
-        let needs_column = (self.routes.fans_out && has_key) || to == Some(DROPPED);
-        let name = to.map(|to| if parent.is_some() { Recipient::parse(to).name } else { to });
-        let is_routed = !needs_column || name == Some(&self.destination_names[destination]);
-        is_routed.then_some((destination, route))
+        let (destination, _) =
+            self.routes.target(&row.topic, row.key.is_some(), row.destination.as_deref(), row.parent_id)?;
+        Some((
+            destination,
+            self.routes.key_queue(row, destination).map_or(QueueId::Single(row.position.id), QueueId::Key),
+        ))
     }
 }

@@ -1,21 +1,16 @@
 //! Decides what the result of a publish means for its row.
 
-use std::time::Duration;
-
-use queuebox_core::{
-    Class, Fault, Uuid,
-    attempts::{FailedAttempt, success_line},
-    message::DeadCode,
-    ports::outbox::Outcome,
-    redact::redact,
-};
+use queuebox_core::{Class, Fault, Uuid, ports::outbox::Outcome};
 use rand::Rng;
 use tokio::time::Instant;
 
 use super::{Effect, Queues};
-use crate::outbox::scheduler::{
-    flow::Response,
-    message::{Failure, Holder, Message, Refusal, Stage},
+use crate::outbox::{
+    outcome::{failed_attempt, outcome_of, successful_attempt},
+    scheduler::{
+        flow::Response,
+        message::{Failure, Holder, Message, Refusal, Stage},
+    },
 };
 
 /// The result of a request.
@@ -67,14 +62,14 @@ impl Queues {
             message.may_have_arrived = published.result.is_ok() || fault.is_some_and(|it| it.class == Class::Ambiguous);
             let outcome = match &published.result {
                 Ok(status) => {
-                    message.failed_attempt = status.map(|it| success_line(began_us(took), milliseconds(took), it));
+                    message.failed_attempt = status.map(|it| successful_attempt(it, took));
                     Outcome::Sent
                 }
                 Err(_) if published.ids.len() > 1 => Outcome::Release,
                 Err(Failure::Dead(code, why)) => Outcome::Dead { error: code.because(why), counted: false },
                 Err(Failure::Attempt(fault)) => {
                     if fault.class != Class::NotConnected && (!fault.is_outage || attempt == 0) {
-                        message.failed_attempt = Some(failed_attempt(fault, took, outlet.config.endpoints.is_some()));
+                        message.failed_attempt = Some(failed_attempt(fault, took, &outlet.config));
                         message.failure_summary = Some(fault.summary());
                     }
                     let max_attempts = published.max_attempts.unwrap_or(self.config.outbox.max_attempts);
@@ -169,38 +164,4 @@ impl Queues {
     pub fn refusals(&self) -> impl Iterator<Item = &Refusal> {
         self.buffers.values().filter_map(|buffer| buffer.refusal.as_deref())
     }
-}
-
-/// What becomes of a row that has failed after `attempt` earlier failures.
-fn outcome_of(fault: &Fault, attempt: i32, max_attempts: i32, delay: impl FnOnce() -> Duration) -> Outcome {
-    let delay_us = || i64::try_from(delay().as_micros()).unwrap_or(i64::MAX);
-    let dead = |code: DeadCode, why: &str| Outcome::Dead { error: code.because(why), counted: true };
-    match fault.class {
-        Class::NotConnected => Outcome::Release,
-        _ if fault.is_outage && attempt > 0 => Outcome::Postpone { delay_us: delay_us(), error: redact(&fault.detail) },
-        // A row without any attempt would look like a scheduled one, which later messages of its key overtake.
-        _ if fault.is_outage => Outcome::Retry { delay_us: delay_us(), error: redact(&fault.detail) },
-        Class::Refused => dead(DeadCode::Refused, &fault.detail),
-        _ if max_attempts <= 0 => {
-            let hint = "which allows no retry: write NULL to use outbox.maxAttempts";
-            dead(DeadCode::Attempts, &format!("max_attempts of this message is {max_attempts}, {hint}. {fault}"))
-        }
-        _ if attempt.saturating_add(1) >= max_attempts => dead(DeadCode::Attempts, &fault.detail),
-        _ => Outcome::Retry { delay_us: delay_us(), error: redact(&fault.detail) },
-    }
-}
-
-/// The line of an attempt that has just failed.
-fn failed_attempt(fault: &Fault, took: Duration, is_of_endpoint: bool) -> String {
-    let attempt = if is_of_endpoint { FailedAttempt::at_endpoint } else { FailedAttempt::new };
-    attempt(began_us(took), milliseconds(took), fault).line()
-}
-
-/// When an attempt began that has just ended. That is only shown to users, so the worker's clock is good enough.
-fn began_us(took: Duration) -> i64 {
-    jiff::Timestamp::now().as_microsecond() - i64::try_from(took.as_micros()).unwrap_or_default()
-}
-
-fn milliseconds(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

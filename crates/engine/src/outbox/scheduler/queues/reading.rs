@@ -336,7 +336,8 @@ impl Queues {
             self.effects.push_back(Effect::Revisit { reader: Holder::Router, row: first.position });
             return None;
         }
-        let target = self.target(&first.topic, first.key.is_some(), first.destination.as_deref(), first.parent_id);
+        let target =
+            self.routes.target(&first.topic, first.key.is_some(), first.destination.as_deref(), first.parent_id);
         if let Some((to, route)) = target.filter(|_| self.queue_of(&first).is_some_and(|(_, its)| its == *queue)) {
             let cohort = self.outlets[to].cohort_of(front, &self.config.routes[route], None);
             let reason = match queue {
@@ -354,7 +355,8 @@ impl Queues {
 
     /// The route of a row, if it is due and goes to this destination.
     fn route_to(&mut self, destination: usize, row: &OutboxRow) -> Option<usize> {
-        let (to, route) = self.target(&row.topic, row.key.is_some(), row.destination.as_deref(), row.parent_id)?;
+        let (to, route) =
+            self.routes.target(&row.topic, row.key.is_some(), row.destination.as_deref(), row.parent_id)?;
         let is_due = row.due_in_us <= 0 && !self.divisions.is_paused(row.id);
         // After a lost response the router may still hold a row that is routed already.
         (to == destination && is_due && !self.started.contains_key(&row.id)).then_some(route)

@@ -38,7 +38,6 @@ use crate::{
 pub struct Router {
     config: Arc<RelayConfig>,
     routes: Routes,
-    destination_names: Vec<String>,
     /// A worker with a newer configuration is alive. Rows without a destination wait, because it may have one for them.
     has_outdated_routes: bool,
     /// The first of these rows, and their lanes.
@@ -53,7 +52,6 @@ impl Router {
     pub fn new(config: Arc<RelayConfig>, seed: u64) -> Self {
         Self {
             routes: Routes::new(config.clone()),
-            destination_names: config.destinations.keys().cloned().collect(),
             has_outdated_routes: false,
             first_waiting: None,
             waiting_lanes: LaneSet::EMPTY,
@@ -100,7 +98,7 @@ impl Router {
             return false;
         };
         match self.way_of(row) {
-            Way::One { destination, .. } => self.destination_names[destination] != Recipient::parse(to).name,
+            Way::One { destination, .. } => &*self.routes.names[destination] != Recipient::parse(to).name,
             Way::Several { .. } | Way::Undecided => true,
             // A worker with newer routes may have given this copy the new name of one of our destinations.
             Way::Nowhere => row.parent_id.is_some() && self.has_outdated_routes,
@@ -137,7 +135,7 @@ impl Router {
         let stage = match way {
             Ok(Way::One { destination, .. }) => {
                 let endpoint = endpoint_of(row.parent_id.and(row.destination.as_deref()));
-                Stage::Route(Destinations::One(Recipient::new(&self.destination_names[destination], endpoint).column()))
+                Stage::Route(Destinations::One(Recipient::new(&self.routes.names[destination], endpoint).column()))
             }
             Ok(Way::Several { route }) => {
                 let (destinations, sent) = (&self.config.routes[route].destinations, sent_before(row, after_crash));
