@@ -182,6 +182,19 @@ async fn good_messages_do_not_expire_while_a_bad_one_is_sought() {
     assert_eq!(count(&database, State::Sent), 99);
 }
 
+#[tokio::test(start_paused = true)]
+async fn old_messages_do_not_expire_while_a_bad_one_is_sought() {
+    for (failure, time_left) in [(COME_BACK_LATER, 5 * SECOND), (502, SECOND)] {
+        let database = database();
+        let bad = insert(&database, 100, 0)[7];
+        sleep(120 * SECOND - time_left).await;
+        let status = move |all: &[Delivery]| if all.iter().any(|it| it.id == bad) { failure } else { 200 };
+        start(&database, |east| east.max_age = Some(120 * SECOND), status);
+        drain(&database).await;
+        assert_eq!(count(&database, State::Sent), 99, "{failure}");
+    }
+}
+
 mod thorough {
     use super::*;
 

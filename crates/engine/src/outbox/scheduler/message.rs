@@ -123,6 +123,7 @@ pub struct Message {
     /// The permit, while it is in flight as the first message of its request.
     pub(super) flight: Option<Flight>,
     pub created_at_us: Option<i64>,
+    pub(super) expires_at: Option<Instant>,
     pub read_at: Instant,
     pub published_at: Option<Instant>,
     /// The line for `failed_attempts`, once its attempt has failed or an endpoint has accepted it.

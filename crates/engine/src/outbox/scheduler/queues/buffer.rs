@@ -193,6 +193,7 @@ impl Queues {
             stage,
             flight: None,
             created_at_us: None,
+            expires_at: None,
             read_at: buffer.read_at,
             published_at: None,
             failed_attempt: None,

@@ -26,8 +26,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Smaller requests would only use up a rate limit. So a request is refused this often before it is divided, if others of
 /// its size were accepted.
 const REFUSALS_MAX: u8 = 4;
-/// A division takes up to ten rounds. Unless `maxAge` has time for twice as many, each message is sent alone at once.
-const ROUNDS_IN_MAX_AGE: u32 = 20;
+/// A division takes up to ten rounds. If a message would expire before twice as many, each is sent alone at once.
+const ROUNDS_BEFORE_EXPIRY: u32 = 20;
 
 /// Where bad messages are frequent, dividing full requests costs more than sending each message alone. So the requests of
 /// a group halve with each bad message, and grow by half of what is delivered. It is `None` while they may be full.
@@ -130,7 +130,7 @@ impl Queues {
         }
         match &published.result {
             Err(failure) if count > 1 => {
-                self.divide(to, id.group, &published.ids, failure, has_hung.then(|| now - began), now)
+                self.divide(to, id.group, &published.ids, failure, (now - began, has_hung), now)
             }
             _ if self.divisions.marks.is_empty() => {}
             _ => {
@@ -147,28 +147,32 @@ impl Queues {
         group: usize,
         ids: &[Uuid],
         failure: &Failure,
-        hung_for: Option<Duration>,
+        (took, has_hung): (Duration, bool),
         now: Instant,
     ) {
-        let Some(fault) = failure.possible_outage() else { return self.divisions.halve(ids) };
-        let (size, schedule) = (&self.outlets[to].ready.groups[group].request_size, self.outlets[to].config.schedule);
+        let (outlet, outage) = (&self.outlets[to], failure.possible_outage());
         let earlier = ids.iter().filter_map(|id| self.divisions.marks.get(id)).map(|mark| mark.failures).max();
-        let failures = earlier.unwrap_or(0) + 1;
-        let retry_after = fault.retry_after.unwrap_or_default().min(schedule.retry_after_max);
-        let round = retry_after + hung_for.unwrap_or_default();
+        let (failures, has_bad_messages) =
+            (earlier.unwrap_or(0) + 1, outlet.ready.groups[group].request_size.0.is_some());
+        let retry_after =
+            outage.and_then(|it| it.retry_after).unwrap_or_default().min(outlet.config.schedule.retry_after_max);
+        let is_rate_limit = outage.is_some_and(|it| is_refusal(it.signal))
+            && outlet.largest_accepted >= ids.len()
+            && failures < REFUSALS_MAX;
+        // Behind a rate limit, the oldest messages may always be about to expire. Sending them alone would let more expire.
+        let first_expiry = ids.iter().filter_map(|id| self.started.get(id)?.expires_at).min();
+        let time_left = if is_rate_limit { outlet.config.max_age } else { first_expiry.map(|at| at - now) };
         let parts = match earlier {
-            _ if self.outlets[to].config.max_age.is_some_and(|age| age / ROUNDS_IN_MAX_AGE < round) => ids.len(),
-            // Each round takes a whole time-out, so there must be few.
-            _ if hung_for.is_some() => 10,
-            _ if size.0.is_some() => 2,
-            _ if is_refusal(fault.signal)
-                && self.outlets[to].largest_accepted >= ids.len()
-                && failures < REFUSALS_MAX =>
+            _ if time_left
+                .is_some_and(|left| left.saturating_sub(PAUSE) / ROUNDS_BEFORE_EXPIRY < took + retry_after) =>
             {
-                1
+                ids.len()
             }
-            None => 1,
-            Some(_) => 2,
+            // Each round takes a whole time-out, so there must be few.
+            _ if has_hung => 10,
+            _ if has_bad_messages || outage.is_none() => 2,
+            Some(_) if !is_rate_limit => 2,
+            _ => 1,
         };
         let (failures, pause) = if parts == 1 { (failures, PAUSE) } else { Default::default() };
         let pause = pause.max(retry_after);

@@ -172,7 +172,7 @@ impl Queues {
                 continue;
             };
             (message.stage, message.published_at) = (Stage::Publish { bytes: next.bytes }, Some(now));
-            message.created_at_us = Some(next.row.created_at_us);
+            (message.created_at_us, message.expires_at) = (Some(next.row.created_at_us), next.expires_at);
             is_probe |= message.flight.as_ref().is_some_and(|flight| flight.permit.is_probe());
             messages.push(next);
         }
