@@ -29,7 +29,7 @@ impl Probes {
         self.pause = self.pause.saturating_mul(2).min(self.longest_pause);
         self.count += 1;
         let percent =
-            if self.count.is_multiple_of(4) { 67 + FixedState::default().hash_one(self.count) % 16 } else { 100 };
+            if self.count.is_multiple_of(4) { 62 + FixedState::default().hash_one(self.count) % 8 } else { 100 };
         self.pause / 100 * percent as u32
     }
 }
@@ -73,7 +73,9 @@ impl Breaker {
 
     pub fn schedule_next_probe(&mut self, now: Instant) {
         if let Some(probes) = &mut self.probes {
-            probes.next_at = now + probes.next_pause();
+            // A probe waits for a poll. Unless the next pause makes up for that, the delays cancel the shorter pauses.
+            let delay = (now - probes.next_at).min(probes.pause / 10);
+            probes.next_at = now + probes.next_pause().saturating_sub(delay);
         }
     }
 
@@ -97,6 +99,20 @@ mod tests {
             breaker.schedule_next_probe(at);
             (at - start).as_secs()
         })
+    }
+
+    #[test]
+    fn late_probes_soon_meet_a_receiver_that_is_up_for_four_seconds_of_ten() {
+        for (delay, phase) in (0..10).flat_map(|delay| (0..100).map(move |phase| (delay, phase))) {
+            let (mut breaker, start) = (Breaker::default(), Instant::now());
+            breaker.open(BreakerConfig::default(), start);
+            let probes = std::iter::from_fn(|| {
+                let at = breaker.next_probe_at()? + Duration::from_millis(100) * delay;
+                breaker.schedule_next_probe(at);
+                Some((at - start).as_millis() / 100)
+            });
+            assert!(probes.skip(4).take(9).any(|at| (at + phase) % 100 < 40), "{delay} and {phase} tenths of a second");
+        }
     }
 
     #[test]
