@@ -22,7 +22,7 @@ use crate::outbox::{
     routing::Way,
     scheduler::{
         Map,
-        flow::Cohort,
+        flow::{Cohort, Kind},
         message::{Holder, Loaded, QueueId, size},
     },
 };
@@ -284,8 +284,10 @@ impl Queues {
             self.park(destination, &queue);
         }
         if !is_listed {
-            // The parts of a divided request have waited for their turn already.
-            self.outlets[destination].add_ready(cohort, queue, self.divisions.limit_of(position.id).is_some());
+            // The parts of a divided request have waited for their turn already. But they have failed, so they must not
+            // pass the newest messages, which are the best probes.
+            let goes_first = cohort.kind != Kind::Newest && self.divisions.limit_of(position.id).is_some();
+            self.outlets[destination].add_ready(cohort, queue, goes_first);
         }
         true
     }
