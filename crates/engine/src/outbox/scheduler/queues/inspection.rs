@@ -146,14 +146,21 @@ impl Queues {
         if self.divisions.is_paused(row.position.id) {
             return Some(Wait::Destination);
         }
-        if buffer
-            .and_then(|it| it.holder.destination().zip(it.cohort))
-            .is_some_and(|(to, id)| self.sendable_bytes(to, id, now) == 0)
-        {
+        let of_buffer =
+            buffer.filter(|buffer| buffer.holder == Holder::Destination(to)).and_then(|buffer| buffer.cohort);
+        let is_in_table = buffer.is_none();
+        let cohort = of_buffer.or_else(|| self.expected_cohort(to, &queue, row));
+        // A few large requests can hold all keys that their cohort may have in memory.
+        let outlet = &self.outlets[to];
+        let is_full = |id| {
+            outlet.batch_of(id).is_some()
+                && outlet.ready[id].sending.buffers > 0
+                && !outlet.admits(id, self.budget(to), now)
+        };
+        if cohort.is_some_and(|id| if is_in_table { is_full(id) } else { self.sendable_bytes(to, id, now) == 0 }) {
             return Some(Wait::Limit);
         }
-        let cohort = self.expected_cohort(to, &queue, row);
-        let Outlet { flow, ready, .. } = &self.outlets[to];
+        let Outlet { flow, ready, .. } = outlet;
         let flow_allows = if cohort.is_some() { flow.lets_start(cohort, ready, now) } else { lets_all_start[to] };
         let waits_to_claim = needs_claim(row, *in_recovery) && (has_refusals || self.in_flight() > 0);
         if flow_allows && !waits_to_claim && self.would_take(to, has_refusals, now) {
