@@ -117,11 +117,7 @@ pub fn start_with_health(
     };
     change(&mut relay);
     // Workers that make copies must not draw the same ids.
-    let seed = if relay.has_endpoints() || (relay.routes_in_database() && health.template.is_some()) {
-        FixedState::default().hash_one(&relay.worker_name)
-    } else {
-        1
-    };
+    let seed = if relay.routes_in_database() { FixedState::default().hash_one(&relay.worker_name) } else { 1 };
     let config = WorkerConfig {
         relay: Arc::new(relay),
         forward: None,

@@ -24,7 +24,7 @@ use queuebox_engine::{
 };
 use tokio::time::{Instant, sleep};
 
-use self::receivers::{Receiver, Reply, Request, TIMEOUT};
+use self::receivers::{OK, Receiver, Reply, Request, TIMEOUT};
 use crate::{
     database::{Database, Row},
     faults::Weather,
@@ -53,12 +53,20 @@ fn by_tenant(destination: &mut DestinationConfig) {
     (destination.group_by, destination.retry_after_scope) = (template("{{ topic }}"), RetryAfterScope::Destination);
 }
 
+/// Adds a second destination, which accepts everything.
+fn fan_out(relay: &mut RelayConfig) {
+    let port = Arc::new(Receiver::new(|_| OK));
+    let west = DestinationConfig { port, max_in_flight: 64, ..relay.destinations["east"].clone() };
+    relay.destinations.insert("west".to_owned(), west);
+    relay.routes[0].destinations.push("west".to_owned());
+}
+
 /// Starts workers with default settings, and waits until they have shared the lanes.
 async fn start_workers(
     database: &Arc<Database>,
     (count, delay_max_us): (usize, u64),
     receiver: Arc<dyn Destination>,
-    change: impl Fn(&mut DestinationConfig),
+    change: impl Fn(&mut RelayConfig),
 ) -> Vec<Worker> {
     let start = |number| {
         let mut line = line(database, Weather { lists_writers: true, ..Weather::CALM });
@@ -68,7 +76,7 @@ async fn start_workers(
             let east = relay.destinations.get_mut("east").unwrap();
             (east.max_in_flight, east.timeout) = (64, TIMEOUT);
             (east.schedule, east.breaker) = (RetrySchedule::default(), Some(BreakerConfig::default()));
-            change(east);
+            change(relay);
         })
     };
     let workers: Vec<Worker> = (0..count).map(start).collect();
@@ -106,6 +114,7 @@ impl Relay {
         reply: impl FnMut(&Request) -> Reply + Send + 'static,
     ) -> Self {
         let (database, receiver) = (database(), Arc::new(Receiver::new(reply)));
+        let change = |relay: &mut RelayConfig| change(relay.destinations.get_mut("east").unwrap());
         let workers = start_workers(&database, (workers, 4_000), receiver.clone(), change).await;
         Self { database, receiver, workers }
     }

@@ -133,7 +133,11 @@ fn batch_is_never_worse(world: &World, history: &History) -> Verdict {
     let is_not_worse = |other| (history.arrived() + 10) * 5 >= other * 4;
     // Each step of a division waits for its time-out or its `Retry-After`. Frequent ones add up.
     let divides_slowly = matches!(world.trouble, Trouble::BadMessages { every: ..100, status: 429 | 504 });
-    if divides_slowly || is_not_worse(world.messages().len()) {
+    // Each group must find out for itself that bad messages are frequent, and its divisions use up the rate.
+    let learns_slowly = matches!(world.trouble, Trouble::BadMessages { every: ..100, .. })
+        && world.has_group_by
+        && world.interval > 0.0;
+    if divides_slowly || learns_slowly || is_not_worse(world.messages().len()) {
         return Ok(());
     }
     let without = run(world, None).arrived();
@@ -182,11 +186,18 @@ fn turns_are_kept(world: &World, history: &History) -> Verdict {
         all.end = all.end.max(wait.end);
     }
     let mut served_at = HashMap::new();
-    for request in &history.requests {
+    for (index, request) in history.requests.iter().enumerate() {
+        // A tenant gets its turn before its rows are read again and transformed.
+        let has_turn_too = |tenant: usize| {
+            let next = history.requests[index..].iter().find(|it| world.tenant_of(it.messages[0]) == tenant);
+            next.is_some_and(|it| it.began - world.transform_time * (it.messages.len() as f64) < request.began + 0.1)
+        };
         let tenant = world.tenant_of(request.messages[0]);
         let since = served_at.insert(tenant, request.began).unwrap_or(tenants[&tenant].start);
         tenants.get_mut(&tenant).unwrap().start = request.ended;
-        let passed = tenants.iter().find(|(_, wait)| wait.start + 5.0 < since && request.began + 2.5 < wait.end);
+        let passed = tenants
+            .iter()
+            .find(|(other, wait)| wait.start + 5.0 < since && request.began + 2.5 < wait.end && !has_turn_too(**other));
         demand(passed.is_none(), || format!("tenant {tenant} passed {passed:.1?} at {:.1}", request.began))?;
     }
     Ok(())

@@ -16,7 +16,7 @@ use queuebox_core::{
     retry::RetrySchedule,
     settings::{BatchSettings, EndpointsFrom, OnDeadLetter, RetryAfterScope},
 };
-use queuebox_engine::config::{BatchConfig, BreakerConfig, DestinationConfig, OutboxConfig, Rate, RelayConfig};
+use queuebox_engine::config::{BatchConfig, BreakerConfig, OutboxConfig, Rate, RelayConfig};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::settings::{Trouble, World};
@@ -24,8 +24,8 @@ use crate::{
     database::{Database, Row},
     faults::Weather,
     flow::{
-        SECOND, by_tenant,
-        receivers::{self, OK, TIMEOUT, status},
+        SECOND, by_tenant, fan_out,
+        receivers::{OK, TIMEOUT, status},
         template,
     },
     limits::row,
@@ -125,10 +125,7 @@ fn configure(relay: &mut RelayConfig, world: &World, max_messages: Option<usize>
     };
     relay.outbox.bounds.transform_time = SECOND.mul_f64(world.transform_time);
     if world.fans_out {
-        let port = Arc::new(receivers::Receiver::new(|_| OK));
-        let west = DestinationConfig { port, max_in_flight: 64, ..relay.destinations["east"].clone() };
-        relay.destinations.insert("west".to_owned(), west);
-        relay.routes[0].destinations.push("west".to_owned());
+        fan_out(relay);
     }
     let east = relay.destinations.get_mut("east").unwrap();
     (east.schedule, east.breaker) = (RetrySchedule::default(), Some(BreakerConfig::default()));

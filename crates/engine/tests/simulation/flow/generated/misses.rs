@@ -20,7 +20,7 @@ pub fn is_known_miss(promise: Promise, seed: u64) -> bool {
     KNOWN_MISSES.iter().any(|(it, seeds)| *it == promise && seeds.contains(&seed))
 }
 
-/// The percentage of worlds that may break a promise where the list does not reach. Only `QUEUEBOX_RECEIVERS` gets there.
+/// The percentage of worlds that may break a promise where the list does not reach.
 pub fn percent_beyond_list(promise: Promise) -> usize {
     match promise {
         Promise::LittleWasteShared => 30,

@@ -10,13 +10,14 @@ mod misses;
 mod promises;
 mod run;
 mod server;
+mod settings;
 mod traits;
 
 use std::{collections::BTreeMap, ops::Range};
 
 use self::{
     misses::{is_known_miss, percent_beyond_list},
-    promises::Promise,
+    promises::{History, Promise},
     run::run,
     traits::World,
 };
@@ -49,15 +50,30 @@ struct Tally {
 impl Tally {
     fn judge(&mut self, seed: u64, promises: &[Promise]) {
         let world = World::generate(seed);
-        let history = run(&world, true);
+        self.judge_history(&world, &run(&world, true), promises);
+    }
+
+    fn judge_history(&mut self, world: &World, history: &History, promises: &[Promise]) {
+        let seed = world.seed;
         for &promise in promises {
-            let verdict = promise.judge(&world, &history);
+            let verdict = promise.judge(world, history);
             *self.judged.entry(promise).or_default() += usize::from(verdict.is_some());
             let miss = verdict.and_then(Result::err).inspect(|how| println!("{promise:?}: {how}: {world:?}"));
             match (miss, is_known_miss(promise, seed)) {
                 (Some(_), false) => self.new_misses.push((promise, seed)),
                 (None, true) => self.former_misses.push((promise, seed)),
                 _ => {}
+            }
+        }
+    }
+
+    /// The list of misses does not reach all worlds. In the others, some promises may break in a share.
+    fn excuse_known_shares(&mut self) {
+        for (&promise, judged) in &self.judged {
+            let missed = self.new_misses.iter().filter(|(it, _)| *it == promise).count();
+            println!("{promise:?}: {missed} misses that are not listed, in {judged} worlds");
+            if missed <= (judged * percent_beyond_list(promise)).div_ceil(100) {
+                self.new_misses.retain(|(it, _)| *it != promise);
             }
         }
     }
@@ -145,13 +161,7 @@ mod full {
         let (first, end) = (setting("QUEUEBOX_SEED").unwrap_or(100), setting("QUEUEBOX_RECEIVERS").unwrap_or(0));
         judge_others(first..LISTED_SEEDS).assert_only_known_misses();
         let mut beyond = judge_others(first.max(LISTED_SEEDS)..end);
-        for (&promise, judged) in &beyond.judged {
-            let missed = beyond.new_misses.iter().filter(|(it, _)| *it == promise).count();
-            println!("{promise:?}: {missed} misses that are not listed, in {judged} worlds");
-            if missed <= (judged * percent_beyond_list(promise)).div_ceil(100) {
-                beyond.new_misses.retain(|(it, _)| *it != promise);
-            }
-        }
+        beyond.excuse_known_shares();
         beyond.assert_only_known_misses();
     }
 

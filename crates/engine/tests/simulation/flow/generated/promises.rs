@@ -54,7 +54,7 @@ impl Promise {
             Self::LittleWaste if !is_shared => small_receiver_wastes_little(world, history),
             Self::LittleWasteShared if is_shared => small_receiver_wastes_little(world, history),
             Self::FewRequestsWhenDown => receiver_that_is_down_gets_few_requests(world, history),
-            Self::WaitingIsFree => waiting_is_free(history),
+            Self::WaitingIsFree => waiting_is_free(world, history),
             _ if self == comparison_for(world) => adapting_is_never_worse(world, history),
             _ => None,
         }
@@ -112,7 +112,7 @@ impl History {
     }
 
     fn requests_since(&self, since: f64) -> usize {
-        self.requests.iter().filter(|it| it.began >= since).count()
+        self.requests.iter().filter(|it| it.is_first && it.began >= since).count()
     }
 
     /// When each message was first tried.
@@ -158,6 +158,15 @@ fn new_message_is_tried(world: &World, history: &History) -> Verdict {
         Part::Tenants(..=2) if world.has_groups => (0.0, 2.0),
         // Many groups that begin to fail look like an outage. It takes a while until they are known.
         Part::Tenants(_) if world.has_groups => (LENGTH / 2.0, 2.0),
+        // Each step of a division pauses the whole group with its `Retry-After`.
+        Part::Old
+            if world.settings.max_messages.is_some()
+                && world.has_groups
+                && world.sends_retry_after
+                && matches!(failure, Failure::Status(429 | 503)) =>
+        {
+            (0.0, 3.0 * OPEN_FOR + 2.0)
+        }
         // Many groups that fail look like an outage, and its probes go first to the groups that have not failed yet.
         Part::Old if failure != Failure::Hang && world.has_groups && world.tenants >= 10 => (0.0, 2.0 * OPEN_FOR + 2.0),
         // Without groups of their own, messages that hang can take all places.
@@ -184,7 +193,7 @@ fn retries_keep_their_schedule(world: &World, history: &History) -> Verdict {
         let (attempts, due) = next[request.message];
         latest = latest.max(request.began - due);
         let due = request.failure.map_or(LENGTH, |_| request.ended + 1.25 * 2.0_f64.powi(attempts));
-        next[request.message] = (attempts + 1, due);
+        next[request.message] = (attempts + i32::from(request.size == 1), due);
     }
     let latest = next.iter().map(|(_, due)| LENGTH - due).fold(latest, f64::max);
     demand(latest <= 2.0 + 2.0 * world.response_time, format!("a retry was {latest:.1} s late"))
@@ -208,7 +217,12 @@ fn small_receiver_wastes_little(world: &World, history: &History) -> Verdict {
         return None;
     }
     let (delivered, requests) = (history.delivered_since(since) as f64, history.requests_since(since) as f64);
+    // Batches can finish the backlog early.
+    let left = world.backlog as f64 - (history.delivered_since(0.0) as f64 - delivered);
     let possible = world.capacity() * (LENGTH - since);
+    if world.settings.max_messages.is_some() && left < possible {
+        return None;
+    }
     // A quota by the minute is used up in a burst. Only refusals show its end, in each minute again.
     let has_long_quota = matches!(world.traits[0], Trait::Limited(Limit::Quota { period: 60.0, .. }, _));
     demand(
@@ -228,22 +242,39 @@ fn receiver_that_is_down_gets_few_requests(world: &World, history: &History) -> 
     demand(requests <= 7 * scopes, format!("{requests} requests in the last minute"))
 }
 
-fn waiting_is_free(history: &History) -> Verdict {
-    let (writes, requests) = (history.writes, history.requests.len());
+fn waiting_is_free(world: &World, history: &History) -> Verdict {
+    let of_other_destination = if world.settings.fans_out { world.messages() } else { 0 };
+    let (writes, requests) = (history.writes, history.requests.len() + of_other_destination);
     demand(writes <= requests, format!("{writes} writes for {requests} requests"))
 }
 
 /// Compares the default with `adaptive: false`, and both with the baseline.
 fn adapting_is_never_worse(world: &World, history: &History) -> Verdict {
     let (adaptive, baseline) = (history.delivered_since(0.0), baseline(world.seed));
-    let most = (0..world.messages()).filter(|it| !world.always_fails(*it)).count();
-    if baseline.is_none() && is_not_worse(adaptive, most) {
+    if baseline.is_none() && is_not_worse(adaptive, world.deliverable()) {
         return Some(Ok(()));
     }
     let fixed = run(world, false).delivered_since(0.0);
     demand(
         is_not_worse(adaptive, fixed) && baseline.is_none_or(|baseline| is_not_worse(adaptive.min(fixed), baseline)),
         format!("{adaptive} messages by default, {fixed} without adapting, {baseline:?} in the baseline"),
+    )
+}
+
+pub fn batch_is_never_worse(world: &World, history: &History) -> Verdict {
+    let (arrived, mut other) = (history.delivered_since(0.0), world.clone());
+    other.settings.max_messages.take()?;
+    if history.dead_letters == 0 && is_not_worse(arrived, world.deliverable()) {
+        return Some(Ok(()));
+    }
+    let without = run(&other, true);
+    demand(
+        is_not_worse(arrived, without.delivered_since(0.0)) && history.dead_letters <= without.dead_letters,
+        format!(
+            "{arrived} arrived and {} died, and {} arrived without batch",
+            history.dead_letters,
+            without.delivered_since(0.0)
+        ),
     )
 }
 

@@ -41,9 +41,14 @@ impl Destination for Receiver {
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
+        self.publish_batch(vec![delivery]).await
+    }
+
+    async fn publish_batch(&self, deliveries: Vec<Delivery>) -> Result<(), Fault> {
         self.probe().await?;
-        // The id of a message is its sequence number, which begins at 1.
-        let request = self.server.lock().unwrap().respond(delivery.id.as_u128() as usize - 1, self.now());
+        // The key of a message has its sequence number, which begins at 1.
+        let number = |it: &Delivery| it.key.as_ref().unwrap().trim_end_matches("-order").parse::<usize>().unwrap() - 1;
+        let request = self.server.lock().unwrap().respond(&Vec::from_iter(deliveries.iter().map(number)), self.now());
         sleep(Duration::from_secs_f64(request.ended - request.began)).await;
         let retry_after = request.retry_after.map(Duration::from_secs_f64);
         match request.failure {
@@ -59,12 +64,22 @@ impl Destination for Receiver {
     }
 }
 
-#[tokio::main(flavor = "current_thread", start_paused = true)]
-pub async fn run(world: &World, is_adaptive: bool) -> History {
+pub fn run(world: &World, is_adaptive: bool) -> History {
+    // Without a driver for I/O, the clock advances without a system call.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    runtime.block_on(simulate(world, is_adaptive))
+}
+
+async fn simulate(world: &World, is_adaptive: bool) -> History {
     let receiver = Arc::new(Receiver { server: Mutex::new(Server::new(world.clone())), began: OnceLock::new() });
     let database = database();
+    if world.settings.has_large_payloads {
+        database.payload.set(vec![b'1'; 50_000].into()).unwrap();
+    }
     // A slow database answers fewer polls, which take most of the time of a simulation.
-    let workers = start_workers(&database, (world.workers, 25_000), receiver.clone(), |destination| {
+    let workers = start_workers(&database, (world.workers, 25_000), receiver.clone(), |relay| {
+        world.settings.apply(relay);
+        let destination = relay.destinations.get_mut("east").unwrap();
         destination.is_adaptive = is_adaptive;
         if world.has_groups {
             by_tenant(destination);
@@ -82,8 +97,8 @@ pub async fn run(world: &World, is_adaptive: bool) -> History {
         if tick % 20 == 0 {
             // Scans of the simulated database would get slower with each sent row.
             database.lock().rows.retain(|_, row| row.state != State::Sent);
-            let has_stall = workers.iter().any(|worker| worker.state().outbox_stall.is_some());
-            assert!(!has_stall, "a stall is reported at second {now} of {world:?}");
+            let stall = workers.iter().find_map(|worker| worker.state().outbox_stall);
+            assert!(stall.is_none(), "a stall is reported at second {now} of {world:?}: {stall:?}");
         }
     }
     workers.into_iter().for_each(|worker| worker.abort());

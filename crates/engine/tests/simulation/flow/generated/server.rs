@@ -7,9 +7,12 @@ use super::traits::{Failure, Limit, Part, SPELL_BEGINS, Trait, World};
 /// The time that a refusal takes.
 const QUICK: f64 = 0.01;
 
+/// A request with several messages has one of these for each.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Request {
     pub message: usize,
+    pub is_first: bool,
+    pub size: usize,
     pub began: f64,
     pub ended: f64,
     pub failure: Option<Failure>,
@@ -36,9 +39,9 @@ impl Server {
         !matches!(self.world.traits[0], Trait::Spell(length, Failure::NoConnection) if is_in_spell(length, now))
     }
 
-    pub fn respond(&mut self, message: usize, now: f64) -> Request {
+    pub fn respond(&mut self, messages: &[usize], now: f64) -> Request {
         let timed_out = self.world.gateway.map_or(Failure::Hang, |_| Failure::Status(504));
-        let (takes, failure, retry_after) = match self.serve(message, now) {
+        let (takes, failure, retry_after) = match self.serve(messages, now) {
             Ok(takes) if takes < self.world.patience() => (takes, None, None),
             Ok(_) | Err((Failure::Hang, _)) => (self.world.patience(), Some(timed_out), None),
             Err((failure, lasts)) => {
@@ -46,13 +49,25 @@ impl Server {
                 (QUICK, Some(failure), has_header.then_some(lasts.ceil()))
             }
         };
-        let request = Request { message, began: now, ended: now + takes, failure, retry_after };
-        self.requests.push(request);
+        let request = Request {
+            message: messages[0],
+            is_first: true,
+            size: messages.len(),
+            began: now,
+            ended: now + takes,
+            failure,
+            retry_after,
+        };
+        self.requests.extend(messages.iter().map(|&message| Request {
+            message,
+            is_first: message == messages[0],
+            ..request
+        }));
         request
     }
 
     /// Returns the response time, or a failure with the time that it is expected to last.
-    fn serve(&mut self, message: usize, now: f64) -> Result<f64, (Failure, f64)> {
+    fn serve(&mut self, messages: &[usize], now: f64) -> Result<f64, (Failure, f64)> {
         let mut takes = self.world.response_time * self.rng.random_range(0.9..1.1);
         for it in self.world.traits.clone() {
             match it {
@@ -60,7 +75,9 @@ impl Server {
                 Trait::Failing(Part::Random(share), failure) if self.rng.random_bool(share) => {
                     return Err((failure, 1.0));
                 }
-                Trait::Failing(_, failure) if self.world.always_fails(message) => return Err((failure, 1.0)),
+                Trait::Failing(_, failure) if messages.iter().any(|it| self.world.always_fails(*it)) => {
+                    return Err((failure, 1.0));
+                }
                 Trait::Limited(limit, status) => {
                     self.count(limit, now).map_err(|lasts| (Failure::Status(status), lasts))?;
                 }

@@ -6,6 +6,8 @@ use rand::{
     seq::{IndexedRandom, SliceRandom},
 };
 
+use super::settings::Settings;
+
 /// The length of each world. All times of these worlds are in seconds.
 pub const LENGTH: f64 = 240.0;
 pub const SPELL_BEGINS: f64 = 60.0;
@@ -67,9 +69,10 @@ pub struct World {
     pub tenants: usize,
     pub has_groups: bool,
     pub workers: usize,
+    pub settings: Settings,
 }
 
-fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
+pub fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
     *values.choose(rng).unwrap()
 }
 
@@ -116,6 +119,7 @@ impl World {
             tenants,
             has_groups: rng.random_bool(0.4),
             workers: pick(rng, &[1, 1, 3]),
+            settings: Settings::default(),
         };
         // A backlog lasts to the end, unless that would take too long to simulate.
         let lasting = (world.capacity() * LENGTH * 1.1) as usize + 200;
@@ -160,6 +164,10 @@ impl World {
 
     pub fn messages(&self) -> usize {
         self.backlog + (self.stream * LENGTH) as usize
+    }
+
+    pub fn deliverable(&self) -> usize {
+        (0..self.messages()).filter(|it| !self.always_fails(*it)).count()
     }
 
     pub fn inserted_at(&self, message: usize) -> f64 {
