@@ -39,6 +39,11 @@ impl RelayConfig {
         self.routes.iter().any(|route| route.destinations.len() > 1 || route.when.is_some()) || self.has_endpoints()
     }
 
+    /// Each destination has an equal share of `maxInFlightBytes`.
+    pub(crate) fn bytes_per_destination(&self) -> u64 {
+        self.outbox.max_in_flight_bytes / self.destinations.len().max(1) as u64
+    }
+
     /// Whether some destination has `endpointsFrom`.
     pub fn has_endpoints(&self) -> bool {
         self.destinations.values().any(|destination| destination.endpoints.is_some())

@@ -9,6 +9,7 @@ pub mod copies;
 pub mod dispatcher;
 pub(crate) mod endpoints;
 pub(crate) mod expiry;
+mod growth;
 pub(crate) mod holds;
 mod outcome;
 pub mod preview;

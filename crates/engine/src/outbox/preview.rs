@@ -14,6 +14,7 @@ use queuebox_core::{
 use super::{
     condition::{first_match, is_repeatable},
     endpoints::{Directories, choose, tenant_of},
+    growth::GrowthBudget,
     publish::Publisher,
     routing,
     scheduler::{Decision, Failure},
@@ -46,6 +47,7 @@ impl Stop {
     fn of(failure: Failure) -> Self {
         match failure {
             Failure::Attempt(fault) => Self::failed(&fault.code, fault.detail),
+            Failure::NoMemory => Self::failed("memory", "other requests use the memory".to_owned()),
             Failure::Dead(code, reason) => Self::failed(code.as_str(), reason),
         }
     }
@@ -86,7 +88,7 @@ impl Preview {
                 started_at_us: 0,
                 metrics: metrics.clone(),
                 tracer: None,
-                growth: Publisher::growth_budget(&relay),
+                growth: GrowthBudget::new(&relay),
             };
             (name.clone(), publisher)
         });

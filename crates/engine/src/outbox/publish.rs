@@ -9,11 +9,12 @@ use queuebox_core::{
     ports::{Delivery, outbox::FRESH_FOR},
     template::{Template, TemplateContext},
 };
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::time::Instant;
 
 use super::{
     condition, copies,
     endpoints::Directory,
+    growth::GrowthBudget,
     routing,
     scheduler::{Failure, Loaded, Published},
 };
@@ -51,17 +52,10 @@ pub struct Publisher {
     pub started_at_us: i64,
     pub metrics: Arc<Metrics>,
     pub tracer: Tracer,
-    /// The bytes by which transforms may make the payloads of all batches in flight larger.
-    pub growth: Semaphore,
+    pub growth: GrowthBudget,
 }
 
 impl Publisher {
-    pub fn growth_budget(relay: &RelayConfig) -> Semaphore {
-        Semaphore::new(
-            (relay.outbox.max_in_flight_bytes / relay.destinations.len().max(1) as u64 / 2).min(1 << 28) as usize
-        )
-    }
-
     /// Checks whether the server is reachable.
     pub async fn probe(&self) -> Result<(), Fault> {
         if let Some(directory) = &self.directory {
@@ -82,6 +76,7 @@ impl Publisher {
                 Ok(_) => spans::end(span, None),
                 Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.summary())),
                 Err(Failure::Dead(code, _)) => spans::end(span, Some(code.as_str())),
+                Err(Failure::NoMemory) => spans::end(span, Some("postponed for lack of memory")),
             }
         }
         let unsent = ids.split_off(progress.messages.max(1));
@@ -132,10 +127,11 @@ impl Publisher {
     async fn attempt_at_endpoint(
         &self,
         directory: &Directory,
-        Loaded { row, route, .. }: Loaded,
+        Loaded { row, route, bytes, .. }: Loaded,
     ) -> Result<u16, Failure> {
         // A transform may be slow, so the endpoint is looked up after it.
         let delivery = self.delivery(row.clone(), route).await?;
+        let _grown = self.growth.reserve(&delivery, bytes)?;
         let (endpoint, began) = (directory.endpoint_for(&row).await?, Instant::now());
         let outcome = self.destination.port.publish_to(&endpoint, delivery).await;
         let mut outcome = directory.blame(&endpoint, outcome).await;
@@ -193,13 +189,16 @@ impl Publisher {
             progress.messages += 1;
             progress.spans.extend(self.span(&mut row));
             let delivery = self.delivery(row, route).await?;
-            let growth = (delivery.payload.len() as u64).saturating_sub(bytes_read);
+            match self.growth.reserve(&delivery, bytes_read) {
+                Ok(permit) => grown.extend(permit),
+                Err(failure) if deliveries.is_empty() => return Err(failure),
+                Err(_) => {
+                    progress.messages -= 1;
+                    break;
+                }
+            }
             bytes += delivery.payload.len() as u64;
             deliveries.push(delivery);
-            if growth > 0 && batch.is_some() {
-                let Ok(permit) = self.growth.try_acquire_many(growth as u32) else { break };
-                grown.push(permit);
-            }
         }
         let (port, began) = (&self.destination.port, Instant::now());
         let publish =

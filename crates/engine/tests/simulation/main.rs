@@ -13,6 +13,7 @@ mod endpoints;
 mod faults;
 mod flow;
 mod freshness;
+mod growth;
 mod health;
 mod limits;
 mod rest;

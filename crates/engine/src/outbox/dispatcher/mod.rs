@@ -37,6 +37,7 @@ use self::{
 };
 use super::{
     endpoints::Directories,
+    growth::GrowthBudget,
     publish::Publisher,
     scheduler::{Action, Decision, DueRow, Evaluation, Failure, Holder, Published, Scheduler},
     trail::Trail,
@@ -150,7 +151,7 @@ impl Dispatcher {
             started_at_us: jiff::Timestamp::now().as_microsecond(),
             metrics: parts.metrics.clone(),
             tracer: parts.tracer.clone(),
-            growth: Publisher::growth_budget(&parts.config),
+            growth: GrowthBudget::new(&parts.config),
         });
         Self {
             scheduler: Scheduler::new(parts.config.clone(), parts.store.lane_count(), parts.seed, now),

@@ -155,6 +155,8 @@ pub enum Failure {
     Attempt(Fault),
     /// It is a dead letter without an attempt.
     Dead(DeadCode, String),
+    /// Its transforms have made it too large to be sent next to the requests in flight. That is no attempt.
+    NoMemory,
 }
 
 impl Failure {

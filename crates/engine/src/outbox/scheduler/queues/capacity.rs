@@ -95,7 +95,9 @@ impl Queues {
     pub(super) fn may_start(&self, to: usize, now: Instant) -> bool {
         let limit = self.config.outbox.max_in_flight as usize;
         let is_within_share = self.outlets[to].flow.in_flight() < (limit / self.outlets.len()).max(1);
-        self.outlets[to].flow.may_start(now) && (is_within_share || self.in_flight() < limit)
+        self.outlets[to].flow.may_start(now)
+            && !self.outlets[to].lacks_memory()
+            && (is_within_share || self.in_flight() < limit)
     }
 
     pub(super) fn in_flight(&self) -> usize {
@@ -121,7 +123,7 @@ impl Queues {
     /// of it is for the bodies of requests, which are copies of the payloads.
     fn max_bytes(&self, holder: Holder) -> u64 {
         let has_bodies = holder.destination().is_some_and(|to| self.outlets[to].config.batch.is_some());
-        (self.config.outbox.max_in_flight_bytes / self.outlets.len().max(1) as u64 / (1 + u64::from(has_bodies))).max(1)
+        (self.config.bytes_per_destination() / (1 + u64::from(has_bodies))).max(1)
     }
 
     pub(super) fn free_bytes(&self, holder: Holder) -> u64 {

@@ -146,6 +146,9 @@ impl Queues {
         if self.divisions.is_paused(row.position.id) {
             return Some(Wait::Destination);
         }
+        if self.outlets[to].lacks_memory() {
+            return Some(Wait::Response);
+        }
         let of_buffer =
             buffer.filter(|buffer| buffer.holder == Holder::Destination(to)).and_then(|buffer| buffer.cohort);
         let is_in_table = buffer.is_none();

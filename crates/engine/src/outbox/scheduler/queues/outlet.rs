@@ -29,6 +29,8 @@ pub struct Outlet {
     pub(super) usage: Usage,
     pub(super) starts: StartRate,
     pub(super) most_in_flight: usize,
+    /// How many requests fit into memory after their transforms.
+    pub(super) fitting_requests: f64,
     /// How many keys were read for their turn since the last request, and had nothing to send.
     pub(super) futile_reads: usize,
     /// The last read could not take all keys that were found.
@@ -61,6 +63,7 @@ impl Outlet {
             usage: Usage::default(),
             starts: StartRate::default(),
             most_in_flight: 0,
+            fitting_requests: f64::INFINITY,
             futile_reads: 0,
             has_unread_keys: false,
             may_have_parked: false,
@@ -73,6 +76,10 @@ impl Outlet {
     /// The limits of a request, unless the messages of this cohort are sent alone.
     pub(super) fn batch_of(&self, id: Cohort) -> Option<&BatchSettings> {
         self.config.batch.as_ref().filter(|_| id.kind != Kind::Retry).map(|batch| &batch.settings)
+    }
+
+    pub(super) fn lacks_memory(&self) -> bool {
+        self.flow.in_flight() >= self.fitting_requests as usize
     }
 
     /// The group of a row whose queue, stream or partition is down.

@@ -13,6 +13,9 @@ use crate::outbox::{
     },
 };
 
+/// After memory has run short, each request that fits allows this many more at a time. One too many wastes its transforms.
+const FURTHER_REQUESTS: f64 = 0.25;
+
 /// The result of a request.
 pub struct Published {
     /// Its messages in order. There is at least one.
@@ -33,6 +36,7 @@ impl Published {
     pub fn attempted(&self) -> &[Uuid] {
         match &self.result {
             Ok(_) => &self.ids,
+            Err(Failure::NoMemory) => &[],
             Err(failure) if self.ids.len() > 1 && failure.possible_outage().is_none() => &[],
             Err(_) => &self.ids[..1],
         }
@@ -50,7 +54,13 @@ impl Queues {
         let Some(first) = self.started.get_mut(&first_message) else { return };
         let (Some(flight), Holder::Destination(to)) = (first.flight.take(), first.holder) else { return };
         let took = now - first.published_at.unwrap_or(now);
-        self.resize_requests(to, &flight, &published, now);
+        let outlet = &mut self.outlets[to];
+        if let Err(Failure::NoMemory) = published.result {
+            outlet.fitting_requests = (outlet.flow.in_flight() - 1).max(1) as f64;
+        } else {
+            outlet.fitting_requests += FURTHER_REQUESTS;
+            self.resize_requests(to, &flight, &published, now);
+        }
         // If the receiver fails for every message, the breaker ends the division.
         let fault = published.fault().filter(|fault| fault.trips_breaker() || !published.attempted().is_empty());
         let result = if published.result.is_ok() { Some(Ok(())) } else { fault.map(Err) };
@@ -66,6 +76,7 @@ impl Queues {
                     Outcome::Sent
                 }
                 Err(_) if published.ids.len() > 1 => Outcome::Release,
+                Err(Failure::NoMemory) => Outcome::Release,
                 Err(Failure::Dead(code, why)) => Outcome::Dead { error: code.because(why), counted: false },
                 Err(Failure::Attempt(fault)) => {
                     if fault.class != Class::NotConnected && (!fault.is_outage || attempt == 0) {
