@@ -27,7 +27,7 @@ pub use rules::{MAX_CHARS, TRUNCATION_MARKER, describe_error, redact, redact_err
 /// A shorter text is too common to be removed wherever it stands.
 const KNOWN_MIN: usize = 4;
 
-/// As [`redact`], and removes each of `secrets` wherever it stands: as it is, percent-encoded, escaped with backslashes, or
+/// As [`redact`], and removes each of `secrets` wherever it stands: as it is, percent-encoded, escaped as in JSON or HTML, or
 /// in base64, also in the middle of a longer base64 text. Of a secret that is a URL the password is removed as well.
 /// Secrets of fewer than four bytes are left to the rules of [`redact`]: removing them everywhere would destroy the text.
 pub fn redact_with(text: &str, secrets: &[&str]) -> String {
@@ -46,7 +46,7 @@ fn known(text: &str, secrets: &[&str]) -> String {
         }
     }
     for value in &values {
-        text = without(&text, value.as_bytes());
+        text = without(&text, value);
     }
     text
 }
@@ -85,13 +85,13 @@ fn base64_forms(value: &str) -> Vec<String> {
     forms
 }
 
-/// The text without `secret`, each byte of which may stand plain, percent-encoded, or behind a backslash.
-fn without(text: &str, secret: &[u8]) -> String {
+/// The text without `secret`, each character of which may stand plain, percent-encoded, or escaped.
+fn without(text: &str, secret: &str) -> String {
     let bytes = text.as_bytes();
     let mut output = Output::new(text);
     let mut at = 0;
     while at < bytes.len() {
-        match match_encoded(&bytes[at..], secret) {
+        match match_escaped(&bytes[at..], secret).or_else(|| match_encoded(&bytes[at..], secret.as_bytes())) {
             Some(length) => {
                 output.replace(at, at + length, REDACTED);
                 at += length;
@@ -100,6 +100,39 @@ fn without(text: &str, secret: &[u8]) -> String {
         }
     }
     output.finish()
+}
+
+fn match_escaped(text: &[u8], secret: &str) -> Option<usize> {
+    secret.chars().try_fold(0, |at, character| {
+        let plain = || match_encoded(&text[at..], character.encode_utf8(&mut [0; 4]).as_bytes());
+        Some(at + match_escape(&text[at..], character).or_else(plain)?)
+    })
+}
+
+/// The length of an escape at the start of `text`, such as `\u0026`, `&#38;` or `&amp;`, if it means this character.
+fn match_escape(text: &[u8], character: char) -> Option<usize> {
+    if text.starts_with(b"\\u") {
+        let escape = character
+            .encode_utf16(&mut [0; 2])
+            .iter()
+            .map(|unit| format!("\\u{unit:04x}"))
+            .collect::<Vec<_>>()
+            .concat();
+        return text.get(..escape.len())?.eq_ignore_ascii_case(escape.as_bytes()).then_some(escape.len());
+    }
+    let length = text.strip_prefix(b"&")?.iter().take(10).position(|byte| *byte == b';')?;
+    let number = |digits, radix| char::from_u32(u32::from_str_radix(str::from_utf8(digits).ok()?, radix).ok()?);
+    let meant = match &text[1..=length] {
+        b"amp" => '&',
+        b"lt" => '<',
+        b"gt" => '>',
+        b"quot" => '"',
+        b"apos" => '\'',
+        [b'#', b'x' | b'X', digits @ ..] => number(digits, 16)?,
+        [b'#', digits @ ..] => number(digits, 10)?,
+        _ => return None,
+    };
+    (meant == character).then_some(length + 2)
 }
 
 fn match_encoded(text: &[u8], secret: &[u8]) -> Option<usize> {
@@ -254,6 +287,14 @@ mod tests {
             assert!(redacted.contains(REDACTED), "{redacted}");
             assert!(!redacted.contains("7731") && !redacted.contains("Nzcz"), "{redacted}");
         }
+    }
+
+    #[test]
+    fn known_secrets_go_with_the_escapes_of_json_and_html() {
+        for text in [r"a\u002Bb\u0026\u00e9\ud83d\udc18'", "a&#x2B;b&amp;&#233;🐘&#039;", "a+b&é🐘&apos;"] {
+            assert_eq!(redact_with(&format!("<{text}> &; &#x;"), &["a+b&é🐘'"]), "<[REDACTED]> &; &#x;");
+        }
+        assert_eq!(redact_with("a&amp;b a&amp;amp;b", &["a&amp;b"]), "[REDACTED] [REDACTED]");
     }
 
     #[test]

@@ -41,9 +41,9 @@ impl Kept {
     }
 }
 
-/// The longest form in which one of `secrets` can occur: with every byte percent-encoded.
+/// The longest form in which one of `secrets` can occur: with every byte escaped, as in `\u002B`.
 fn margin(secrets: &[&str]) -> usize {
-    secrets.iter().map(|secret| secret.len() * 3).max().unwrap_or(0).min(MARGIN_BYTES_MAX)
+    secrets.iter().map(|secret| secret.len() * 6).max().unwrap_or(0).min(MARGIN_BYTES_MAX)
 }
 
 /// Reads `body` to its end, at most [`DRAIN_BYTES_MAX`] or `keep`, and keeps the first `keep` bytes. A response that breaks
