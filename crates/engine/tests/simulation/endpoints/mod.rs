@@ -38,6 +38,26 @@ use crate::{
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// `endpointsFrom`, with the topic of a message as its tenant.
+pub fn settings(max_attempts: i32) -> EndpointsFrom {
+    EndpointsFrom {
+        table: "endpoints".to_owned(),
+        tenant: Template::parse("{{ topic }}", Vocabulary::Address).unwrap(),
+        allow_private_addresses: false,
+        allow_http: false,
+        disable_after: 86_400 * SECOND,
+        keep_missed_for: 86_400 * SECOND,
+        disabled_topic: None,
+        max_attempts,
+    }
+}
+
+/// An endpoint for all topics, whose id is its tenant.
+pub fn endpoint(tenant: &str) -> Endpoint {
+    let (id, tenant, url, secret) = (tenant.to_owned(), tenant.to_owned(), String::new(), String::new());
+    Endpoint { id, tenant, url, secret, previous_secret: None, topics: Topics::All, disabled_for: None }
+}
+
 struct Arrival {
     /// Empty for a destination without endpoints.
     endpoint: String,
@@ -56,17 +76,9 @@ impl Customers {
     }
 
     fn add(&self, id: usize, tenant: &str, url: &str, topics: Option<&str>) {
-        let (id, tenant, url, topics) = (id.to_string(), tenant.to_owned(), url.to_owned(), Topics::parse(topics));
-        let row = Endpoint {
-            id: id.clone(),
-            tenant,
-            url,
-            secret: String::new(),
-            previous_secret: None,
-            topics,
-            disabled_for: None,
-        };
-        self.database.lock().endpoints.rows.insert(id, row);
+        let row =
+            Endpoint { id: id.to_string(), url: url.to_owned(), topics: Topics::parse(topics), ..endpoint(tenant) };
+        self.database.lock().endpoints.rows.insert(id.to_string(), row);
     }
 
     fn send(&self, tenant: &str, key: Option<usize>) -> Row {
@@ -87,14 +99,10 @@ impl Customers {
             let east = relay.destinations.get_mut("east").unwrap();
             (east.max_in_flight, east.breaker) = (256, Some(BreakerConfig::default()));
             east.endpoints = Some(Arc::new(EndpointsFrom {
-                table: "endpoints".to_owned(),
-                tenant: Template::parse("{{ topic }}", Vocabulary::Address).unwrap(),
-                allow_private_addresses: false,
-                allow_http: false,
                 disable_after,
                 keep_missed_for: disable_after * 7 / 5,
                 disabled_topic: Some("disabled".to_owned()),
-                max_attempts: 1_000,
+                ..settings(1_000)
             }));
             change(relay);
         })

@@ -9,12 +9,9 @@ use async_trait::async_trait;
 use queuebox_core::{
     Fault,
     message::State,
-    ports::{
-        Delivery, Destination,
-        endpoints::{Endpoint, Topics},
-    },
+    ports::{Delivery, Destination, endpoints::Endpoint},
     retry::RetrySchedule,
-    settings::{BatchSettings, EndpointsFrom, OnDeadLetter, RetryAfterScope},
+    settings::{BatchSettings, OnDeadLetter, RetryAfterScope},
 };
 use queuebox_engine::config::{BatchConfig, BreakerConfig, OutboxConfig, Rate, RelayConfig};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -26,7 +23,6 @@ use crate::{
     flow::{
         SECOND, by_tenant, fan_out,
         receivers::{OK, TIMEOUT, status},
-        template,
     },
     limits::row,
     worker::{database, line, start_with},
@@ -141,22 +137,12 @@ fn configure(relay: &mut RelayConfig, world: &World, max_messages: Option<usize>
     }
     if world.has_endpoints {
         (east.max_in_flight, east.retry_after_scope) = (64, RetryAfterScope::Destination);
-        east.endpoints = Some(Arc::new(EndpointsFrom {
-            table: "endpoints".to_owned(),
-            tenant: Arc::unwrap_or_clone(template("{{ topic }}").unwrap()),
-            allow_private_addresses: false,
-            allow_http: false,
-            disable_after: 86_400 * SECOND,
-            keep_missed_for: 86_400 * SECOND,
-            disabled_topic: None,
-            max_attempts: world.max_attempts,
-        }));
+        east.endpoints = Some(Arc::new(crate::endpoints::settings(world.max_attempts)));
     }
 }
 
 fn endpoint(tenant: usize) -> (String, Endpoint) {
-    let (id, url, secret, topics) = (tenant.to_string(), String::new(), String::new(), Topics::parse(None));
-    (id.clone(), Endpoint { tenant: id.clone(), id, url, secret, previous_secret: None, topics, disabled_for: None })
+    (tenant.to_string(), crate::endpoints::endpoint(&tenant.to_string()))
 }
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]

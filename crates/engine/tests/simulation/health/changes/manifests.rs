@@ -73,18 +73,12 @@ impl Change {
         east.on_dead_letter = if features.hold_key { OnDeadLetter::HoldKey } else { OnDeadLetter::ReleaseKey };
         if features.endpoints {
             east.endpoints = Some(Arc::new(EndpointsFrom {
-                table: "endpoints".to_owned(),
                 tenant: template(match self {
                     Self::MissingTenant => "{{ headers.missing }}",
                     Self::OtherTenant => "{{ key }}",
                     _ => "{{ topic }}",
                 }),
-                allow_private_addresses: false,
-                allow_http: false,
-                disable_after: 86_400 * SECOND,
-                keep_missed_for: 86_400 * SECOND,
-                disabled_topic: None,
-                max_attempts: features.max_attempts,
+                ..crate::endpoints::settings(features.max_attempts)
             }));
         } else {
             east.batch = features.batch.then(|| BatchConfig { settings: Default::default(), url: None });

@@ -12,10 +12,7 @@ use std::{
     sync::{Arc, Mutex, atomic::Ordering},
 };
 
-use queuebox_core::{
-    message::State,
-    ports::endpoints::{Endpoint, Topics},
-};
+use queuebox_core::message::State;
 use queuebox_engine::worker::{
     Worker,
     health::{Admission, HealthOptions},
@@ -69,10 +66,8 @@ impl<'a> Rollout<'a> {
         let endpoints = endpoints || matches!(change, Change::MissingTenant | Change::OtherTenant);
         let max_attempts = if is_strict { world.any(&[1, 3]) } else { 1_000 };
         let features = world.any(&[Features { endpoints, fan_out, batch, groups, hold_key, max_age, max_attempts }]);
-        for tenant in TOPICS.map(str::to_owned) {
-            let (id, url, secret, topics) = (tenant.clone(), String::new(), String::new(), Topics::parse(None));
-            let endpoint = Endpoint { id, tenant, url, secret, previous_secret: None, topics, disabled_for: None };
-            world.database.lock().endpoints.rows.insert(endpoint.id.clone(), endpoint);
+        for tenant in TOPICS {
+            world.database.lock().endpoints.rows.insert(tenant.to_owned(), crate::endpoints::endpoint(tenant));
         }
         let (old, new, arrivals, expected) = Default::default();
         let mut rollout = Self { world, features, change, is_mistake, old, new, arrivals, expected };
