@@ -4402,8 +4402,16 @@ spec:
                 x-kubernetes-validations:
                 - message: set exactly one of url, urlFrom, endpointsFrom
                   rule: "[has(self.url), has(self.urlFrom), has(self.endpointsFrom)].filter(x, x).size() == 1"
-                - message: auth and signing are unsupported with endpointsFrom
-                  rule: "!has(self.endpointsFrom) || !(has(self.auth) || has(self.signing))"
+                - message: auth is unsupported with endpointsFrom
+                  rule: "!has(self.endpointsFrom) || !has(self.auth)"
+                - message: "signing: set at most one of standardWebhooks, hmac"
+                  rule: >-
+                    has(self.endpointsFrom) || !has(self.signing) ||
+                    !has(self.signing.standardWebhooks) || !has(self.signing.hmac)
+                - message: set exactly one of signing.standardWebhooks.secretFrom, endpointsFrom
+                  rule: "!has(self.signing) || !has(self.signing.standardWebhooks) || has(self.signing.standardWebhooks.secretFrom) != has(self.endpointsFrom)"
+                - message: set exactly one of signing.hmac.secretFrom, endpointsFrom
+                  rule: "!has(self.signing) || !has(self.signing.hmac) || has(self.signing.hmac.secretFrom) != has(self.endpointsFrom)"
                 - message: proxy requires endpointsFrom.allowPrivateAddresses
                   rule: "!has(self.endpointsFrom) || !has(self.proxy) || (has(self.endpointsFrom.allowPrivateAddresses) && self.endpointsFrom.allowPrivateAddresses)"
                 properties:
@@ -4639,6 +4647,16 @@ spec:
                       allowPrivateAddresses:
                         description: Allows addresses that are not on the internet. Default false.
                         type: boolean
+                      blockedNetworks:
+                        description: >-
+                          Further networks that no URL may lead to, such as 11.0.0.0/8. They are refused
+                          with allowPrivateAddresses too.
+                        items:
+                          maxLength: 64
+                          minLength: 1
+                          type: string
+                        maxItems: 256
+                        type: array
                       disableAfter:
                         description: Disables an endpoint whose attempts have all failed for this long. Default 5d.
                         maxLength: 32
@@ -4650,6 +4668,28 @@ spec:
                           Topic of a message that is published when an endpoint is disabled. By default
                           there is none.
                         maxLength: 255
+                        minLength: 1
+                        type: string
+                      failingAfter:
+                        description: >-
+                          How long all attempts at an endpoint must fail before that is announced.
+                          Default 1h.
+                        maxLength: 32
+                        type: string
+                        pattern: >-
+                          ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                      failingTopic:
+                        description: >-
+                          Topic of a message that is published when an endpoint has been failing for
+                          failingAfter. By default there is none.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      headersColumn:
+                        description: >-
+                          Column with a JSON object of each endpoint's own headers. By default there is
+                          none.
+                        maxLength: 63
                         minLength: 1
                         type: string
                       keepMissedFor:
@@ -4667,6 +4707,16 @@ spec:
                         maximum: 1000000
                         minimum: 1
                         type: integer
+                      ordered:
+                        description: With false, a message does not wait for earlier ones of its key. Default true.
+                        type: boolean
+                      recoveredTopic:
+                        description: >-
+                          Topic of a message that is published when such an endpoint works again. By
+                          default there is none.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
                       table:
                         description: >-
                           NAME in the schema of the outbox, or SCHEMA.NAME. "queuebox generate endpoints"
@@ -4754,14 +4804,16 @@ spec:
                     - url
                     type: object
                   signing:
-                    description: Signs each request.
-                    x-kubernetes-validations:
-                    - message: set at most one of standardWebhooks, hmac
-                      rule: "[has(self.standardWebhooks), has(self.hmac)].filter(x, x).size() <= 1"
+                    description: >-
+                      Signs each request. With endpointsFrom, the default is standardWebhooks, and
+                      you can set both methods.
+                    type: object
                     properties:
                       hmac:
                         description: An HMAC of the body in a header.
-                        type: object
+                        x-kubernetes-validations:
+                        - message: set at most one of signedText, signaturePayloadFormat
+                          rule: "[has(self.signedText), has(self.signaturePayloadFormat)].filter(x, x).size() <= 1"
                         properties:
                           algorithm:
                             description: Hash function. Default HmacSHA256.
@@ -4775,8 +4827,21 @@ spec:
                             maxLength: 255
                             minLength: 1
                             type: string
+                          secretEncoding:
+                            description: >-
+                              Decodes the secret to get the key. Without it, the text of the secret is the
+                              key.
+                            enum:
+                            - Hex
+                            - Base64
+                            type: string
                           secretFrom:
-                            description: The secret.
+                            description: >-
+                              The secret. Required, except with endpointsFrom, where each endpoint has its
+                              own.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
                                 type: string
@@ -4801,9 +4866,19 @@ spec:
                                     maxLength: 253
                                     minLength: 1
                             type: object
-                            x-kubernetes-validations:
-                            - message: set exactly one of secretKeyRef, env, file
-                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                          separator:
+                            description: >-
+                              Character between the entries of the header. With it, an endpoint's
+                              previous_secret adds a second signature.
+                            maxLength: 1
+                            minLength: 1
+                            type: string
+                          signatureEncoding:
+                            description: "How the signature is written: Hex, in lower case, or Base64. Default Hex."
+                            enum:
+                            - Hex
+                            - Base64
+                            type: string
                           signaturePayloadFormat:
                             description: "What is signed: Body, or TimestampDotBody. Default TimestampDotBody if timestampHeader is set, otherwise Body."
                             enum:
@@ -4813,20 +4888,47 @@ spec:
                             - TIMESTAMP_DOT_BODY
                             type: string
                           signaturePrefix:
-                            description: Text before the hexadecimal signature. It may be empty. Default sha256=.
+                            description: Text before the signature. It may be empty. Default sha256=.
                             maxLength: 64
                             type: string
+                          signedText:
+                            description: |-
+                              Template of what is signed, with {{ body }}, {{ timestamp }} and {{ header.NAME }}. Use it instead of
+                              signaturePayloadFormat.
+                            minLength: 1
+                            type: string
+                            maxLength: 2048
                           timestampHeader:
-                            description: Header for the time of the request, in milliseconds since 1970.
+                            description: >-
+                              Header for the time of the request, as a whole number since 1970. With
+                              separator, it may be that of the signature.
                             maxLength: 255
                             minLength: 1
                             type: string
-                        required:
-                        - secretFrom
+                          timestampPrefix:
+                            description: Text before the time in timestampHeader, such as t=.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          timestampUnit:
+                            description: Unit of the time. Default Milliseconds.
+                            enum:
+                            - Seconds
+                            - Milliseconds
+                            type: string
+                        type: object
                       standardWebhooks:
                         description: Signatures as defined by Standard Webhooks.
-                        type: object
+                        x-kubernetes-validations:
+                        - message: previousSecretFrom requires secretFrom
+                          rule: "!has(self.previousSecretFrom) || has(self.secretFrom)"
                         properties:
+                          headerPrefix:
+                            description: "How the names of the three headers begin: webhook- or svix-. Default webhook-."
+                            enum:
+                            - webhook-
+                            - svix-
+                            type: string
                           previousSecretFrom:
                             description: >-
                               Previous secret. Requests get a second signature with it while this field is
@@ -4859,7 +4961,12 @@ spec:
                                     minLength: 1
                             type: object
                           secretFrom:
-                            description: The secret.
+                            description: >-
+                              The secret. Required, except with endpointsFrom, where each endpoint has its
+                              own.
+                            x-kubernetes-validations:
+                            - message: set exactly one of secretKeyRef, env, file
+                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
                                 type: string
@@ -4884,12 +4991,7 @@ spec:
                                     maxLength: 253
                                     minLength: 1
                             type: object
-                            x-kubernetes-validations:
-                            - message: set exactly one of secretKeyRef, env, file
-                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                        required:
-                        - secretFrom
-                    type: object
+                        type: object
                   successStatuses:
                     description: >-
                       Response codes from 300 to 599 that count as success like 2xx, such as 409 for

@@ -13,7 +13,7 @@ pub use queuebox_core::settings::{OnError, OnSent, Pooler, TlsMode};
 use queuebox_core::{pattern::Pattern, retry::RetrySchedule, template::Template};
 
 pub use self::{
-    auth::{Accepted, Handshake, Hmac, InboundAuth, OutboundAuth, Signing},
+    auth::{Accepted, Handshake, InboundAuth, OutboundAuth, Signing},
     destination::{Breaker, CloudEvents, Destination, Rate},
     source::{Filter, FilterRule, FilterTest, Origins, Source},
 };

@@ -160,6 +160,9 @@
 # ---- Fields that depend on each other ----------------------------------------------------------------------------------
 - {name: endpoints with batch, kind: Destination, decides: cel, spec: {batch: {}, http: {endpointsFrom: {table: t, tenant: "{{ key }}"}}}}
 - {name: endpoints with auth, kind: Destination, decides: cel, spec: {http: {endpointsFrom: {table: t, tenant: "{{ key }}"}, auth: {bearer: {tokenFrom: {secretKeyRef: {name: s, key: k}}}}}}}
+- {name: endpoints with both signatures, kind: Destination, decides: accept, spec: {http: {endpointsFrom: {table: t, tenant: "{{ key }}", ordered: false, headersColumn: h, blockedNetworks: [11.0.0.0/8]}, signing: {standardWebhooks: {headerPrefix: svix-}, hmac: {}}}}}
+- {name: url with both signatures, kind: Destination, decides: cel, spec: {http: {url: "https://h/", signing: {standardWebhooks: {secretFrom: {secretKeyRef: {name: s, key: k}}}, hmac: {secretFrom: {secretKeyRef: {name: s, key: k}}}}}}}
+- {name: signing without a secret, kind: Destination, decides: cel, spec: {http: {url: "https://h/", signing: {hmac: {}}}}}
 - {name: endpoints with signing, kind: Destination, decides: cel, spec: {http: {endpointsFrom: {table: t, tenant: "{{ key }}"}, signing: {standardWebhooks: {secretFrom: {secretKeyRef: {name: s, key: k}}}}}}}
 - {name: endpoints with a proxy, kind: Destination, decides: cel, spec: {http: {endpointsFrom: {table: t, tenant: "{{ key }}"}, proxy: {url: "http://p:3128"}}}}
 - {name: private endpoints with a proxy, kind: Destination, decides: accept, spec: {http: {endpointsFrom: {table: t, tenant: "{{ key }}", allowPrivateAddresses: true}, proxy: {url: "http://p:3128"}}}}

@@ -1,6 +1,9 @@
 //! The statements that create a Relay's tables in an empty database, without a connection to one.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use queuebox_api::{
     SecretResolver,
@@ -59,10 +62,10 @@ pub fn endpoints_script(
     secrets: &Arc<dyn SecretResolver>,
     role: Option<&str>,
 ) -> Result<String, Fault> {
-    let mut tables: Vec<&str> =
-        relay.destinations.iter().filter_map(|it| Some(it.endpoints()?.table.as_str())).collect();
-    tables.sort_unstable();
-    tables.dedup();
+    let mut tables = BTreeMap::<&str, BTreeSet<&str>>::new();
+    for from in relay.destinations.iter().filter_map(checked::Destination::endpoints) {
+        tables.entry(&from.table).or_default().extend(from.headers_column.as_deref());
+    }
     let refuse = |detail| Err(Fault::misconfigured("endpoints", detail));
     let (dialect, catalog, schema) = match &relay.database.server {
         _ if tables.is_empty() => return refuse("no route leads to a Destination with http.endpointsFrom"),

@@ -28,7 +28,7 @@ use queuebox_engine::{
 };
 
 pub use self::{
-    connectors::inbound_auth,
+    connectors::{examine_endpoint, inbound_auth},
     creation::{creation_statements, endpoints_script, script},
     libpq_variables::restart_without_hostaddr,
     source::{BrokerSource, HttpSourceParts, Sources},

@@ -307,6 +307,12 @@ pub struct EndpointsFrom {
     pub tenant: crate::template::Template,
     /// Whether URLs may lead to addresses that are not on the internet.
     pub allow_private_addresses: bool,
+    /// Networks that no URL may lead to, even if private addresses are allowed.
+    pub blocked_networks: Vec<ipnet::IpNet>,
+    /// The column with each endpoint's own headers. Its name is made like that of the table.
+    pub headers_column: Option<String>,
+    /// Whether a copy waits for the earlier ones of its key.
+    pub is_ordered: bool,
     /// Whether URLs may begin with `http://`.
     pub allow_http: bool,
     /// An endpoint is disabled when its attempts have all failed for this long.
@@ -315,8 +321,44 @@ pub struct EndpointsFrom {
     pub keep_missed_for: std::time::Duration,
     /// The topic of the message that announces a disabling.
     pub disabled_topic: Option<String>,
+    /// The topic of the message which announces that an endpoint has been failing for `failing_after`.
+    pub failing_topic: Option<String>,
+    /// The topic of the message that announces the first success after that.
+    pub recovered_topic: Option<String>,
+    /// Shorter failures are not announced.
+    pub failing_after: std::time::Duration,
     /// Failed attempts until a copy is a dead letter, unless its row says otherwise.
     pub max_attempts: i32,
+}
+
+impl EndpointsFrom {
+    /// Whether failures or recoveries are announced. Only that needs the columns of migration 20.
+    pub fn announces_failures(&self) -> bool {
+        self.failing_topic.is_some() || self.recovered_topic.is_some()
+    }
+}
+
+/// How the names of the headers of Standard Webhooks begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[schemars(description = "")]
+pub enum HeaderPrefix {
+    /// As in the specification.
+    #[default]
+    #[serde(rename = "webhook-")]
+    Webhook,
+    /// As Svix sends them.
+    #[serde(rename = "svix-")]
+    Svix,
+}
+
+impl HeaderPrefix {
+    /// The headers for the id, the time and the signature.
+    pub fn headers(self) -> [&'static str; 3] {
+        match self {
+            Self::Webhook => ["webhook-id", "webhook-timestamp", "webhook-signature"],
+            Self::Svix => ["svix-id", "svix-timestamp", "svix-signature"],
+        }
+    }
 }
 
 /// Type of a RabbitMQ exchange.

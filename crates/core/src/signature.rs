@@ -1,12 +1,36 @@
 //! How a sender signs its webhooks, as data. One verifier in the HTTP connector reads it. [`crate::senders`] has the
-//! schemes of well-known senders, and `auth.hmac` of a manifest describes any other.
+//! schemes of well-known senders, and `auth.hmac` of a manifest describes any other. `signing.hmac` is such a scheme too.
 
 use std::time::Duration;
 
 use crate::{
-    settings::{Encoding, HmacAlgorithm, TimestampUnit},
+    settings::{Encoding, HeaderPrefix, HmacAlgorithm, TimestampUnit},
     template::TemplateError,
 };
+
+/// The signatures of the requests that QueueBox sends.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Signatures {
+    /// `signing.standardWebhooks`.
+    pub standard: Option<HeaderPrefix>,
+    /// `signing.hmac`.
+    pub hmac: Option<Box<Scheme>>,
+}
+
+impl Signatures {
+    /// What customers' endpoints get without `signing`.
+    pub const STANDARD: Self = Self { standard: Some(HeaderPrefix::Webhook), hmac: None };
+
+    /// The headers that they set.
+    pub fn headers(&self) -> Vec<&str> {
+        let mut names: Vec<&str> = self.standard.into_iter().flat_map(HeaderPrefix::headers).collect();
+        if let Some(scheme) = &self.hmac {
+            names.push(&scheme.header);
+            names.extend(scheme.timestamp.as_ref().map(|it| it.header.as_str()));
+        }
+        names
+    }
+}
 
 /// Where a request has its signature, and how that was made.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -49,6 +49,12 @@ impl RelayConfig {
         self.destinations.values().any(|destination| destination.endpoints.is_some())
     }
 
+    /// Whether a row with this `destination` waits for the earlier ones of its key.
+    pub fn keeps_order(&self, destination: Option<&str>) -> bool {
+        let Some(Recipient { name, endpoint: Some(_) }) = destination.map(Recipient::parse) else { return true };
+        self.destinations.get(name).and_then(|it| it.endpoints.as_ref()).is_none_or(|it| it.is_ordered)
+    }
+
     /// The name of the destination that is, or was, called `name`. The id of an endpoint after the name is left out.
     pub fn current_name<'a>(&'a self, name: &'a str) -> &'a str {
         let name = Recipient::parse(name).name;

@@ -45,7 +45,7 @@ async fn stopped_database_is_named_each_time() {
         let explained = said(&world, &worker, "explain", &["Connection refused"]).await;
         assert!(explained.starts_with("1. Database postgres unavailable for "), "{explained}");
         assert!(!explained.contains("poolSize"), "{explained}");
-        let status = said(&world, &worker, "status", &["schema 19: unavailable"]).await;
+        let status = said(&world, &worker, "status", &["schema 20: unavailable"]).await;
         assert!(status.starts_with("Database postgres unavailable for "), "{status}");
         worker.process.wait_output("messages wait: Database postgres unavailable", PATIENCE).await;
         server.start().await;

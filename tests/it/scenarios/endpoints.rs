@@ -160,7 +160,8 @@ async fn an_endpoint_fails_alone_is_disabled_and_comes_back(kind: Kind) {
     wait_count(&world, "outbox WHERE topic = 'disabled' AND state = 'sent'", 1).await;
     wait_count(&world, "queuebox_endpoint WHERE destination = 'customers/bad'", 0).await;
     wait_count(&world, "outbox WHERE state = 'dead'", 8).await;
-    let notice = world.receiver.requests().into_iter().find(|it| it.path() == "/events").unwrap().json();
+    let mut notice = world.receiver.requests().into_iter().find(|it| it.path() == "/events").unwrap().json();
+    assert!(notice.as_object_mut().unwrap().remove("lastError").unwrap().as_str().unwrap().starts_with("HTTP 410"));
     assert_eq!(notice, json!({ "destination": "customers", "endpoint": "bad", "tenant": "a", "reason": "gone" }));
     let listed = world.printed(&["dead-letters", "list", "--endpoint", "bad", "--output", "json"]).await;
     assert_eq!((listed.matches("customers/bad").count(), listed.matches("customers/").count()), (2, 2));

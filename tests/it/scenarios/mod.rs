@@ -66,6 +66,8 @@ mod endpoint_recovery;
 #[cfg(feature = "all")]
 mod endpoint_tables;
 #[cfg(feature = "all")]
+mod endpoint_takeover;
+#[cfg(feature = "all")]
 mod first_hour;
 #[cfg(feature = "all")]
 mod forwarded_attempts;

@@ -229,7 +229,7 @@ mod migrate_command {
         world.db.execute("SELECT count(*) FROM inbox; ALTER TABLE inbox ADD trace_parent VARCHAR(64)").await;
         let (status, said) = migrate(&world, &["--baseline", "14"]).await;
         assert_eq!(status.code(), Some(0), "{said}");
-        assert_eq!(world.db.count("SELECT max(version) AS n FROM queuebox_schema_history").await, 19);
+        assert_eq!(world.db.count("SELECT max(version) AS n FROM queuebox_schema_history").await, 20);
         world.start().await;
         let id = world.db.insert(OutboxRow::new("order", 1)).await;
         world.db.wait_outbox(&id, "sent").await;
@@ -250,7 +250,7 @@ mod migrate_command {
         }
         let applied = all.iter().filter(|(_, said)| said.lines().any(|line| line.starts_with("Applied"))).count();
         assert_eq!(applied, 1, "{all:?}");
-        assert_eq!(world.db.count("SELECT count(*) AS n FROM queuebox_schema_history").await, 6, "14 to 19");
+        assert_eq!(world.db.count("SELECT count(*) AS n FROM queuebox_schema_history").await, 7, "14 to 20");
         world.finish().await;
     }
 
@@ -377,7 +377,7 @@ async fn classic_history_is_adopted(kind: Kind) {
     db.wait_outbox(&waiting, "sent").await;
     let rows = db.rows("SELECT version, checksum FROM queuebox_schema_history ORDER BY version").await;
     let versions: Vec<i64> = rows.iter().map(|row| number(row, "version")).collect();
-    assert_eq!(versions.iter().max(), Some(&19));
+    assert_eq!(versions.iter().max(), Some(&20));
     assert!(rows.iter().filter(|row| number(row, "version") <= 11).all(|row| text(row, "checksum").is_empty()));
     assert_eq!(db.rows("SELECT * FROM flyway_schema_history ORDER BY installed_rank").await, before);
     world.finish().await;

@@ -305,7 +305,7 @@ async fn private_addresses_are_refused(kind: Kind) {
         .env("SECRET", "s")
         .relay(json!({ "http": { "blockPrivateAddresses": true } }))
         .destination("named", json!({ "http": { "url": "http://localhost:9/" } }))
-        // An address that is public by documentation only; its token is asked for first.
+        // The token is asked for first, so this address is never used.
         .destination("tokens", json!({ "http": { "url": "http://192.0.2.1/", "auth": { "oauth2": oauth } } }))
         .routes(&[("tokens", &["tokens"]), ("named", &["named"]), ("**", &["receiver"])]);
     let worker = world.start().await;

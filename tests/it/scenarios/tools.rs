@@ -144,7 +144,7 @@ async fn commands_print_json_and_exit_codes_on_mysql() {
             it["route"] == 0 && it["destinations"][0]["kind"] == "http"
         }),
         (&["check", "-f", f, "--explain", "nowhere"], 1, |it| it["route"].is_null()),
-        (&["migrate", "-f", f], 0, |it| it["to"] == 19 && it["applied"] == json!([])),
+        (&["migrate", "-f", f], 0, |it| it["to"] == 20 && it["applied"] == json!([])),
         (&["migrate", "-f", f, "--print-grants", "worker"], 0, are_grants),
         (&["migrate", "-f", f, "--baseline", "14"], 1, Value::is_null),
         (&["doctor", "-f", f], 0, |it| it.as_array().is_some_and(|findings| findings.len() > 3)),

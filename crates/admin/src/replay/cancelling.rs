@@ -52,7 +52,7 @@ pub(super) async fn copies_for(
 ) -> Result<Vec<Uuid>, Fault> {
     let (mut ids, mut expansions) = (Vec::new(), Vec::new());
     for (row, routed_to) in rows {
-        if row.parent_id.is_some() || routed_to.len() < 2 {
+        if row.parent_id.is_some() || row.endpoint().is_some() || routed_to.len() < 2 {
             ids.push(row.id);
             continue;
         }

@@ -113,7 +113,7 @@ impl Matcher<'_> {
     /// Whether a replay selects this row. Unless it is a child, it goes where its route leads now, whatever its column says.
     /// A dead letter of one destination is not that of another, unless its route no longer leads to the first.
     pub fn matches_replay(&self, row: &HistoryRow, routed_to: &[String]) -> bool {
-        let Some(name) = self.target().filter(|_| row.parent_id.is_none()) else {
+        let Some(name) = self.target().filter(|_| row.parent_id.is_none() && row.endpoint().is_none()) else {
             return self.matches(row);
         };
         let leads_to = |name: &str| routed_to.iter().any(|to| to == current_name(self.routes, name));
@@ -123,7 +123,7 @@ impl Matcher<'_> {
 
     /// Whether the filter selects a row that waits. Unless it is a child, it goes where its route leads now.
     pub fn matches_waiting(&self, row: &HistoryRow, routed_to: &[String]) -> bool {
-        match self.destination().filter(|_| row.parent_id.is_none()) {
+        match self.destination().filter(|_| row.parent_id.is_none() && row.endpoint().is_none()) {
             Some(name) => routed_to.iter().any(|to| to == name) && self.matches_columns(row),
             None => self.matches(row),
         }

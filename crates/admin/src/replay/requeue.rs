@@ -105,7 +105,7 @@ impl<'a> Requeue<'a> {
 
     /// Whether a worker would replace the destination that is written in the row.
     fn is_outdated(&self, row: &HistoryRow) -> bool {
-        let is_routed = row.parent_id.is_none() && row.destination.is_some();
+        let is_routed = row.parent_id.is_none() && row.destination.is_some() && row.endpoint().is_none();
         is_routed && without_evaluation(row, self.matcher.routes) != row.destination.as_slice()
     }
 
@@ -119,6 +119,10 @@ impl<'a> Requeue<'a> {
 
     /// `None`: the row can move as it is.
     fn expansion(&self, row: &HistoryRow, routed_to: &[String]) -> Option<Expansion> {
+        // A message that the application has addressed to one endpoint goes nowhere else.
+        if row.endpoint().is_some() {
+            return None;
+        }
         let destinations = &self.redirect(routed_to)[..];
         let is_unrouted = match row.destination.as_deref() {
             None => matches!(row.code(), Some(DeadCode::NoRoute | DeadCode::Condition)),

@@ -1,17 +1,17 @@
 //! Rules and defaults of `Destination.spec.http.endpointsFrom`.
 
-use std::time::Duration;
+use std::{net::IpAddr, time::Duration};
 
 use queuebox_core::{
     retry::RetrySchedule,
-    settings::EndpointsFrom,
+    settings::{EndpointsFrom, HeaderPrefix, OnDeadLetter},
     template::{Placeholder, Vocabulary},
 };
 
 use super::Case;
 use crate::{
     checked::{Destination, Route},
-    connectors::http::HttpDestinationSpec,
+    connectors::http::{EndpointsFromSpec, HttpDestinationSpec},
     spec::{DestinationSpec, RelaySpec},
 };
 
@@ -22,6 +22,8 @@ const FIRST_DELAY: Duration = Duration::from_secs(5);
 const LONGEST_DELAY: Duration = Duration::from_secs(6 * 3_600);
 const DISABLE_AFTER: Duration = Duration::from_secs(5 * 86_400);
 const KEEP_MISSED_FOR: Duration = Duration::from_secs(7 * 86_400);
+const FAILING_AFTER: Duration = Duration::from_secs(3_600);
+const COLUMNS: [&str; 7] = ["id", "tenant", "url", "secret", "previous_secret", "topics", "disabled_at"];
 /// Many receivers share these places, and some of them hang.
 pub(super) const MAX_IN_FLIGHT: u32 = 256;
 
@@ -29,7 +31,6 @@ pub(crate) fn check(case: &Case<'_>, http: &HttpDestinationSpec) -> Option<Endpo
     let spec = http.endpoints_from.as_ref()?;
     let allow_private_addresses = spec.allow_private_addresses.unwrap_or(false);
     refuse(case, http.auth.is_some(), "spec.http.auth", "every customer would get these credentials");
-    refuse(case, http.signing.is_some(), "spec.http.signing", "each request is signed with the secret of its endpoint");
     if http.proxy.is_some() && !allow_private_addresses {
         let hint = "let the proxy refuse private addresses, and set endpointsFrom.allowPrivateAddresses";
         case.error_with_hint("spec.http.proxy", "workers cannot check the address that a proxy connects to", hint);
@@ -42,8 +43,31 @@ pub(crate) fn check(case: &Case<'_>, http: &HttpDestinationSpec) -> Option<Endpo
             "must be NAME or SCHEMA.NAME, each with up to 63 letters, digits and underscores",
         );
     }
-    if spec.disabled_topic.as_ref().is_some_and(|topic| topic.contains("{{") || topic.contains(char::is_control)) {
-        case.error(&format!("{AT}.disabledTopic"), "must not contain placeholders or control characters");
+    match &spec.headers_column {
+        Some(name) if !is_name(name) => {
+            case.error(&format!("{AT}.headersColumn"), "must have only letters, digits and underscores")
+        }
+        Some(name) if COLUMNS.contains(&&*name.to_lowercase()) => {
+            case.error(&format!("{AT}.headersColumn"), format!("the column {name} has another meaning"))
+        }
+        _ => {}
+    }
+    let mut blocked_networks = Vec::new();
+    for (index, text) in spec.blocked_networks.iter().flatten().enumerate() {
+        match text.parse().or_else(|_| text.parse::<IpAddr>().map(Into::into)) {
+            Ok(network) => blocked_networks.push(network),
+            Err(_) => case.error(
+                &format!("{AT}.blockedNetworks[{index}]"),
+                format!("invalid network {text:?}: must be an address or a range, such as 11.0.0.0/8"),
+            ),
+        }
+    }
+    if http.proxy.is_some() && !blocked_networks.is_empty() {
+        case.error_with_hint(
+            &format!("{AT}.blockedNetworks"),
+            "workers cannot check the address that a proxy connects to",
+            "let the proxy refuse these networks",
+        );
     }
     let at = format!("{AT}.tenant");
     let tenant = case.template(&at, &spec.tenant, Vocabulary::Address)?;
@@ -52,7 +76,7 @@ pub(crate) fn check(case: &Case<'_>, http: &HttpDestinationSpec) -> Option<Endpo
     } else if tenant.placeholders().next().is_none() {
         case.warning(&at, "has no placeholder such as {{ headers.tenant }}, so all messages go to this one tenant");
     }
-    Some(EndpointsFrom {
+    let from = EndpointsFrom {
         table: spec.table.clone(),
         tenant,
         allow_private_addresses,
@@ -60,8 +84,47 @@ pub(crate) fn check(case: &Case<'_>, http: &HttpDestinationSpec) -> Option<Endpo
         disable_after: spec.disable_after.map_or(DISABLE_AFTER, |it| it.0),
         keep_missed_for: spec.keep_missed_for.map_or(KEEP_MISSED_FOR, |it| it.0),
         disabled_topic: spec.disabled_topic.clone(),
+        failing_topic: spec.failing_topic.clone(),
+        recovered_topic: spec.recovered_topic.clone(),
+        failing_after: spec.failing_after.map_or(FAILING_AFTER, |it| it.0),
         max_attempts: MAX_ATTEMPTS,
-    })
+        blocked_networks,
+        headers_column: spec.headers_column.clone(),
+        is_ordered: spec.ordered.unwrap_or(true),
+    };
+    check_notices(case, spec, &from);
+    Some(from)
+}
+
+/// The topics of the notices, each with its field.
+fn notice_topics(from: &EndpointsFrom) -> impl Iterator<Item = (&'static str, &str)> {
+    let all = [
+        ("disabledTopic", &from.disabled_topic),
+        ("failingTopic", &from.failing_topic),
+        ("recoveredTopic", &from.recovered_topic),
+    ];
+    all.into_iter().filter_map(|(field, topic)| Some((field, topic.as_deref()?)))
+}
+
+fn check_notices(case: &Case<'_>, spec: &EndpointsFromSpec, from: &EndpointsFrom) {
+    for (index, (field, topic)) in notice_topics(from).enumerate() {
+        if topic.contains("{{") || topic.contains(char::is_control) {
+            case.error(&format!("{AT}.{field}"), "must not contain placeholders or control characters");
+        } else if let Some((other, _)) = notice_topics(from).take(index).find(|(_, it)| *it == topic) {
+            case.error(
+                &format!("{AT}.{field}"),
+                format!("must differ from {other}, because only the topic tells notices apart"),
+            );
+        }
+    }
+    if spec.failing_after.is_some() && !from.announces_failures() {
+        case.warning(&format!("{AT}.failingAfter"), "has no effect without failingTopic or recoveredTopic");
+    } else if from.announces_failures() && from.failing_after >= from.disable_after {
+        case.warning(
+            &format!("{AT}.failingAfter"),
+            "is not shorter than disableAfter, so endpoints are disabled first",
+        );
+    }
 }
 
 fn refuse(case: &Case<'_>, is_set: bool, at: &str, reason: &str) {
@@ -76,15 +139,17 @@ pub(super) fn is_set(spec: &DestinationSpec) -> bool {
 
 /// Refuses the settings outside of `http` that do not combine with endpoints.
 pub(super) fn check_destination(case: &Case<'_>, spec: &DestinationSpec) {
-    if !is_set(spec) {
-        return;
+    let Some(http) = &spec.connector.http else { return };
+    let Some(from) = &http.endpoints_from else { return };
+    if from.ordered == Some(false) && spec.on_dead_letter == Some(OnDeadLetter::HoldKey) {
+        case.error("spec.onDeadLetter", "HoldKey keeps the order of a key, but endpointsFrom.ordered is false");
     }
+    // With `signing`, a header that it sets gets a warning, as at other Destinations.
+    let signed = http.signing.is_none().then_some(HeaderPrefix::Webhook.headers());
     refuse(case, spec.batch.is_some(), "spec.batch", "each request has one message");
     refuse(case, spec.fairness.is_some(), "spec.fairness", "each endpoint is a group already");
     for name in [&spec.headers, &spec.header_templates].into_iter().flatten().flat_map(|headers| headers.keys()) {
-        let is_taken = ["host", "webhook-id", "webhook-timestamp", "webhook-signature"]
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(name));
+        let is_taken = signed.into_iter().flatten().chain(["host"]).any(|it| it.eq_ignore_ascii_case(name));
         refuse(case, is_taken, "spec", &format!("the header {name} depends on the endpoint"));
     }
 }
@@ -111,16 +176,18 @@ pub(super) fn finish(case: &Case<'_>, from: &mut EndpointsFrom, spec: &Destinati
     }
 }
 
-/// Warns if the message about a disabled endpoint would not reach the application.
+/// Warns if a notice about an endpoint would not reach the application.
 pub(super) fn check_routes(case: &Case<'_>, routes: &[Route], destinations: &[Destination]) {
-    for destination in destinations {
-        let Some(topic) = destination.endpoints().and_then(|from| from.disabled_topic.as_deref()) else { continue };
+    let with_endpoints = destinations.iter().filter_map(|it| Some((it, it.endpoints()?)));
+    for (destination, (field, topic)) in
+        with_endpoints.flat_map(|(it, from)| notice_topics(from).map(move |topic| (it, topic)))
+    {
         let route = routes.iter().find(|route| route.topics.iter().any(|pattern| pattern.matches(topic)));
         if route.is_none_or(|route| route.when.is_none() && route.destinations == [destination.name.as_str()]) {
             let name = &destination.name;
             case.warning(
                 "spec.routes",
-                format!("no route sends {topic:?}, the disabledTopic of Destination {name}, to your application"),
+                format!("no route sends {topic:?}, the {field} of Destination {name}, to your application"),
             );
         }
     }

@@ -1,11 +1,11 @@
 //! Rules of URLs, paths, header names and authentication blocks.
 
-use queuebox_core::settings::{HmacAlgorithm, SignaturePayloadFormat};
+use queuebox_core::{settings::HeaderPrefix, signature::Signatures};
 use url::Url;
 
-use super::Case;
+use super::{Case, hmac};
 use crate::{
-    checked::{Accepted, Hmac, OutboundAuth, Signing},
+    checked::{OutboundAuth, Signing},
     spec::auth::{OAuth2Spec, OutboundAuthSpec, SigningSpec},
 };
 
@@ -89,37 +89,6 @@ pub(crate) fn url(case: &Case<'_>, at: &str, text: &str) -> Option<Url> {
     Some(url)
 }
 
-/// The fields that incoming and outgoing HMACs share.
-pub(super) struct HmacFields<'s> {
-    pub header: Option<&'s String>,
-    pub algorithm: Option<HmacAlgorithm>,
-    pub prefix: Option<&'s String>,
-    pub timestamp_header: Option<&'s String>,
-    pub format: Option<SignaturePayloadFormat>,
-}
-
-pub(super) fn hmac_form(case: &Case<'_>, at: &str, fields: &HmacFields<'_>) -> Hmac {
-    let header = fields.header.cloned().unwrap_or_else(|| "X-Signature".to_owned());
-    case.header_name(&format!("{at}.headerName"), &header);
-    if let Some(name) = fields.timestamp_header {
-        case.header_name(&format!("{at}.timestampHeader"), name);
-    }
-    if fields.format == Some(SignaturePayloadFormat::TimestampDotBody) && fields.timestamp_header.is_none() {
-        case.error(&format!("{at}.signaturePayloadFormat"), "TimestampDotBody requires timestampHeader");
-    }
-    let default_format = match fields.timestamp_header {
-        Some(_) => SignaturePayloadFormat::TimestampDotBody,
-        None => SignaturePayloadFormat::Body,
-    };
-    Hmac {
-        header,
-        algorithm: fields.algorithm.unwrap_or_default(),
-        prefix: fields.prefix.cloned().unwrap_or_else(|| "sha256=".to_owned()),
-        timestamp_header: fields.timestamp_header.cloned(),
-        format: fields.format.unwrap_or(default_format),
-    }
-}
-
 pub(crate) fn outbound_auth(case: &Case<'_>, at: &str, auth: Option<&OutboundAuthSpec>) -> Option<OutboundAuth> {
     let auth = auth?;
     case.at_most_one(
@@ -172,32 +141,42 @@ pub(crate) fn oauth2(case: &Case<'_>, at: &str, spec: &OAuth2Spec) -> Option<Out
     })
 }
 
-pub(crate) fn signing(case: &Case<'_>, at: &str, signing: Option<&SigningSpec>) -> Option<Signing> {
-    let signing = signing?;
-    case.at_most_one(
-        at,
-        &[("standardWebhooks", signing.standard_webhooks.is_some()), ("hmac", signing.hmac.is_some())],
-    );
-    let webhooks = signing.standard_webhooks.as_ref().map(|it| {
-        let at = format!("{at}.standardWebhooks");
-        let secrets: Accepted = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
-        Signing::StandardWebhooks(secrets)
-    });
-    let hmac = signing.hmac.as_ref().map(|it| {
-        let at = format!("{at}.hmac");
-        let secret = case.reference(&format!("{at}.secretFrom"), &it.secret_from);
-        let form: Hmac = hmac_form(
-            case,
-            &at,
-            &HmacFields {
-                header: it.header_name.as_ref(),
-                algorithm: it.algorithm,
-                prefix: it.signature_prefix.as_ref(),
-                timestamp_header: it.timestamp_header.as_ref(),
-                format: it.signature_payload_format,
-            },
-        );
-        Signing::Hmac { secret, form }
-    });
-    webhooks.or(hmac)
+/// `http.signing`. Endpoints bring their own secrets, and get the standard signature unless the manifest names a method.
+pub(crate) fn signing(case: &Case<'_>, at: &str, spec: Option<&SigningSpec>, has_endpoints: bool) -> Option<Signing> {
+    let Some(spec) = spec.filter(|spec| **spec != SigningSpec::default()) else {
+        return has_endpoints.then_some(Signing { signatures: Signatures::STANDARD, secrets: None });
+    };
+    if !has_endpoints {
+        case.at_most_one(at, &[("standardWebhooks", spec.standard_webhooks.is_some()), ("hmac", spec.hmac.is_some())]);
+    }
+    let standard = spec.standard_webhooks.as_ref();
+    let methods = [
+        standard.map(|it| ("standardWebhooks", &it.secret_from, it.previous_secret_from.as_ref())),
+        spec.hmac.as_ref().map(|it| ("hmac", &it.secret_from, None)),
+    ];
+    let mut secrets = None;
+    for (method, secret, previous) in methods.into_iter().flatten() {
+        match (secret, has_endpoints) {
+            (Some(secret), false) => {
+                secrets = Some(case.accepted(&format!("{at}.{method}"), "secret", secret, previous))
+            }
+            (None, false) => case.error(&format!("{at}.{method}.secretFrom"), "required"),
+            (None, true) if previous.is_none() => {}
+            (_, true) => case.error_with_hint(
+                at,
+                "with endpointsFrom, each request is signed with the secret of its endpoint",
+                &format!("remove the secrets of {method}"),
+            ),
+        }
+    }
+    let signatures = Signatures {
+        standard: standard.map(|it| it.header_prefix.unwrap_or_default()),
+        hmac: spec.hmac.as_ref().map(|it| Box::new(hmac::scheme(case, &format!("{at}.hmac"), it, None))),
+    };
+    for name in signatures.standard.into_iter().flat_map(HeaderPrefix::headers) {
+        if signatures.headers().iter().filter(|it| it.eq_ignore_ascii_case(name)).count() > 1 {
+            case.error(&format!("{at}.hmac"), format!("must not use the header {name}, which standardWebhooks sets"));
+        }
+    }
+    Some(Signing { signatures, secrets })
 }

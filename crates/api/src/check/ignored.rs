@@ -7,7 +7,7 @@ use queuebox_core::{
 
 use super::Case;
 use crate::{
-    checked::{self, DestinationConnector, OutboundAuth, Signing},
+    checked::{self, DestinationConnector, OutboundAuth},
     connectors::http::HttpDestination,
     spec::{DestinationSpec, destination::BreakerMode},
 };
@@ -28,7 +28,7 @@ pub(super) fn destination(case: &Case<'_>, spec: &DestinationSpec, connector: &D
     if http.auth.as_ref().is_some_and(|auth| *auth == Default::default()) {
         case.warning("spec.http.auth", "is empty, so requests have no credentials");
     }
-    if http.signing.as_ref().is_some_and(|signing| *signing == Default::default()) {
+    if http.endpoints_from.is_none() && http.signing.as_ref().is_some_and(|signing| *signing == Default::default()) {
         case.warning("spec.http.signing", "is empty, so requests are not signed");
     }
 }
@@ -86,13 +86,7 @@ fn credential_headers(http: &HttpDestination) -> Vec<&str> {
 }
 
 fn signature_headers(http: &HttpDestination) -> Vec<&str> {
-    match &http.signing {
-        None => Vec::new(),
-        Some(Signing::StandardWebhooks(_)) => vec!["webhook-id", "webhook-timestamp", "webhook-signature"],
-        Some(Signing::Hmac { form, .. }) => {
-            form.timestamp_header.as_deref().into_iter().chain([&*form.header]).collect()
-        }
-    }
+    http.signing.as_ref().map(|signing| signing.signatures.headers()).unwrap_or_default()
 }
 
 fn retry_after(case: &Case<'_>, spec: &DestinationSpec, connector: &DestinationConnector) {

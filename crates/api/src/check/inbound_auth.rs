@@ -2,20 +2,13 @@
 
 use std::time::Duration;
 
-use queuebox_core::{
-    senders::{self, DefaultKey, Sender, Success},
-    settings::{Encoding, SignaturePayloadFormat, TimestampUnit},
-    signature::{Algorithm, Part, Scheme, Timestamp},
-};
+use queuebox_core::senders::{self, DefaultKey, Sender, Success};
 
-use super::{
-    Case,
-    http::{self, HmacFields, hmac_form},
-};
+use super::{Case, hmac, http};
 use crate::{
     checked::{Accepted, Handshake, InboundAuth},
     spec::{
-        auth::{HmacSpec, InboundAuthSpec, WebhookSecretSpec},
+        auth::{InboundAuthSpec, WebhookSecretSpec},
         senders::SourceAuthSpec,
     },
 };
@@ -129,7 +122,7 @@ fn common(case: &Case<'_>, at: &str, spec: &InboundAuthSpec) -> Option<InboundAu
     if let Some(it) = &spec.hmac {
         let at = format!("{at}.hmac");
         let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
-        found = Some(InboundAuth::Signature { secret, schemes: vec![hmac_scheme(case, &at, it)] });
+        found = Some(InboundAuth::Signature { secret, schemes: vec![hmac::incoming(case, &at, it, FIVE_MINUTES)] });
     }
     if let Some(it) = &spec.standard_webhooks {
         found = Some(signature(timed(case, &format!("{at}.standardWebhooks"), it, senders::standard_webhooks)));
@@ -165,88 +158,4 @@ fn signed_urls(case: &Case<'_>, at: &str, text: &str) -> Vec<String> {
     let (scheme, host, path) = (url.scheme(), url.host_str().unwrap_or_default(), url.path());
     let port = url.port_or_known_default().unwrap_or_default();
     vec![format!("{scheme}://{host}{path}"), format!("{scheme}://{host}:{port}{path}")]
-}
-
-fn hmac_scheme(case: &Case<'_>, at: &str, spec: &HmacSpec) -> Scheme {
-    let fields = HmacFields {
-        header: spec.header_name.as_ref(),
-        algorithm: spec.algorithm,
-        prefix: spec.signature_prefix.as_ref(),
-        timestamp_header: spec.timestamp_header.as_ref(),
-        format: spec.signature_payload_format,
-    };
-    let form = hmac_form(case, at, &fields);
-    let about_time = [
-        ("timestampTolerance", spec.timestamp_tolerance.is_some()),
-        ("timestampUnit", spec.timestamp_unit.is_some()),
-        ("timestampPrefix", spec.timestamp_prefix.is_some()),
-    ];
-    for (field, _) in about_time.iter().filter(|(_, given)| *given && spec.timestamp_header.is_none()) {
-        case.warning(&format!("{at}.{field}"), "has no effect without timestampHeader");
-    }
-    let separator = spec.separator.as_ref().and_then(|text| text.chars().next());
-    if let Some(separator) = separator {
-        check_separator(case, at, separator, [Some(&form.prefix), spec.timestamp_prefix.as_ref()]);
-    }
-    let shares_header = form.timestamp_header.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(&form.header));
-    if shares_header && separator.is_some() != spec.timestamp_prefix.is_some() {
-        case.error(at, "separator and timestampPrefix must be set together if time and signature share a header");
-    }
-    case.at_most_one(
-        at,
-        &[("signedText", spec.signed_text.is_some()), ("signaturePayloadFormat", fields.format.is_some())],
-    );
-    let text = match (&spec.signed_text, form.format) {
-        (Some(template), _) => signed_text(case, &format!("{at}.signedText"), template, spec),
-        (None, SignaturePayloadFormat::Body) => vec![Part::Body],
-        (None, SignaturePayloadFormat::TimestampDotBody) => vec![Part::Timestamp, Part::text("."), Part::Body],
-    };
-    Scheme {
-        header: form.header,
-        separator,
-        prefix: form.prefix,
-        encoding: spec.signature_encoding.unwrap_or(Encoding::Hex),
-        algorithm: Algorithm::Hmac { hash: form.algorithm, secret: spec.secret_encoding },
-        timestamp: form.timestamp_header.map(|header| Timestamp {
-            header,
-            prefix: spec.timestamp_prefix.clone(),
-            unit: spec.timestamp_unit.unwrap_or(TimestampUnit::Milliseconds),
-            tolerance: Some(spec.timestamp_tolerance.map_or(FIVE_MINUTES, |it| it.0)),
-        }),
-        text,
-    }
-}
-
-/// A separator within an entry would cut it, and no request could match.
-fn check_separator(case: &Case<'_>, at: &str, separator: char, prefixes: [Option<&String>; 2]) {
-    let at = format!("{at}.separator");
-    if separator != ' ' && (!separator.is_ascii_punctuation() || "+/=".contains(separator)) {
-        case.error(&at, "must be a space, or a punctuation mark other than +, / and =");
-    } else if prefixes.into_iter().flatten().any(|prefix| prefix.contains(separator)) {
-        case.error(&at, "must not occur in signaturePrefix or timestampPrefix");
-    }
-}
-
-fn signed_text(case: &Case<'_>, at: &str, template: &str, spec: &HmacSpec) -> Vec<Part> {
-    let parts = match Part::parse(template) {
-        Ok(parts) => parts,
-        Err(error) => {
-            case.error(at, error.to_string());
-            return Vec::new();
-        }
-    };
-    if !parts.contains(&Part::Body) {
-        case.error(at, "must contain {{ body }}, or one signature would be valid for every body");
-    }
-    if parts.contains(&Part::Timestamp) && spec.timestamp_header.is_none() {
-        case.error(at, "{{ timestamp }} requires timestampHeader");
-    }
-    for part in &parts {
-        if let Part::Header(name) = part
-            && !http::is_token(name)
-        {
-            case.error(at, format!("invalid header name {name:?}"));
-        }
-    }
-    parts
 }

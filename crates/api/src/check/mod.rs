@@ -13,6 +13,7 @@ mod case;
 mod cloud_events;
 mod destination;
 pub(crate) mod endpoints;
+mod hmac;
 pub(crate) mod http;
 mod ignored;
 pub(crate) mod inbound_auth;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use queuebox_core::{
-    settings::{ClientAuthentication, HmacAlgorithm, SignaturePayloadFormat},
-    signature::Scheme,
+    settings::ClientAuthentication,
+    signature::{Scheme, Signatures},
 };
 use url::Url;
 
@@ -64,21 +64,6 @@ impl InboundAuth {
     }
 }
 
-/// How an HMAC is written (contract 10.1).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hmac {
-    /// Name of the header.
-    pub header: String,
-    /// Hash.
-    pub algorithm: HmacAlgorithm,
-    /// Before the digits.
-    pub prefix: String,
-    /// Header with the Unix time in milliseconds.
-    pub timestamp_header: Option<String>,
-    /// What is signed.
-    pub format: SignaturePayloadFormat,
-}
-
 /// Credential of outgoing requests (contract 10.2).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OutboundAuth {
@@ -119,14 +104,9 @@ pub enum OutboundAuth {
 
 /// Signature of outgoing requests (contract 10.2).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Signing {
-    /// `standardWebhooks`; two secrets give two signatures.
-    StandardWebhooks(Accepted),
-    /// `hmac`.
-    Hmac {
-        /// The secret.
-        secret: Reference,
-        /// How it signs.
-        form: Hmac,
-    },
+pub struct Signing {
+    /// How requests are signed.
+    pub signatures: Signatures,
+    /// `None` if each endpoint has its own.
+    pub secrets: Option<Accepted>,
 }

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-pub use self::destination::{HttpDestination, HttpDestinationSpec, HttpUrl, Proxy, ProxySpec};
+pub use self::destination::{EndpointsFromSpec, HttpDestination, HttpDestinationSpec, HttpUrl, Proxy, ProxySpec};
 use super::definition::SourceDefinition;
 use crate::{
     check::{Case, body, http, inbound_auth::source_auth, source::Attributes},

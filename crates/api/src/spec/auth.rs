@@ -1,6 +1,8 @@
 //! Who may come in, and what goes out with a request (contract 10).
 
-use queuebox_core::settings::{ClientAuthentication, Encoding, HmacAlgorithm, SignaturePayloadFormat, TimestampUnit};
+use queuebox_core::settings::{
+    ClientAuthentication, Encoding, HeaderPrefix, HmacAlgorithm, SignaturePayloadFormat, TimestampUnit,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -104,22 +106,39 @@ pub struct HmacSpec {
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = at_most_one(&["signedText", "signaturePayloadFormat"])))]
 pub struct HmacSigningSpec {
-    /// The secret.
-    pub secret_from: SecretRef,
+    /// The secret. Required, except with endpointsFrom, where each endpoint has its own.
+    pub secret_from: Option<SecretRef>,
     /// Name of the header. Default X-Signature.
     #[schemars(length(min = 1, max = 255))]
     pub header_name: Option<String>,
     /// Hash function. Default HmacSHA256.
     pub algorithm: Option<HmacAlgorithm>,
-    /// Text before the hexadecimal signature. It may be empty. Default sha256=.
+    /// Text before the signature. It may be empty. Default sha256=.
     #[schemars(length(max = 64))]
     pub signature_prefix: Option<String>,
-    /// Header for the time of the request, in milliseconds since 1970.
+    /// Header for the time of the request, as a whole number since 1970. With separator, it may be that of the signature.
     #[schemars(length(min = 1, max = 255))]
     pub timestamp_header: Option<String>,
     /// What is signed: Body, or TimestampDotBody. Default TimestampDotBody if timestampHeader is set, otherwise Body.
     pub signature_payload_format: Option<SignaturePayloadFormat>,
+    /// Template of what is signed, with {{ body }}, {{ timestamp }} and {{ header.NAME }}. Use it instead of
+    /// signaturePayloadFormat.
+    #[schemars(length(min = 1))]
+    pub signed_text: Option<String>,
+    /// How the signature is written: Hex, in lower case, or Base64. Default Hex.
+    pub signature_encoding: Option<Encoding>,
+    /// Decodes the secret to get the key. Without it, the text of the secret is the key.
+    pub secret_encoding: Option<Encoding>,
+    /// Character between the entries of the header. With it, an endpoint's previous_secret adds a second signature.
+    #[schemars(length(min = 1, max = 1))]
+    pub separator: Option<String>,
+    /// Text before the time in timestampHeader, such as t=.
+    #[schemars(length(min = 1, max = 64))]
+    pub timestamp_prefix: Option<String>,
+    /// Unit of the time. Default Milliseconds.
+    pub timestamp_unit: Option<TimestampUnit>,
 }
 
 /// A webhook secret.
@@ -218,11 +237,10 @@ pub struct OAuth2Spec {
     pub extra_params: Option<std::collections::BTreeMap<String, String>>,
 }
 
-/// Signature of outgoing requests: at most one method.
+/// Signature of outgoing requests. Only endpointsFrom can have both methods.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = at_most_one(&["standardWebhooks", "hmac"])))]
 pub struct SigningSpec {
     /// Signatures as defined by Standard Webhooks.
     pub standard_webhooks: Option<WebhookSigningSpec>,
@@ -234,9 +252,13 @@ pub struct SigningSpec {
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" =
+    rule("!has(self.previousSecretFrom) || has(self.secretFrom)", "previousSecretFrom requires secretFrom")))]
 pub struct WebhookSigningSpec {
-    /// The secret.
-    pub secret_from: SecretRef,
+    /// The secret. Required, except with endpointsFrom, where each endpoint has its own.
+    pub secret_from: Option<SecretRef>,
     /// Previous secret. Requests get a second signature with it while this field is set.
     pub previous_secret_from: Option<SecretRef>,
+    /// How the names of the three headers begin: webhook- or svix-. Default webhook-.
+    pub header_prefix: Option<HeaderPrefix>,
 }

@@ -7,16 +7,15 @@ use http::HeaderName;
 use queuebox_api::{Reference, SecretResolver, checked, connectors::http as manifest};
 use queuebox_core::{
     Class, Fault, Secret, TlsFiles, headers,
+    ports::endpoints::Endpoint,
     settings::{BatchFormat, BodyMode, OnError},
+    signature::Signatures,
 };
 use queuebox_engine::{expression::Variables, intake::SourceKind, outbox::condition::Condition, transform::Transform};
 use queuebox_http::{
     HttpDestination, HttpDestinationConfig, HttpSource,
     auth::{Accepted, Auth},
-    destination::{
-        AccessTokens, BodyTransform, OAuth2, OutboundAuth, Proxy, Signing, SuccessCondition, Target,
-        signing::HmacSigning,
-    },
+    destination::{AccessTokens, BodyTransform, OAuth2, OutboundAuth, Proxy, Signing, SuccessCondition, Target},
     port::Handshake,
 };
 
@@ -30,7 +29,9 @@ pub(super) fn destination(
     let DestinationContext { object, relay, secrets } = context;
     let mut config = HttpDestinationConfig::new(match &http.url {
         manifest::HttpUrl::Fixed(url) => Target::Fixed(url.clone()),
-        manifest::HttpUrl::Endpoints(from) => Target::Customers { allows_http: from.allow_http },
+        manifest::HttpUrl::Endpoints(from) => {
+            Target::Customers { allows_http: from.allow_http, signatures: signatures(http) }
+        }
         manifest::HttpUrl::Template { origin, template } => {
             Target::Template { origin: origin.clone(), template: (**template).clone() }
         }
@@ -46,12 +47,14 @@ pub(super) fn destination(
     config.timeout = http.timeout;
     config.headers.clone_from(&object.headers);
     config.auth = http.auth.as_ref().map(|auth| outbound_auth(auth, secrets)).transpose()?;
-    config.signing = http.signing.as_ref().map(|it| signing(it, secrets)).transpose()?;
+    config.signing = http.signing.as_ref().and_then(|it| signing(it, secrets));
     config.tls = http.tls.as_ref().map(|tls| tls_files(tls, secrets)).unwrap_or_default();
     config.permanent_statuses.clone_from(&http.permanent_statuses);
     config.error_body_bytes_max = usize::try_from(relay.http.max_error_body_bytes).unwrap_or(usize::MAX);
     config.block_private_addresses =
         relay.http.block_private_addresses || object.endpoints().is_some_and(|from| !from.allow_private_addresses);
+    config.blocked_networks =
+        object.endpoints().map(|from| from.blocked_networks.as_slice().into()).unwrap_or_default();
     config.idle_connections_max = object.max_in_flight as usize;
     config.success_statuses.clone_from(&http.success_statuses);
     if let Some(when) = &http.success_when {
@@ -169,21 +172,26 @@ pub(super) fn outbound_auth(
     })
 }
 
-fn signing(signing: &checked::Signing, secrets: &Arc<dyn SecretResolver>) -> Result<Signing, String> {
-    Ok(match signing {
-        checked::Signing::StandardWebhooks(accepted) => Signing::StandardWebhooks {
-            secret: secret(&accepted.current, secrets),
-            previous: optional(accepted.previous.as_ref(), secrets),
-        },
-        checked::Signing::Hmac { secret: reference, form } => Signing::Hmac(HmacSigning {
-            secret: secret(reference, secrets),
-            header: header_name(&form.header)?,
-            algorithm: form.algorithm,
-            prefix: form.prefix.clone(),
-            timestamp_header: form.timestamp_header.as_deref().map(header_name).transpose()?,
-            format: form.format,
-        }),
+/// `None` if each endpoint has its own secrets.
+fn signing(signing: &checked::Signing, secrets: &Arc<dyn SecretResolver>) -> Option<Signing> {
+    let accepted = signing.secrets.as_ref()?;
+    Some(Signing {
+        signatures: Arc::new(signing.signatures.clone()),
+        secret: secret(&accepted.current, secrets),
+        previous: optional(accepted.previous.as_ref(), secrets),
     })
+}
+
+fn signatures(http: &manifest::HttpDestination) -> Signatures {
+    http.signing.as_ref().map_or(Signatures::STANDARD, |signing| signing.signatures.clone())
+}
+
+/// Warnings about the secrets and headers of one of a Destination's endpoints.
+pub fn examine_endpoint(destination: &checked::Destination, row: &Endpoint) -> Vec<String> {
+    let checked::DestinationConnector::Http(http) = &destination.connector else { return Vec::new() };
+    let fixed = destination.headers.iter().map(|(name, _)| name.as_str());
+    let taken: Vec<&str> = fixed.chain(destination.header_templates.iter().map(|(name, _)| name.as_str())).collect();
+    queuebox_http::destination::examine_endpoint(&signatures(http), &taken, row)
 }
 
 /// The check of incoming requests, for sources and for the admin API.

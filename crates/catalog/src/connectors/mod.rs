@@ -28,7 +28,7 @@ use queuebox_engine::intake::SourceKind;
 use queuebox_http::HttpSource;
 
 pub(crate) use self::http::access_token;
-pub use self::http::inbound_auth;
+pub use self::http::{examine_endpoint, inbound_auth};
 #[cfg(not(feature = "aws"))]
 pub(crate) use self::without_aws as aws;
 

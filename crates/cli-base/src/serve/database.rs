@@ -217,7 +217,9 @@ pub async fn check_endpoints(relay: &Relay, store: &dyn Store) -> Result<Vec<Str
             ..fault
         };
         let tables = store.endpoints()?;
-        let read = async { tables.find(&tables.describe(&from.table).await?, By::Tenant, &[]).await };
+        let read = async {
+            tables.find(&tables.describe(&from.table, from.headers_column.as_deref()).await?, By::Tenant, &[]).await
+        };
         match read.await {
             Ok(_) => {}
             Err(fault) if fault.code == UNUSABLE_TABLE => {
@@ -226,6 +228,13 @@ pub async fn check_endpoints(relay: &Relay, store: &dyn Store) -> Result<Vec<Str
             Err(fault) => return Err(explained(&from.table, fault)),
         }
         tables.forget_failing(&[]).await.map_err(|fault| explained("queuebox_endpoint", fault))?;
+        if from.announces_failures() {
+            let columns = tables.failure_times(&[]).await.and(tables.notice_states(&[]).await);
+            columns.map_err(|fault| Fault {
+                detail: format!("Destination {name} has failingTopic or recoveredTopic: {fault}"),
+                ..fault
+            })?;
+        }
     }
     Ok(problems)
 }

@@ -1,11 +1,14 @@
 //! What `queuebox doctor` says about the tables of `endpointsFrom`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use queuebox_api::checked::Relay;
+use queuebox_api::checked::{Destination, Relay};
 use queuebox_core::{
     Fault,
-    ports::{Store, endpoints::Topics},
+    ports::{
+        Store,
+        endpoints::{By, EndpointTable, Endpoints, LIST_MAX, SampledEndpoint, Topics},
+    },
 };
 
 use super::{Finding, finding};
@@ -22,10 +25,13 @@ pub(super) async fn examine(relay: &Relay, store: &dyn Store) -> Vec<Finding> {
 
 async fn warnings(relay: &Relay, store: &dyn Store) -> Result<Vec<String>, Fault> {
     let mut warnings = Vec::new();
-    for from in relay.destinations.iter().filter_map(|destination| destination.endpoints()) {
+    for (destination, from) in relay.destinations.iter().filter_map(|it| Some((it, it.endpoints()?))) {
         let (tables, table) = (store.endpoints()?, &from.table);
         let mut ids_by_warning = BTreeMap::<String, Vec<String>>::new();
-        for endpoint in tables.sample(&tables.describe(table).await?).await? {
+        let described = tables.describe(table, from.headers_column.as_deref()).await?;
+        let sample = tables.sample(&described).await?;
+        warnings.extend(secrets_and_headers(destination, &*tables, &described, &sample).await);
+        for endpoint in sample {
             let warning = match endpoint.topics {
                 Topics::Invalid(why) => format!("the topics of an endpoint in {table} {why}"),
                 Topics::Ambiguous(_) => format!(
@@ -50,4 +56,31 @@ async fn warnings(relay: &Relay, store: &dyn Store) -> Result<Vec<String>, Fault
     warnings.sort_unstable();
     warnings.dedup();
     Ok(warnings)
+}
+
+/// Counts the endpoints with each problem.
+async fn secrets_and_headers(
+    destination: &Destination,
+    tables: &dyn Endpoints,
+    table: &EndpointTable,
+    sample: &[SampledEndpoint],
+) -> Vec<String> {
+    let ids: BTreeSet<_> = sample.iter().filter_map(|it| table.id.normalize(&it.id)).collect();
+    let ids: Vec<&str> = ids.iter().map(|id| &**id).collect();
+    let rows = match tables.find(table, By::Id, &ids).await {
+        Ok(rows) => rows,
+        Err(fault) => return vec![format!("cannot read the secrets in {}: {fault}", table.name)],
+    };
+    let mut ids_by_warning = BTreeMap::<String, BTreeSet<&str>>::new();
+    for row in &rows {
+        for warning in queuebox_catalog::examine_endpoint(destination, row) {
+            ids_by_warning.entry(warning).or_default().insert(&row.id);
+        }
+    }
+    let which = if sample.len() < LIST_MAX { "enabled" } else { "sampled" };
+    let line = |(warning, own): (String, BTreeSet<&str>)| {
+        let example = own.first().copied().unwrap_or_default();
+        format!("{} of {} {which} endpoints in {}, such as {example:?}: {warning}", own.len(), ids.len(), table.name)
+    };
+    ids_by_warning.into_iter().map(line).collect()
 }

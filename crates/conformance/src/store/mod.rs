@@ -7,6 +7,7 @@ pub mod bytes;
 pub mod claims;
 pub mod dead_keys;
 pub mod edits;
+pub mod endpoints;
 pub mod history;
 pub mod inbox;
 pub mod lanes;
@@ -239,6 +240,9 @@ macro_rules! store_tests {
         );
         $crate::store_tests!(@module unreadable, $harness;
             an_unreadable_row_harms_no_other
+        );
+        $crate::store_tests!(@module endpoints, $harness;
+            the_notices_of_an_endpoint_change_only_from_the_expected_stage
         );
         $crate::store_tests!(@module dead_keys, $harness;
             the_first_dead_letters_of_keys_are_found

@@ -1,12 +1,14 @@
 //! Signatures of webhooks, for checking and for signing.
 
+use std::borrow::Cow;
+
 use base64::{
     Engine as _,
     alphabet::STANDARD,
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
 use hmac::{Hmac, KeyInit, Mac};
-use queuebox_core::settings::HmacAlgorithm;
+use queuebox_core::settings::{Encoding, HmacAlgorithm};
 use sha1::Sha1;
 use sha2::{Sha256, Sha512};
 
@@ -45,9 +47,35 @@ pub(crate) const BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 /// The key of a Standard Webhooks secret, with or without `whsec_`.
-pub(crate) fn standard_webhooks_key(secret: &str) -> Option<Vec<u8>> {
+fn standard_webhooks_key(secret: &str) -> Option<Vec<u8>> {
     let secret = secret.trim();
     BASE64.decode(secret.strip_prefix("whsec_").unwrap_or(secret)).ok().filter(|key| !key.is_empty())
+}
+
+/// The key that a secret spells, or the form that the secret must have.
+pub(crate) fn hmac_key(secret: &str, encoding: Option<Encoding>) -> Result<Cow<'_, [u8]>, &'static str> {
+    let (key, form) = match encoding {
+        None => return Ok(secret.as_bytes().into()),
+        Some(Encoding::Hex) => (decode(Encoding::Hex, secret.trim().to_ascii_lowercase().as_bytes()), "hexadecimal"),
+        Some(Encoding::Base64) => (standard_webhooks_key(secret), "valid base64 (with or without whsec_)"),
+    };
+    key.filter(|key| !key.is_empty()).map(Cow::Owned).ok_or(form)
+}
+
+pub(crate) fn encode(encoding: Encoding, bytes: &[u8]) -> String {
+    if encoding == Encoding::Hex { hex(bytes) } else { BASE64.encode(bytes) }
+}
+
+pub(crate) fn decode(encoding: Encoding, text: &[u8]) -> Option<Vec<u8>> {
+    let digit = |byte: u8| match byte {
+        b'0'..=b'9' => Some(byte - b'0'),
+        b'a'..=b'f' => Some(byte - b'a' + 10),
+        _ => None,
+    };
+    match encoding {
+        Encoding::Hex => text.chunks(2).map(|pair| Some((digit(pair[0])? << 4) | digit(*pair.get(1)?)?)).collect(),
+        Encoding::Base64 => BASE64.decode(text).ok(),
+    }
 }
 
 /// The value of one `v1` entry, without `v1,`.

@@ -6,7 +6,7 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, ParsedPublicKey};
 use base64::Engine as _;
 use http::HeaderMap;
 use queuebox_core::{
-    settings::{Encoding, TimestampUnit},
+    settings::TimestampUnit,
     signature::{Algorithm, Part, Scheme, Timestamp},
 };
 use sha2::{Digest as _, Sha256};
@@ -15,7 +15,7 @@ use url::form_urlencoded;
 
 use crate::{
     auth::{Accepted, AuthError, accept, any_of, refused, single},
-    signature::{self, BASE64},
+    signature::{self, BASE64, decode},
 };
 
 /// A request as it was received.
@@ -128,7 +128,8 @@ fn query_and_form(request: Request<'_>) -> Result<String, AuthError> {
 fn matches(algorithm: Algorithm, secret: &str, text: &[&[u8]], signatures: &[Vec<u8>]) -> Result<Choice, AuthError> {
     match algorithm {
         Algorithm::Hmac { hash, secret: encoding } => {
-            let sum = signature::mac(hash, &hmac_key(secret, encoding)?, text);
+            let sum =
+                signature::mac(hash, &signature::hmac_key(secret, encoding).map_err(AuthError::SecretForm)?, text);
             Ok(signatures.iter().fold(Choice::from(0), |found, given| found | sum.ct_eq(given)))
         }
         Algorithm::EcdsaP256 => {
@@ -138,30 +139,9 @@ fn matches(algorithm: Algorithm, secret: &str, text: &[&[u8]], signatures: &[Vec
     }
 }
 
-fn hmac_key(secret: &str, encoding: Option<Encoding>) -> Result<Cow<'_, [u8]>, AuthError> {
-    let (key, form) = match encoding {
-        None => return Ok(secret.as_bytes().into()),
-        Some(Encoding::Hex) => (decode(Encoding::Hex, secret.trim().to_ascii_lowercase().as_bytes()), "hexadecimal"),
-        Some(Encoding::Base64) => (signature::standard_webhooks_key(secret), "valid base64 (with or without whsec_)"),
-    };
-    key.filter(|key| !key.is_empty()).map(Cow::Owned).ok_or(AuthError::SecretForm(form))
-}
-
 /// Reads PEM, or only the base64 of it.
 fn public_key(text: &str) -> Result<ParsedPublicKey, AuthError> {
     let base64: String = text.lines().map(str::trim).filter(|line| !line.starts_with("-----")).collect();
     let key = BASE64.decode(base64).ok().and_then(|der| ParsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, der).ok());
     key.ok_or(AuthError::SecretForm("a P-256 public key in base64 or PEM"))
-}
-
-fn decode(encoding: Encoding, text: &[u8]) -> Option<Vec<u8>> {
-    let digit = |byte: u8| match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        _ => None,
-    };
-    match encoding {
-        Encoding::Hex => text.chunks(2).map(|pair| Some((digit(pair[0])? << 4) | digit(*pair.get(1)?)?)).collect(),
-        Encoding::Base64 => BASE64.decode(text).ok(),
-    }
 }

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use uuid::Uuid;
 
 use super::insert::NewMessage;
-use crate::{Fault, pattern::Pattern};
+use crate::{Fault, attempts::FailedAttempt, pattern::Pattern};
 
 /// A value of the column `destination`: `NAME` or `NAME/ID`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub fn endpoint_of(column: Option<&str>) -> Option<&str> {
     Recipient::parse(column?).endpoint
 }
 
-/// A row of the application's table. It has no `Debug`, because its URL and secrets must not reach a log.
+/// A row of the application's table. It has no `Debug`, because its URL, headers and secrets must not reach a log.
 #[derive(Clone)]
 pub struct Endpoint {
     /// Its id as text.
@@ -50,10 +50,12 @@ pub struct Endpoint {
     pub tenant: String,
     /// Where requests go. It is not checked yet.
     pub url: String,
-    /// The key of Standard Webhooks.
+    /// The key of its signatures.
     pub secret: String,
     /// A second key, during a rotation.
     pub previous_secret: Option<String>,
+    /// Its own headers as JSON. They are not checked yet.
+    pub headers: Option<String>,
     /// What it subscribes to.
     pub topics: Topics,
     /// The time since `disabled_at`, if that is set.
@@ -91,6 +93,8 @@ impl KeyType {
 pub struct EndpointTable {
     /// Its name in the manifest.
     pub name: String,
+    /// `headersColumn` of the manifest.
+    pub headers_column: Option<String>,
     /// The type of `id`.
     pub id: KeyType,
     /// The type of `tenant`.
@@ -243,12 +247,37 @@ pub struct FailureTime {
     pub counted_us: i64,
 }
 
+/// How far the notices of a [`FailingEndpoint`] have got. The numbers are stored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum NoticeStage {
+    /// It has not failed for long enough.
+    #[default]
+    Early = 0,
+    /// The notice that it fails is to be inserted.
+    Due = 1,
+    /// That notice was inserted.
+    Announced = 2,
+    /// It has worked after that. The notice of its recovery is to be inserted, and the record deleted.
+    Recovered = 3,
+    /// Its failures have ended before any notice. The record is to be deleted.
+    Closed = 4,
+}
+
+/// What the notices need to know of a [`FailingEndpoint`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NoticeState {
+    /// What is announced so far.
+    pub stage: NoticeStage,
+    /// An attempt with the last error.
+    pub last_failure: Option<FailedAttempt>,
+}
+
 /// Both tables. Each call can be repeated, also by another worker at the same time. Lists have at most [`LIST_MAX`] values.
 #[async_trait]
 pub trait Endpoints: Send + Sync {
     /// Finds the types of a table or view. Fails with the code [`UNUSABLE_TABLE`] and the cure if a type is unsupported, or
     /// row-level security may hide rows.
-    async fn describe(&self, table: &str) -> Result<EndpointTable, Fault>;
+    async fn describe(&self, table: &str, headers_column: Option<&str>) -> Result<EndpointTable, Fault>;
 
     /// Up to [`LIST_MAX`] enabled endpoints, chosen at random.
     async fn sample(&self, table: &EndpointTable) -> Result<Vec<SampledEndpoint>, Fault>;
@@ -281,6 +310,19 @@ pub trait Endpoints: Send + Sync {
 
     /// Writes the time of a record.
     async fn set_failure_time(&self, failing: &FailingEndpoint, time: FailureTime) -> Result<(), Fault>;
+
+    /// The notices of the records of these destinations, by `notice_id`. Fails with
+    /// [`Class::Misconfigured`](crate::Class::Misconfigured) and the cure if the table lacks the columns of migration 20.
+    async fn notice_states(&self, destinations: &[&str]) -> Result<Vec<(Uuid, NoticeState)>, Fault>;
+
+    /// Writes the last failure of a record.
+    async fn set_last_failure(&self, failing: &FailingEndpoint, attempt: &FailedAttempt) -> Result<(), Fault>;
+
+    /// Changes the stage of a record, if that is still `from`.
+    async fn advance_notice(&self, failing: &FailingEndpoint, from: NoticeStage, to: NoticeStage) -> Result<(), Fault>;
+
+    /// Lets the times of a record begin again for another URL. Its notices stay as they are.
+    async fn restart_failing(&self, failing: &FailingEndpoint, url_digest: &str) -> Result<(), Fault>;
 
     /// Makes the retries for `NAME/ID` due, and returns their number. Those after `until_us`, in microseconds since 1970, stay.
     async fn retry_now(&self, destination: &str, until_us: Option<i64>) -> Result<u64, Fault>;

@@ -151,7 +151,7 @@ impl Preview {
         }
         let delivery = publisher.prepare(Box::new(row.clone()), route).await.map_err(Stop::of)?;
         for endpoint in endpoints {
-            let result = match endpoint.map(|it| choose([&it].into_iter(), &row.topic)).transpose() {
+            let result = match endpoint.map(|it| choose([&it].into_iter(), Some(&row.topic))).transpose() {
                 Ok(endpoint) => {
                     destination.port.preview(endpoint.as_deref(), &delivery).await.map_err(Failure::Attempt)
                 }

@@ -135,7 +135,7 @@ impl Publisher {
         let (endpoint, began) = (directory.endpoint_for(&row).await?, Instant::now());
         let outcome = self.destination.port.publish_to(&endpoint, delivery).await;
         let mut outcome = directory.blame(&endpoint, outcome).await;
-        directory.record(&endpoint, row.id, &mut outcome);
+        directory.record(&endpoint, &row, &mut outcome);
         self.counted(outcome, began)
     }
 

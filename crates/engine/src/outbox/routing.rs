@@ -93,6 +93,10 @@ impl Routes {
                 (Some(route), ..) => self.one(name, route),
             };
         }
+        // The application has addressed this row to one endpoint, so no route may take it elsewhere.
+        if !is_child && endpoint_of(to).is_some() && self.config.has_endpoints() {
+            return Way::Undecided;
+        }
         let target = |name| self.targets.get(name).or_else(|| self.targets.get(self.config.current_name(name)));
         let Some(target) = to.filter(|_| way == Way::Undecided).and_then(target).filter(|it| !it.has_endpoints) else {
             return way;

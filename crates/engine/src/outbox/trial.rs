@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use queuebox_core::{
     message::DeadCode,
     ports::{
-        endpoints::Recipient,
+        endpoints::{Recipient, endpoint_of},
         outbox::{Destinations, FoundRow, Outcome},
     },
 };
@@ -61,6 +61,8 @@ pub(super) fn ending_of(
 ) -> Option<(NonDelivery, &'static str)> {
     let no_subscriber = (NonDelivery::Unroutable, "no_subscriber");
     match stage {
+        // A message for one endpoint leaves out the other destinations of its route on purpose.
+        Stage::Route(_) if endpoint_of(row.destination.as_deref()).is_some() => None,
         Stage::Route(to) => (row.parent_id.is_none() && routes_to(config, row, to).is_empty()).then_some(no_subscriber),
         Stage::Drop(outcome) | Stage::Settle(outcome) => match outcome {
             Outcome::Sent => is_in_router.then_some((NonDelivery::Dropped, "dropped")),

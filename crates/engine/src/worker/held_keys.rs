@@ -125,7 +125,10 @@ impl HeldCounter {
             let failing = self.failing_endpoints(&page.scanned).await?;
             for row in &page.scanned {
                 let queue = || row.destination.clone().zip(row.key.clone());
-                if row.version.attempt > 0 && endpoint_of(row.destination.as_deref()).is_some() {
+                if row.version.attempt > 0
+                    && endpoint_of(row.destination.as_deref()).is_some()
+                    && self.relay.keeps_order(row.destination.as_deref())
+                {
                     retrying_queues.extend(queue());
                 }
                 // A dead letter counts first, because its key waits for a user even after the endpoint has recovered.

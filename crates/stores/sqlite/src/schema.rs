@@ -68,6 +68,7 @@ pub static CATALOG: Catalog = Catalog {
             sql: include_str!("../migrations/0019_failure_times.sql"),
             min_reader: 14,
         },
+        Migration { version: 20, name: "notices", sql: include_str!("../migrations/0020_notices.sql"), min_reader: 14 },
     ],
     earlier_checksums: &[(14, "create", "490e2fb68bab15f12306614b73de14fe4a5b74d7fab635d4fec6169064f1b7ca")],
 };

@@ -31,8 +31,17 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = exactly_one(&["url", "urlFrom", "endpointsFrom"])
-    .and(rule("!has(self.endpointsFrom) || !(has(self.auth) || has(self.signing))",
-        "auth and signing are unsupported with endpointsFrom"))
+    .and(rule("!has(self.endpointsFrom) || !has(self.auth)",
+        "auth is unsupported with endpointsFrom"))
+    .and(rule("has(self.endpointsFrom) || !has(self.signing) || !has(self.signing.standardWebhooks) || \
+        !has(self.signing.hmac)",
+        "signing: set at most one of standardWebhooks, hmac"))
+    .and(rule("!has(self.signing) || !has(self.signing.standardWebhooks) || \
+        has(self.signing.standardWebhooks.secretFrom) != has(self.endpointsFrom)",
+        "set exactly one of signing.standardWebhooks.secretFrom, endpointsFrom"))
+    .and(rule("!has(self.signing) || !has(self.signing.hmac) || \
+        has(self.signing.hmac.secretFrom) != has(self.endpointsFrom)",
+        "set exactly one of signing.hmac.secretFrom, endpointsFrom"))
     .and(rule("!has(self.endpointsFrom) || !has(self.proxy) || \
         (has(self.endpointsFrom.allowPrivateAddresses) && self.endpointsFrom.allowPrivateAddresses)",
         "proxy requires endpointsFrom.allowPrivateAddresses"))))]
@@ -52,7 +61,7 @@ pub struct HttpDestinationSpec {
     pub timeout: Option<DurationText>,
     /// Credentials that are sent.
     pub auth: Option<OutboundAuthSpec>,
-    /// Signs each request.
+    /// Signs each request. With endpointsFrom, the default is standardWebhooks, and you can set both methods.
     pub signing: Option<SigningSpec>,
     /// Private CA and client certificate.
     pub tls: Option<TlsSpec>,
@@ -97,6 +106,23 @@ pub struct EndpointsFromSpec {
     /// which take about three days.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub max_attempts: Option<i32>,
+    /// Column with a JSON object of each endpoint's own headers. By default there is none.
+    #[schemars(length(min = 1, max = 63))]
+    pub headers_column: Option<String>,
+    /// With false, a message does not wait for earlier ones of its key. Default true.
+    pub ordered: Option<bool>,
+    /// Topic of a message that is published when an endpoint has been failing for failingAfter. By default there is none.
+    #[schemars(length(min = 1, max = 255))]
+    pub failing_topic: Option<String>,
+    /// Topic of a message that is published when such an endpoint works again. By default there is none.
+    #[schemars(length(min = 1, max = 255))]
+    pub recovered_topic: Option<String>,
+    /// How long all attempts at an endpoint must fail before that is announced. Default 1h.
+    #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
+    pub failing_after: Option<DurationText>,
+    /// Further networks that no URL may lead to, such as 11.0.0.0/8. They are refused with allowPrivateAddresses too.
+    #[schemars(length(max = 256), inner(length(min = 1, max = 64)))]
+    pub blocked_networks: Option<Vec<String>>,
 }
 
 /// A forward proxy.
@@ -199,7 +225,8 @@ impl DestinationDefinition for HttpDestination {
             case.unused_tls(at, own_tls, url, "https");
         }
         let secret = reference.map(|reference| HttpUrl::Secret { reference, requires_https: own_tls.is_some() });
-        let signing = http::signing(case, &format!("{at}.signing"), spec.signing.as_ref());
+        let signing =
+            http::signing(case, &format!("{at}.signing"), spec.signing.as_ref(), spec.endpoints_from.is_some());
         let tls = case.tls(&format!("{at}.tls"), spec.tls.as_ref());
         let proxy = spec.proxy.as_ref().and_then(|spec| proxy(case, spec)).map(Box::new);
         let permanent_statuses = statuses(case, spec.permanent_statuses.as_deref().unwrap_or_default());

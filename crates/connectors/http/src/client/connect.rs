@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use url::{Host, Url};
 
 use super::{
-    address::{Resolve, is_private},
+    address::{Guard, Resolve},
     error::{SendError, UrlError, chain},
     pool::Connection,
     progress::{Metered, Phase, Progress, Traffic},
@@ -42,7 +42,7 @@ pub(crate) struct ClientConfig {
     pub(crate) connect_timeout: Duration,
     /// Has a permit for each connection that may be kept without a request. Several clients may share it.
     pub(crate) idle: Arc<tokio::sync::Semaphore>,
-    pub(crate) block_private_addresses: bool,
+    pub(crate) guard: Guard,
     pub(crate) resolver: Arc<dyn Resolve>,
     /// Used for `https` only.
     pub(crate) tls: Arc<Tls>,
@@ -79,7 +79,7 @@ pub(super) struct Opener {
     proxy: Option<(Server, Proxy)>,
     server_name: Option<ServerName<'static>>,
     connect_timeout: Duration,
-    block_private_addresses: bool,
+    guard: Guard,
     resolver: Arc<dyn Resolve>,
     tls: Arc<Tls>,
 }
@@ -97,7 +97,7 @@ impl Opener {
             proxy: config.proxy.map(|proxy| Server::of(&proxy.url, false).map(|it| (it, proxy))).transpose()?,
             server_name,
             connect_timeout: config.connect_timeout,
-            block_private_addresses: config.block_private_addresses,
+            guard: config.guard,
             resolver: config.resolver,
             tls: config.tls,
         })
@@ -126,7 +126,7 @@ impl Opener {
         progress.enter(Phase::Resolving);
         let first_hop = self.proxy.as_ref().map_or(&self.server, |(server, _)| server);
         let addresses = self.allowed_addresses(first_hop).await?;
-        if self.proxy.is_some() && self.block_private_addresses {
+        if self.proxy.is_some() && self.guard.blocks_private {
             self.allowed_addresses(&self.server).await?;
         }
         progress.enter(Phase::Connecting);
@@ -175,12 +175,10 @@ impl Opener {
             Host::Ipv6(address) => vec![SocketAddr::new((*address).into(), server.port)],
             Host::Domain(name) => self.lookup(server, name).await?,
         };
-        if self.block_private_addresses {
-            let private: Vec<_> = addresses.iter().filter(|a| is_private(a.ip())).map(|a| a.ip().to_string()).collect();
-            addresses.retain(|address| !is_private(address.ip()));
-            if addresses.is_empty() {
-                return Err(SendError::Private { host: server.shown_host(), addresses: private.join(", ") });
-            }
+        let refused: Vec<_> =
+            addresses.extract_if(.., |it| self.guard.refuses(it.ip())).map(|it| it.ip().to_string()).collect();
+        if addresses.is_empty() && !refused.is_empty() {
+            return Err(SendError::Private { host: server.shown_host(), addresses: refused.join(", ") });
         }
         addresses.truncate(ADDRESSES_MAX);
         Ok(addresses)
@@ -262,7 +260,7 @@ mod tests {
             proxy: None,
             connect_timeout: Duration::from_secs(1),
             idle: tokio::sync::Semaphore::new(1).into(),
-            block_private_addresses: true,
+            guard: Guard { blocks_private: true, networks: Arc::default() },
             resolver: Arc::new(Fixed(addresses.iter().map(|address| address.parse().unwrap()).collect())),
             tls: Tls::new(TlsFiles::default(), queuebox_tls::SystemRoots::Default).into(),
         })
@@ -273,8 +271,8 @@ mod tests {
     /// Case D43: names with public and private addresses at the same time.
     #[tokio::test]
     async fn only_the_public_addresses_of_a_name_are_tried() {
-        let public = allowed(&["203.0.113.10:80", "127.0.0.1:80", "[::1]:80"]).await.unwrap();
-        assert_eq!(public, ["203.0.113.10:80".parse().unwrap()]);
+        let public = allowed(&["203.0.114.10:80", "127.0.0.1:80", "[::1]:80"]).await.unwrap();
+        assert_eq!(public, ["203.0.114.10:80".parse().unwrap()]);
         let error = allowed(&["127.0.0.1:80", "[::ffff:10.0.0.1]:80"]).await.unwrap_err();
         assert!(error.to_string().contains("127.0.0.1, ::ffff:10.0.0.1"), "{error}");
     }

@@ -3,19 +3,19 @@
 use std::{collections::HashMap, sync::Arc};
 
 use parking_lot::Mutex;
-use queuebox_core::{Class, Fault, Signal, ports::endpoints};
+use queuebox_core::{Class, Fault, Signal, ports::endpoints, signature::Signatures};
 use queuebox_tls::SystemRoots;
 use tokio::sync::Semaphore;
 use url::{Host, Position, Url};
 
-use super::{HttpDestinationConfig, Signing, endpoint::Endpoint};
-use crate::{
-    Secret,
-    client::{
-        Client, ClientConfig, SendError, UrlError, address::is_private, lookups::BoundedLookups, progress::Progress,
-        proxy::LOGIN_REFUSED, tls::Tls,
-    },
-    signature,
+use super::{
+    HttpDestinationConfig,
+    credentials::{self, OwnHeaders},
+    endpoint::Endpoint,
+};
+use crate::client::{
+    Client, ClientConfig, SendError, UrlError, lookups::BoundedLookups, progress::Progress, proxy::LOGIN_REFUSED,
+    tls::Tls,
 };
 
 const URL_BYTES_MAX: usize = 2_048;
@@ -25,6 +25,7 @@ const IDLE_MAX: usize = 512;
 pub(super) struct Customers {
     config: HttpDestinationConfig,
     allows_http: bool,
+    signatures: Arc<Signatures>,
     tls: Arc<Tls>,
     idle: Arc<Semaphore>,
     /// One for each scheme, host and port.
@@ -32,13 +33,14 @@ pub(super) struct Customers {
 }
 
 impl Customers {
-    pub(super) fn new(config: &HttpDestinationConfig, allows_http: bool) -> Self {
+    pub(super) fn new(config: &HttpDestinationConfig, allows_http: bool, signatures: &Signatures) -> Self {
         Self {
             config: HttpDestinationConfig {
                 resolver: Arc::new(BoundedLookups::new(config.resolver.clone())),
                 ..config.clone()
             },
             allows_http,
+            signatures: Arc::new(signatures.clone()),
             tls: Arc::new(Tls::new(config.tls.clone(), SystemRoots::Default)),
             idle: Arc::new(Semaphore::new(IDLE_MAX)),
             clients: Mutex::default(),
@@ -70,7 +72,9 @@ impl Customers {
 
     /// Implements [`Destination::reaches`](queuebox_core::ports::Destination::reaches).
     pub(super) async fn reaches(&self, url: &str) -> Option<bool> {
-        match self.client(&self.parse(url).ok()?).ok()?.connect(&Progress::new(), false).await {
+        let mut url = self.parse(url).ok()?;
+        credentials::remove_login(&mut url);
+        match self.client(&url).ok()?.connect(&Progress::new(), false).await {
             Ok(()) => Some(true),
             Err(SendError::Private { .. }) => None,
             Err(error) => Some(!super::classify(&error).is_unreachable()),
@@ -81,25 +85,25 @@ impl Customers {
     pub(super) fn open(&self, row: &endpoints::Endpoint) -> Result<Endpoint, Fault> {
         let bad_url =
             |reason: &str| Fault::transient("endpoint_url", format!("the url of the endpoint {reason}")).tripping();
-        let url = self.parse(&row.url).map_err(bad_url)?;
-        let signing = Signing::StandardWebhooks {
-            secret: key("secret", &row.secret)?,
-            previous: row.previous_secret.as_deref().map(|text| key("previous_secret", text)).transpose()?,
-        };
+        let mut url = self.parse(&row.url).map_err(bad_url)?;
+        let signing = credentials::signing(&self.signatures, row)?;
+        let OwnHeaders { mut headers, secrets } = OwnHeaders::of(row, &mut url)?;
+        // Those of the manifest come later, so that a customer cannot replace them.
+        headers.extend_from_slice(&self.config.headers);
         let client = self.client(&url).map_err(|_| bad_url("has a host or path that HTTP does not allow"))?;
-        let endpoint = Endpoint::with_client(&self.config, client, url, true)
+        let endpoint = Endpoint::with_client(&headers, client, url, true)
             .map_err(|error| Fault::refused("header", error.to_string()))?;
-        Ok(Endpoint { signing: Some(signing), shows_host: true, ..endpoint })
+        Ok(Endpoint { signing: Some(signing), shows_host: true, credentials: secrets, ..endpoint })
     }
 
     /// Names an endpoint, unless it would be refused. Its host is not looked up.
     pub(super) fn preview(&self, row: &endpoints::Endpoint) -> Result<String, Fault> {
-        let has_private_host = match self.open(row)?.url.host() {
-            Some(Host::Ipv4(address)) => is_private(address.into()),
-            Some(Host::Ipv6(address)) => is_private(address.into()),
-            host => host == Some(Host::Domain("localhost")),
+        let address = match self.open(row)?.url.host() {
+            Some(Host::Ipv4(address)) => Some(address.into()),
+            Some(Host::Ipv6(address)) => Some(address.into()),
+            host => (host == Some(Host::Domain("localhost"))).then_some([127, 0, 0, 1].into()),
         };
-        if has_private_host && self.config.block_private_addresses {
+        if address.is_some_and(|address| self.config.guard().refuses(address)) {
             return Err(Fault::transient("private_address", "the url of the endpoint has a private address"));
         }
         Ok(format!("endpoint {}", row.id))
@@ -111,7 +115,6 @@ impl Customers {
         }
         let url = Url::parse(text).map_err(|_| "must be an absolute URL")?;
         match url.scheme() {
-            _ if !url.username().is_empty() || url.password().is_some() => Err("must not contain credentials"),
             "http" if !self.allows_http => Err("must use HTTPS; endpointsFrom.allowHttp is not set"),
             "http" | "https" => Ok(url),
             _ => Err("must use HTTPS"),
@@ -153,6 +156,9 @@ impl Customers {
                 Ok(()) => fault.code = "connect_timeout".into(),
                 Err(ours) => return ours,
             },
+            "private_address" if !self.config.blocked_networks.is_empty() => {
+                "the host of the endpoint has no public address; see blockedNetworks and allowPrivateAddresses of endpointsFrom".clone_into(&mut fault.detail);
+            }
             "private_address" => {
                 "the host of the endpoint has no public address; endpointsFrom.allowPrivateAddresses is not set"
                     .clone_into(&mut fault.detail);
@@ -170,15 +176,4 @@ impl Customers {
 
 fn of_proxy(fault: Fault) -> Fault {
     Fault { detail: format!("cannot reach http.proxy: {fault}"), ..fault }
-}
-
-fn key(column: &str, text: &str) -> Result<Secret, Fault> {
-    if signature::standard_webhooks_key(text).is_some_and(|key| !key.is_empty()) {
-        return Ok(Secret::fixed(text));
-    }
-    Err(Fault::transient(
-        "endpoint_secret",
-        format!("the {column} of the endpoint must be base64, with or without whsec_"),
-    )
-    .tripping())
 }

@@ -7,7 +7,7 @@ use std::{borrow::Cow, sync::Arc};
 use http::Uri;
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
-use queuebox_core::{Fault, ports::Delivery, redact::redact_with, template::UrlTemplate};
+use queuebox_core::{Fault, ports::Delivery, redact::redact_with, signature::Signatures, template::UrlTemplate};
 use queuebox_tls::SystemRoots;
 use url::{Position, Url};
 
@@ -37,6 +37,8 @@ pub enum Target {
     Customers {
         /// Whether its URL may begin with `http://`.
         allows_http: bool,
+        /// What is signed with its secret.
+        signatures: Signatures,
     },
 }
 
@@ -49,6 +51,8 @@ pub(super) struct Endpoint {
     pub(super) is_secret: bool,
     pub(super) shows_host: bool,
     pub(super) signing: Option<Signing>,
+    /// The values of a customer's own headers and login.
+    pub(super) credentials: Vec<Arc<str>>,
     pub(super) template: Option<UrlTemplate>,
 }
 
@@ -74,8 +78,8 @@ impl Endpoints {
             Target::Template { origin, template } => {
                 Endpoint { template: Some(template.clone()), ..Endpoint::new(config, origin, false)? }
             }
-            Target::Customers { allows_http } => {
-                return Ok(Self::Customers(Box::new(Customers::new(config, *allows_http))));
+            Target::Customers { allows_http, signatures } => {
+                return Ok(Self::Customers(Box::new(Customers::new(config, *allows_http, signatures))));
             }
             Target::Secret { url, requires_https } => {
                 let (url, requires_https) = (url.clone(), *requires_https);
@@ -146,24 +150,37 @@ impl SecretUrl {
 impl Endpoint {
     fn new(config: &HttpDestinationConfig, url: &Url, is_secret: bool) -> Result<Self, ConfigError> {
         let client = config.client(url.clone(), SystemRoots::Default, is_secret).map_err(ConfigError::Url)?;
-        Self::with_client(config, client, url.clone(), is_secret)
+        Ok(Self {
+            signing: config.signing.clone(),
+            ..Self::with_client(&config.headers, client, url.clone(), is_secret)?
+        })
     }
 
     pub(super) fn with_client(
-        config: &HttpDestinationConfig,
+        headers: &[(String, String)],
         client: Client,
         url: Url,
         is_secret: bool,
     ) -> Result<Self, ConfigError> {
-        let headers = headers::Base::new(client.host(), &config.headers).map_err(ConfigError::Header)?;
-        Ok(Self { client, headers, url, is_secret, shows_host: false, signing: config.signing.clone(), template: None })
+        let headers = headers::Base::new(client.host(), headers).map_err(ConfigError::Header)?;
+        Ok(Self {
+            client,
+            headers,
+            url,
+            is_secret,
+            shows_host: false,
+            signing: None,
+            credentials: Vec::new(),
+            template: None,
+        })
     }
 
-    /// The keys of its signatures, and the parts of a secret URL.
+    /// The keys of its signatures, its credentials, and the parts of a secret URL.
     pub(super) fn secrets(&self) -> Vec<Arc<str>> {
         let mut secrets = if self.is_secret { parts(&self.url) } else { Vec::new() };
         secrets.retain(|part| !self.shows_host || Some(&**part) != self.url.host_str());
         secrets.extend(self.signing.iter().flat_map(Signing::secrets));
+        secrets.extend_from_slice(&self.credentials);
         secrets
     }
 

@@ -117,7 +117,7 @@ fn standard(headers: &mut HeaderMap, delivery: &Delivery) -> Result<(), HeaderEr
     Ok(())
 }
 
-fn parse(name: &str, text: &str) -> Result<(HeaderName, HeaderValue), HeaderError> {
+pub(super) fn parse(name: &str, text: &str) -> Result<(HeaderName, HeaderValue), HeaderError> {
     let parsed = HeaderName::from_bytes(name.as_bytes()).map_err(|_| HeaderError::Name(name.to_owned()))?;
     Ok((parsed, value(name, text)?))
 }

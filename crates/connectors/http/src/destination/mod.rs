@@ -10,10 +10,11 @@ mod access_tokens;
 mod answer;
 pub mod auth;
 mod batch;
+mod credentials;
 mod customers;
 mod endpoint;
 mod headers;
-pub mod signing;
+mod signing;
 mod success;
 
 use std::{sync::Arc, time::Duration};
@@ -39,6 +40,7 @@ pub use self::{
     access_tokens::AccessTokens,
     auth::{OAuth2, OutboundAuth, TokenCache},
     batch::BodyTransform,
+    credentials::examine_endpoint,
     endpoint::Target,
     headers::HeaderError,
     signing::Signing,
@@ -49,6 +51,7 @@ use crate::{
     Resolve, Secret, SystemResolver, TlsFiles,
     client::{
         Answer, Client, ClientConfig, SendError,
+        address::Guard,
         progress::{Phase, Progress},
         tls::{Tls, TlsError},
     },
@@ -89,6 +92,8 @@ pub struct HttpDestinationConfig {
     pub error_body_bytes_max: usize,
     /// Refuses private addresses, at each connection.
     pub block_private_addresses: bool,
+    /// Further networks that are refused.
+    pub blocked_networks: Arc<[ipnet::IpNet]>,
     /// Idle connections to keep: the number of requests that run at the same time.
     pub idle_connections_max: usize,
     /// Cache of access tokens. By default all destinations of the process share one.
@@ -117,10 +122,15 @@ impl HttpDestinationConfig {
             response_bytes_max: 64 << 20,
             error_body_bytes_max: 2048,
             block_private_addresses: false,
+            blocked_networks: Arc::default(),
             idle_connections_max: 64,
             tokens: TokenCache::process(),
             resolver: Arc::new(SystemResolver),
         }
+    }
+
+    fn guard(&self) -> Guard {
+        Guard { blocks_private: self.block_private_addresses, networks: self.blocked_networks.clone() }
     }
 
     fn client(&self, url: Url, system_roots: SystemRoots, is_secret: bool) -> Result<Client, UrlError> {
@@ -134,7 +144,7 @@ impl HttpDestinationConfig {
             proxy: self.proxy.clone(),
             connect_timeout: self.timeout / 2,
             idle: Arc::new(tokio::sync::Semaphore::new(self.idle_connections_max)),
-            block_private_addresses: self.block_private_addresses,
+            guard: self.guard(),
             resolver: self.resolver.clone(),
             tls: Arc::new(Tls::new(self.tls.clone(), system_roots)),
         }
@@ -347,7 +357,7 @@ impl HttpDestination {
         let probing = async {
             self.auth.current(&progress).await?;
             if let Some(signing) = &endpoint.signing {
-                signing.sign(&mut http::HeaderMap::new(), &queuebox_core::Uuid::nil(), &[])?;
+                signing.probe()?;
             }
             endpoint.client.connect(&progress, is_kept).await.map_err(|error| endpoint.redact(classify(&error)))
         };

@@ -1,127 +1,128 @@
-//! Signatures of requests that QueueBox sends (contract 10.2): Standard Webhooks, or a plain HMAC that our own
-//! sources can check.
+//! Signatures of requests that QueueBox sends (contract 10.2): Standard Webhooks, an HMAC in any form that our own
+//! sources can check, or both.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use queuebox_core::{
-    Fault, Uuid,
-    settings::{HmacAlgorithm, SignaturePayloadFormat},
+    Class, Fault, Uuid,
+    settings::{Encoding, TimestampUnit},
+    signature::{Algorithm, Part, Scheme, Signatures},
 };
 
 use super::{secret_fault, values};
 use crate::{Secret, signature};
 
-/// `Destination.spec.http.signing`.
+/// `Destination.spec.http.signing`, with the secrets of the manifest or of one endpoint.
 #[derive(Debug, Clone)]
-pub enum Signing {
-    /// `standardWebhooks`: one `v1` entry for each secret, so that receivers can rotate theirs at any time.
-    StandardWebhooks {
-        /// `secretFrom`, with or without `whsec_`.
-        secret: Secret,
-        /// `previousSecretFrom`.
-        previous: Option<Secret>,
-    },
-    /// `hmac`.
-    Hmac(HmacSigning),
-}
-
-/// `signing.hmac`.
-#[derive(Debug, Clone)]
-pub struct HmacSigning {
-    /// `secretFrom`.
+pub struct Signing {
+    /// How requests are signed.
+    pub signatures: Arc<Signatures>,
+    /// The current secret.
     pub secret: Secret,
-    /// `headerName`.
-    pub header: HeaderName,
-    /// `algorithm`.
-    pub algorithm: HmacAlgorithm,
-    /// `signaturePrefix`, may be empty.
-    pub prefix: String,
-    /// `timestampHeader`, in milliseconds since 1970.
-    pub timestamp_header: Option<HeaderName>,
-    /// `signaturePayloadFormat`.
-    pub format: SignaturePayloadFormat,
+    /// Adds a second entry to each header that can have several, so that receivers can rotate at any time.
+    pub previous: Option<Secret>,
 }
 
-impl HmacSigning {
-    /// The defaults of the manifest.
-    pub fn new(secret: Secret) -> Self {
-        Self {
-            secret,
-            header: HeaderName::from_static("x-signature"),
-            algorithm: HmacAlgorithm::HmacSha256,
-            prefix: "sha256=".to_owned(),
-            timestamp_header: None,
-            format: SignaturePayloadFormat::Body,
-        }
+/// The keys that one secret gives.
+pub(super) struct Keys<'a> {
+    pub standard: Option<Cow<'a, [u8]>>,
+    pub hmac: Option<Cow<'a, [u8]>>,
+}
+
+impl<'a> Keys<'a> {
+    /// The error is the form that the secret must have.
+    pub fn of(signatures: &Signatures, secret: &'a str) -> Result<Self, &'static str> {
+        let hmac = match signatures.hmac.as_ref().map(|scheme| scheme.algorithm) {
+            Some(Algorithm::Hmac { secret: encoding, .. }) => Some(signature::hmac_key(secret, encoding)?),
+            _ => None,
+        };
+        // A secret that was made for the other signature need not be base64. Then both have the same key.
+        let standard = |_| signature::hmac_key(secret, Some(Encoding::Base64)).or_else(|form| hmac.clone().ok_or(form));
+        Ok(Self { standard: signatures.standard.map(standard).transpose()?, hmac })
     }
 }
 
 impl Signing {
     /// Adds the signature headers. They replace headers of the row with the same names.
     pub(super) fn sign(&self, headers: &mut HeaderMap, id: &Uuid, body: &[u8]) -> Result<(), Fault> {
+        let secrets: Result<Vec<_>, _> =
+            std::iter::once(&self.secret).chain(&self.previous).map(Secret::current).collect();
+        let secrets = secrets.map_err(|error| secret_fault(&error))?;
+        let keys: Result<Vec<_>, _> = secrets.iter().map(|secret| Keys::of(&self.signatures, secret)).collect();
+        let keys = keys.map_err(|form| secret_fault(&format!("http.signing: the secret is not {form}")))?;
         let now = jiff::Timestamp::now();
-        match self {
-            Self::StandardWebhooks { secret, previous } => {
-                standard_webhooks(headers, secret, previous.as_ref(), id, now, body)
+        if let Some(prefix) = self.signatures.standard {
+            let (id, time) = (id.hyphenated().to_string(), now.as_second().to_string());
+            let entry = |key| format!("v1,{}", signature::standard_webhooks(key, id.as_bytes(), time.as_bytes(), body));
+            let entries: Vec<_> = keys.iter().filter_map(|it| it.standard.as_deref()).map(entry).collect();
+            for (name, value) in prefix.headers().into_iter().zip([id, time, entries.join(" ")]) {
+                set(headers, name, &value)?;
             }
-            Self::Hmac(hmac) => hmac.sign(headers, now, body),
         }
+        self.signatures.hmac.as_ref().map_or(Ok(()), |scheme| sign_hmac(scheme, &keys, headers, now, body))
+    }
+
+    /// Fails if no request can be signed. A missing header concerns only the message that lacks it.
+    pub(super) fn probe(&self) -> Result<(), Fault> {
+        let signed = self.sign(&mut HeaderMap::new(), &Uuid::nil(), &[]);
+        signed.or_else(|fault| if fault.class == Class::Refused { Ok(()) } else { Err(fault) })
     }
 
     pub(super) fn secrets(&self) -> Vec<Arc<str>> {
-        match self {
-            Self::StandardWebhooks { secret, previous } => values(std::iter::once(secret).chain(previous)),
-            Self::Hmac(hmac) => values([&hmac.secret]),
-        }
+        values(std::iter::once(&self.secret).chain(&self.previous))
     }
 }
 
-fn standard_webhooks(
+fn sign_hmac(
+    scheme: &Scheme,
+    keys: &[Keys<'_>],
     headers: &mut HeaderMap,
-    secret: &Secret,
-    previous: Option<&Secret>,
-    id: &Uuid,
     now: jiff::Timestamp,
     body: &[u8],
 ) -> Result<(), Fault> {
-    let id = id.hyphenated().to_string();
-    let timestamp = now.as_second().to_string();
-    let mut entries = Vec::with_capacity(2);
-    for secret in std::iter::once(secret).chain(previous) {
-        let text = secret.current().map_err(|error| secret_fault(&error))?;
-        let key = signature::standard_webhooks_key(&text).ok_or_else(|| {
-            secret_fault(&"http.signing.standardWebhooks: the secret is not valid base64 (with or without whsec_)")
-        })?;
-        let sum = signature::standard_webhooks(&key, id.as_bytes(), timestamp.as_bytes(), body);
-        entries.push(format!("v1,{sum}"));
-    }
-    set(headers, HeaderName::from_static("webhook-id"), &id)?;
-    set(headers, HeaderName::from_static("webhook-timestamp"), &timestamp)?;
-    set(headers, HeaderName::from_static("webhook-signature"), &entries.join(" "))
-}
-
-impl HmacSigning {
-    fn sign(&self, headers: &mut HeaderMap, now: jiff::Timestamp, body: &[u8]) -> Result<(), Fault> {
-        let key = self.secret.current().map_err(|error| secret_fault(&error))?;
-        let timestamp = now.as_millisecond().to_string();
-        let sum = match self.format {
-            SignaturePayloadFormat::Body => signature::mac(self.algorithm, key.as_bytes(), &[body]),
-            SignaturePayloadFormat::TimestampDotBody => {
-                signature::mac(self.algorithm, key.as_bytes(), &[timestamp.as_bytes(), b".", body])
-            }
-        };
-        if let Some(name) = &self.timestamp_header {
-            set(headers, name.clone(), &timestamp)?;
+    let Algorithm::Hmac { hash, .. } = scheme.algorithm else {
+        return Err(secret_fault(&"http.signing: must be an HMAC"));
+    };
+    let (mut time, mut entries) = (String::new(), Vec::new());
+    if let Some(rule) = &scheme.timestamp {
+        time = if rule.unit == TimestampUnit::Seconds { now.as_second() } else { now.as_millisecond() }.to_string();
+        let entry = format!("{}{time}", rule.prefix.as_deref().unwrap_or_default());
+        if scheme.separator.is_some() && rule.header.eq_ignore_ascii_case(&scheme.header) {
+            entries.push(entry);
+        } else {
+            set(headers, &rule.header, &entry)?;
         }
-        set(headers, self.header.clone(), &format!("{}{}", self.prefix, signature::hex(&sum)))
     }
+    let mut text = Vec::with_capacity(scheme.text.len());
+    for part in &scheme.text {
+        text.push(match part {
+            Part::Text(text) => text.as_bytes(),
+            Part::Timestamp => time.as_bytes(),
+            Part::Body => body,
+            Part::Header(name) => headers.get(name).map(HeaderValue::as_bytes).ok_or_else(|| {
+                Fault::refused("header", format!("http.signing.hmac.signedText: the request has no header {name}"))
+            })?,
+            Part::QueryAndForm => return Err(secret_fault(&"http.signing: cannot sign a form")),
+        });
+    }
+    let count = if scheme.separator.is_some() { keys.len() } else { 1 };
+    for key in keys.iter().take(count).filter_map(|it| it.hmac.as_deref()) {
+        entries.push(format!(
+            "{}{}",
+            scheme.prefix,
+            signature::encode(scheme.encoding, &signature::mac(hash, key, &text))
+        ));
+    }
+    set(headers, &scheme.header, &entries.join(&String::from_iter(scheme.separator)))
 }
 
-fn set(headers: &mut HeaderMap, name: HeaderName, text: &str) -> Result<(), Fault> {
-    let value = HeaderValue::from_str(text).map_err(|_| {
-        secret_fault(&format!("http.signing: the signature contains a character that is not allowed in header {name}; check signaturePrefix"))
-    })?;
-    headers.insert(name, value);
+fn set(headers: &mut HeaderMap, name: &str, text: &str) -> Result<(), Fault> {
+    let (Ok(parsed), Ok(value)) = (HeaderName::try_from(name), HeaderValue::from_str(text)) else {
+        return Err(secret_fault(&format!(
+            "http.signing: the signature contains a character that is not allowed in header {name}; check signaturePrefix"
+        )));
+    };
+    headers.insert(parsed, value);
     Ok(())
 }

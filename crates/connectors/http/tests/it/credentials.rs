@@ -7,14 +7,11 @@ use std::{
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use queuebox_core::{
-    Class, SecretError,
-    ports::Destination as _,
-    senders,
-    settings::{ClientAuthentication, SignaturePayloadFormat},
+    Class, SecretError, ports::Destination as _, senders, settings::ClientAuthentication, signature::Signatures,
 };
 use queuebox_http::{
     Auth, Authenticator, HttpDestination, Secret, TlsFiles,
-    destination::{OAuth2, OutboundAuth, Signing, signing::HmacSigning},
+    destination::{OAuth2, OutboundAuth, Signing},
 };
 
 use crate::{
@@ -71,7 +68,8 @@ fn that_need(secret: impl Fn() -> Secret, receiver: &Receiver) -> [HttpDestinati
     [
         destination(&receiver.url(), |config| config.auth = Some(OutboundAuth::Bearer(secret()))),
         destination(&receiver.url(), |config| {
-            config.signing = Some(Signing::StandardWebhooks { secret: secret(), previous: None });
+            config.signing =
+                Some(Signing { signatures: Signatures::STANDARD.into(), secret: secret(), previous: None });
         }),
         destination(&receiver.url().replace("http://", "https://"), |config| {
             config.tls = TlsFiles { ca: Some(secret()), ..TlsFiles::default() }
@@ -105,7 +103,11 @@ async fn outbound_auth_and_signing() {
     assert_eq!(authorization(own).await.as_deref(), Some("open sesame"));
 
     let text = "whsec_C2FVsBQIhrscChlQIMV+b5sSYspob7oD";
-    let signing = Signing::StandardWebhooks { secret: Secret::fixed(text), previous: Some(Secret::fixed("b2xk")) };
+    let signing = Signing {
+        signatures: Signatures::STANDARD.into(),
+        secret: Secret::fixed(text),
+        previous: Some(Secret::fixed("b2xk")),
+    };
     let seen = signed(signing).await;
     assert_eq!(seen.header("webhook-id"), seen.header("X-Message-Id"));
     assert_eq!(seen.header("webhook-signature").unwrap().split(' ').count(), 2);
@@ -113,11 +115,20 @@ async fn outbound_auth_and_signing() {
         verify(signed_by(senders::standard_webhooks(FIVE_MINUTES).schemes, secret), &seen);
     }
 
-    let mut signing = HmacSigning::new(Secret::fixed("k"));
-    verify(signed_by(vec![plain()], "k"), &signed(Signing::Hmac(signing.clone())).await);
-    signing.timestamp_header = Some(HeaderName::from_static("x-time"));
-    signing.format = SignaturePayloadFormat::TimestampDotBody;
-    verify(signed_by(vec![timed()], "k"), &signed(Signing::Hmac(signing)).await);
+    let of_senders = [
+        senders::stripe(FIVE_MINUTES),
+        senders::slack(FIVE_MINUTES),
+        senders::paddle(FIVE_MINUTES),
+        senders::shopify(),
+    ];
+    for scheme in of_senders.into_iter().flat_map(|it| it.schemes).chain([plain(), timed()]) {
+        let signatures = Signatures { standard: None, hmac: Some(Box::new(scheme.clone())) }.into();
+        let seen =
+            signed(Signing { signatures, secret: Secret::fixed("k"), previous: Some(Secret::fixed("old")) }).await;
+        for secret in scheme.separator.map(|_| "old").into_iter().chain(["k"]) {
+            verify(signed_by(vec![scheme.clone()], secret), &seen);
+        }
+    }
 }
 
 async fn signed(signing: Signing) -> Seen {

@@ -15,6 +15,7 @@ use queuebox_core::{
         Destination as _,
         endpoints::{Endpoint, Topics},
     },
+    signature::Signatures,
 };
 use queuebox_http::{
     HttpDestination, HttpDestinationConfig, Resolve,
@@ -42,7 +43,7 @@ impl Resolve for Loopback {
 }
 
 fn customers(allows_http: bool, change: impl FnOnce(&mut HttpDestinationConfig)) -> HttpDestination {
-    let mut config = HttpDestinationConfig::new(Target::Customers { allows_http });
+    let mut config = HttpDestinationConfig::new(Target::Customers { allows_http, signatures: Signatures::STANDARD });
     config.resolver = Arc::new(Loopback::default());
     change(&mut config);
     HttpDestination::new(config).unwrap()
@@ -50,7 +51,7 @@ fn customers(allows_http: bool, change: impl FnOnce(&mut HttpDestinationConfig))
 
 fn endpoint(url: &str) -> Endpoint {
     let (id, tenant, url, secret) = ("1".to_owned(), "a".to_owned(), url.to_owned(), SECRET.to_owned());
-    Endpoint { id, tenant, url, secret, previous_secret: None, topics: Topics::All, disabled_for: None }
+    Endpoint { id, tenant, url, secret, previous_secret: None, headers: None, topics: Topics::All, disabled_for: None }
 }
 
 #[tokio::test]
@@ -65,7 +66,7 @@ async fn only_https_and_public_addresses_are_connected_to() {
         ("https://unknown.test", "resolve"),
         ("http://public.test", "endpoint_url"),
         ("ftp://public.test", "endpoint_url"),
-        ("https://user:canary@public.test", "endpoint_url"),
+        ("https://user:canary@public.test", "private_address"),
         ("", "endpoint_url"),
     ] {
         let row = endpoint(&format!("{origin}:{}/canary", receiver.address.port()));
@@ -129,5 +130,42 @@ async fn a_refused_login_at_the_proxy_is_ours_and_customers_never_see_its_addres
         let destination = customers(false, |config| config.proxy = Some(Proxy { url, login: None }));
         let fault = destination.publish_to(&endpoint("https://public.test/"), delivery()).await.unwrap_err();
         assert_eq!((fault.class, fault.detail.contains("127.")), (class, status == 407), "{fault}");
+    }
+}
+
+#[tokio::test]
+async fn own_headers_and_logins_stay_with_their_endpoint_and_out_of_errors() {
+    let receiver = Receiver::start(vec![answer(401, &[], "no canary-1, canary@2 or Aladdin"); 2]).await;
+    let destination = customers(true, |config| config.headers = vec![("X-Team".to_owned(), "ours".to_owned())]);
+    let plain = endpoint(&format!("http://{}/", receiver.address));
+    let with = |headers: &str| Endpoint {
+        headers: Some(headers.to_owned()),
+        ..endpoint(&format!("http://Aladdin:canary%402@{}/", receiver.address))
+    };
+    let ours = [
+        "Host",
+        "Content-Length",
+        "Transfer-Encoding",
+        "Proxy-Authorization",
+        "Webhook-Signature",
+        "X-Topic",
+        "X-Team",
+    ];
+    let row = with(&format!(r#"{{"X-Own": "Word canary-1", "{}": "77"}}"#, ours.join(r#"": "77", ""#)));
+    let detail = destination.publish_to(&row, delivery()).await.unwrap_err().detail;
+    assert!(detail.contains("401") && !detail.contains("canary") && !detail.contains("Aladdin"), "{detail}");
+    destination.publish_to(&plain, delivery()).await.unwrap_err();
+    let seen = receiver.seen();
+    assert_eq!(seen[0].header("Authorization"), Some("Basic QWxhZGRpbjpjYW5hcnlAMg=="));
+    assert_eq!(seen[0].header("X-Own"), Some("Word canary-1"));
+    assert!(seen[0].headers.iter().all(|(_, value)| value != "77"), "{:?}", seen[0].headers);
+    assert_eq!((seen[1].header("Authorization"), seen[1].header("X-Own")), (None, None));
+
+    for headers in ["canary", r#"["canary"]"#, r#"{"a: canary": ""}"#, r#"{"a": "canary\r\nb: c"}"#] {
+        let fault = destination.publish_to(&with(headers), delivery()).await.unwrap_err();
+        assert_eq!(
+            (fault.class, &*fault.code, fault.detail.contains("canary")),
+            (Class::Transient, "endpoint_headers", false)
+        );
     }
 }

@@ -43,7 +43,7 @@ impl Directory {
         }
     }
 
-    /// Counts a new failure, and returns whether the endpoint has failed for long enough. `only_message` is set if that
+    /// Counts a new failure, and returns the new count. `only_message` is set if that
     /// message alone may be to blame.
     pub(super) async fn count_failure(
         &self,
@@ -51,7 +51,7 @@ impl Directory {
         stored: Option<&FailureTimes>,
         record: &FailingEndpoint,
         only_message: Option<Uuid>,
-    ) -> Result<bool, Fault> {
+    ) -> Result<FailureTime, Fault> {
         let before = stored.unwrap_or(&self.unstored_times.lock()).get(&record.notice_id).copied().unwrap_or_default();
         let gap_max = micros(self.destination().schedule.max.max(GAP_MIN).min(self.settings.disable_after / GAPS_MIN));
         let (mut time, age_us) = (before, record.failing_for_us.max(0));
@@ -70,6 +70,6 @@ impl Directory {
         } else if time != before {
             tables.set_failure_time(record, time).await?;
         }
-        Ok(time.counted_us >= micros(self.settings.disable_after))
+        Ok(time)
     }
 }

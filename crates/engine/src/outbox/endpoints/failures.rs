@@ -9,15 +9,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use foldhash::{HashMap, HashSet};
 use queuebox_core::{
     Class, Fault, Uuid,
-    ports::{
-        endpoints::{By, Endpoint, Endpoints, FailingEndpoint, LIST_MAX, Recipient},
-        insert::NewMessage,
-    },
+    attempts::FailedAttempt,
+    message::OutboxRow,
+    ports::endpoints::{By, Endpoint, Endpoints, FailingEndpoint, LIST_MAX, NoticeStage, Recipient},
 };
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 
-use super::{CACHED_FOR, Directory, failure_time::micros};
+use super::{CACHED_FOR, Directory, failure_time::micros, notices::Notice};
 use crate::ids::Ids;
 
 const SAVE_EVERY: Duration = Duration::from_millis(500);
@@ -41,19 +40,26 @@ struct Failures {
     url_digest: String,
     /// The message that has failed, if it is only one and may be to blame.
     only_message: Option<Uuid>,
+    /// The last one, as customers may read it.
+    last: FailedAttempt,
+    /// Whether a message has failed more than once.
+    has_retry: bool,
 }
+
+/// Why an endpoint is to be disabled, and its last error.
+type Disabling<'a> = (&'a str, &'a str);
 
 fn url_digest(endpoint: &Endpoint) -> String {
     Sha256::digest(&endpoint.url).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn id_of(record: &FailingEndpoint) -> &str {
+pub(super) fn id_of(record: &FailingEndpoint) -> &str {
     Recipient::parse(&record.destination).endpoint.unwrap_or_default()
 }
 
 impl Directory {
     /// Takes note of an attempt. After a 410, its message is not tried again.
-    pub fn record(&self, endpoint: &Arc<Endpoint>, message: Uuid, result: &mut Result<u16, Fault>) {
+    pub fn record(&self, endpoint: &Arc<Endpoint>, row: &OutboxRow, result: &mut Result<u16, Fault>) {
         let mut all = self.results.lock();
         let results = all.entry(Recipient::new(&self.name, Some(&endpoint.id)).column()).or_default();
         match result {
@@ -63,13 +69,17 @@ impl Directory {
                 if fault.code == GONE {
                     (fault.class, results.failures) = (Class::Refused, None);
                 }
-                let first =
-                    || Failures { fault: fault.clone(), url_digest: url_digest(endpoint), only_message: Some(message) };
-                results
-                    .failures
-                    .get_or_insert_with(first)
-                    .only_message
-                    .take_if(|id| *id != message || fault.is_unreachable());
+                let last = FailedAttempt::at_endpoint(jiff::Timestamp::now().as_microsecond(), 0, fault);
+                let failures = results.failures.get_or_insert_with(|| Failures {
+                    fault: fault.clone(),
+                    url_digest: url_digest(endpoint),
+                    only_message: Some(row.id),
+                    last: last.clone(),
+                    has_retry: false,
+                });
+                failures.only_message.take_if(|id| *id != row.id || fault.is_unreachable());
+                failures.has_retry |= row.attempt > 0;
+                failures.last = last;
             }
         }
     }
@@ -115,9 +125,9 @@ impl Directory {
         };
         for succeeded in with(|it| it.success.is_some()).chunks(LIST_MAX) {
             for record in tables.failing_among(succeeded).await? {
-                let endpoint = results.get(&record.destination).and_then(|it| it.success.as_deref());
-                self.end_record(&*tables, &record, endpoint.is_some_and(|it| url_digest(it) != record.url_digest))
-                    .await?;
+                if let Some(endpoint) = results.get(&record.destination).and_then(|it| it.success.as_deref()) {
+                    self.after_success(&*tables, &record, endpoint).await?;
+                }
             }
         }
         for failed in with(|it| it.failures.is_some()).chunks(LIST_MAX) {
@@ -139,7 +149,7 @@ impl Directory {
             let Some(failures) = failures_of(name) else { continue };
             match known.iter().find(|record| record.destination == name) {
                 Some(record) if record.url_digest == failures.url_digest => continue,
-                Some(record) => self.end_record(tables, record, true).await?,
+                Some(record) => self.after_new_url(tables, record, &failures.url_digest).await?,
                 None => {}
             }
             let record = FailingEndpoint {
@@ -157,36 +167,64 @@ impl Directory {
         records.retain(|record| !record.is_announced);
         // Only a new failure disables an endpoint, because one without messages may have recovered.
         let (times, mut reasons) = (self.stored_times(tables, failed).await?, HashMap::default());
+        let notices = self.notice_states(tables, &records).await?;
         for record in &records {
             let Some(failures) = failures_of(&record.destination).filter(|it| it.url_digest == record.url_digest)
             else {
                 continue;
             };
+            let (notice, error) = (notices.get(&record.notice_id), failures.last.error.as_str());
+            if notice.is_some_and(|it| it.last_failure.as_ref().is_none_or(|stored| stored.error != error)) {
+                tables.set_last_failure(record, &failures.last).await?;
+            }
             if failures.fault.code == GONE {
-                reasons.insert(record.notice_id, "gone");
-            } else if self.count_failure(tables, times.as_ref(), record, failures.only_message).await? {
-                reasons.insert(record.notice_id, "failing");
+                reasons.insert(record.notice_id, ("gone", error));
+                continue;
+            }
+            let time = self.count_failure(tables, times.as_ref(), record, failures.only_message).await?;
+            // One new failure after a quiet time does not show that the endpoint has kept failing.
+            let was_counting =
+                time.counted_us > 0 || time.counted_until_us.is_some_and(|us| us < record.failing_for_us);
+            let has_lasted =
+                record.failing_for_us >= micros(self.settings.failing_after) && (failures.has_retry || was_counting);
+            if time.counted_us >= micros(self.settings.disable_after) {
+                reasons.insert(record.notice_id, ("failing", error));
+            } else if has_lasted && notice.is_some_and(|it| it.stage == NoticeStage::Early) {
+                tables.advance_notice(record, NoticeStage::Early, NoticeStage::Due).await?;
             }
         }
         self.act_on(tables, records, &reasons).await
     }
 
-    /// Deletes the record of an endpoint that works again or has a new URL, and makes its retries due.
+    /// Deletes the record of an endpoint that works again, and makes its retries due.
     ///
     /// A success ends only the back-offs that this outage can have caused, which are about as long as it has lasted.
     /// Otherwise each success would cost a bad message an attempt. It ends none after a rate limit.
-    async fn end_record(
+    async fn after_success(
         &self,
         tables: &dyn Endpoints,
         record: &FailingEndpoint,
-        has_new_url: bool,
+        endpoint: &Endpoint,
     ) -> Result<(), Fault> {
-        if has_new_url {
+        if url_digest(endpoint) != record.url_digest {
             tables.retry_now(&record.destination, None).await?;
         } else if record.first_error != "HTTP 429" {
             let back_off_us = record.failing_for_us.saturating_add(micros(self.destination().schedule.initial));
             let until_us = self.store.now_us().await?.saturating_add(back_off_us.saturating_mul(2));
             tables.retry_now(&record.destination, Some(until_us)).await?;
+        }
+        if let Some(state) = self.close_notices(tables, record).await? {
+            self.announce_recovery(tables, record, &endpoint.tenant, state).await?;
+        }
+        tables.forget_failing(&[&record.destination]).await
+    }
+
+    /// Makes the retries of an endpoint due, and deletes its record. If the failures were announced, the record begins again
+    /// instead, because the application still waits for their end.
+    async fn after_new_url(&self, tables: &dyn Endpoints, record: &FailingEndpoint, digest: &str) -> Result<(), Fault> {
+        tables.retry_now(&record.destination, None).await?;
+        if record.disable_reason.is_none() && self.close_notices(tables, record).await?.is_some() {
+            return tables.restart_failing(record, digest).await;
         }
         tables.forget_failing(&[&record.destination]).await
     }
@@ -209,19 +247,24 @@ impl Directory {
         &self,
         tables: &dyn Endpoints,
         records: Vec<FailingEndpoint>,
-        reasons_to_disable: &HashMap<Uuid, &str>,
+        reasons_to_disable: &HashMap<Uuid, Disabling<'_>>,
     ) -> Result<(), Fault> {
         if records.is_empty() {
             return Ok(());
         }
         let found = self.find(By::Id, records.iter().map(id_of).collect()).await?;
+        let mut notices = self.notice_states(tables, &records).await?;
         for mut record in records.clone() {
             let Ok(rows) = found[id_of(&record)].clone() else { continue };
             let endpoint = rows.first();
+            let (tenant, notice) =
+                (endpoint.map(|it| it.tenant.as_str()), notices.remove(&record.notice_id).unwrap_or_default());
+            let stage = self.announce_stage(tables, &record, tenant, &notice).await?;
+            let disabling = reasons_to_disable.get(&record.notice_id).copied();
             let mut failing = endpoint.filter(|it| !it.is_disabled() && url_digest(it) == record.url_digest);
             if failing.is_some()
                 && record.disable_reason.is_none()
-                && let Some(&reason) = reasons_to_disable.get(&record.notice_id)
+                && let Some((reason, _)) = disabling
             {
                 record.disable_reason = Some(reason.to_owned());
                 tables.update_failing(&record).await?;
@@ -232,12 +275,19 @@ impl Directory {
                 {
                     failing = None;
                 }
-                self.announce(tables, &mut record, endpoint.map(|it| it.tenant.as_str())).await?;
+                let error =
+                    disabling.map(|(_, error)| error).or(notice.last_failure.as_ref().map(|it| it.error.as_str()));
+                self.announce_disabling(tables, &mut record, tenant, error).await?;
             }
             let has_former_name = Recipient::parse(&record.destination).name != self.name;
-            if !rows.is_empty() && rows.iter().all(|it| url_digest(it) != record.url_digest) {
-                self.end_record(tables, &record, true).await?;
-            } else if failing.is_none() || has_former_name {
+            if let Some(endpoint) = endpoint
+                && rows.iter().all(|it| url_digest(it) != record.url_digest)
+            {
+                self.after_new_url(tables, &record, &url_digest(endpoint)).await?;
+            } else if failing.is_none()
+                || has_former_name
+                || matches!(stage, NoticeStage::Recovered | NoticeStage::Closed)
+            {
                 tables.forget_failing(&[&record.destination]).await?;
             }
         }
@@ -259,22 +309,18 @@ impl Directory {
         Ok(is_disabled)
     }
 
-    async fn announce(
+    async fn announce_disabling(
         &self,
         tables: &dyn Endpoints,
         record: &mut FailingEndpoint,
         tenant: Option<&str>,
+        error: Option<&str>,
     ) -> Result<(), Fault> {
         if std::mem::replace(&mut record.is_announced, true) {
             return Ok(());
         }
         let (endpoint, reason) = (id_of(record), record.disable_reason.as_deref());
-        if let Some(topic) = &self.settings.disabled_topic {
-            let payload = &serde_json::json!({ "destination": self.name, "endpoint": endpoint, "tenant": tenant, "reason": reason }).to_string();
-            tables
-                .announce(NewMessage { id: record.notice_id, topic, key: "", payload, headers: "{}", binary: None })
-                .await?;
-        }
+        self.insert_notice(tables, Notice::Disabled, record, tenant, error).await?;
         tables.update_failing(record).await?;
         tracing::warn!(destination = self.name, endpoint, reason, "giving up on the endpoint");
         self.count("disabled");

@@ -124,7 +124,8 @@ impl Directory {
         if let Some((table, _)) = known {
             return Ok(table);
         }
-        let table = self.store.endpoints()?.describe(&self.settings.table).await?;
+        let table =
+            self.store.endpoints()?.describe(&self.settings.table, self.settings.headers_column.as_deref()).await?;
         *self.described.lock() = Some((table.clone(), Instant::now()));
         Ok(table)
     }

@@ -4,12 +4,15 @@
 //!
 //! The first rule gives a message to every endpoint that was committed before it. The second keeps a waiting copy from
 //! following its endpoint to another tenant. Messages share each [`lookup`], [`failures`] disables endpoints, and
-//! [`network`] keeps our own outages from counting against them.
+//! [`network`] keeps our own outages from counting against them. [`notices`] tells the application, and [`addressed`] sends
+//! its test events.
 
+mod addressed;
 mod failure_time;
 mod failures;
 mod lookup;
 mod network;
+mod notices;
 mod reports;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -152,6 +155,14 @@ impl Directories {
         if let Some(to) = row.destination.as_deref().filter(|_| row.parent_id.is_some()) {
             return (self.recipients(&[self.relay.current_name(to).to_owned()], row).await, None);
         }
+        if let Some(Recipient { name, endpoint: Some(id) }) = row.destination.as_deref().map(Recipient::parse)
+            && self.relay.has_endpoints()
+        {
+            return (
+                self.decide_addressed(self.relay.current_name(name), id, row).await.unwrap_or_else(|other| other),
+                None,
+            );
+        }
         match condition::first_match(routes, &row.into()).await {
             Ok(Some(route)) if self.relay.routes[route].destinations.iter().any(|name| self.get(name).is_some()) => {
                 (self.recipients(&self.relay.routes[route].destinations, row).await, Some(route))
@@ -201,15 +212,20 @@ impl Directory {
         }
     }
 
+    /// All endpoints of a row's tenant, or what happens to the row instead.
+    async fn of_tenant(&self, row: &OutboxRow) -> Result<Found, Decision> {
+        let no_tenant = |why: String| Decision::Dead(DeadCode::NoTenant.because(&why));
+        let tenant = tenant_of(&self.settings, row).map_err(no_tenant)?;
+        self.look_up_for(row, By::Tenant, &tenant).await.map_err(|fault| match fault.class {
+            Class::Refused => no_tenant(format!("cannot look up its tenant: {fault}")),
+            _ => Decision::Postponed,
+        })
+    }
+
     /// The endpoints that get a copy of a row, or what happens to the row instead. One that was disabled recently is among
     /// them. Its copy becomes a dead letter, which users can replay.
     pub(super) async fn subscribers(&self, row: &OutboxRow) -> Result<Vec<Arc<Endpoint>>, Decision> {
-        let no_tenant = |why: String| Decision::Dead(DeadCode::NoTenant.because(&why));
-        let tenant = tenant_of(&self.settings, row).map_err(no_tenant)?;
-        let found = self.look_up_for(row, By::Tenant, &tenant).await.map_err(|fault| match fault.class {
-            Class::Refused => no_tenant(format!("cannot look up its tenant: {fault}")),
-            _ => Decision::Postponed,
-        })?;
+        let found = self.of_tenant(row).await?;
         // What counts is when the message came due, however long it has waited for a worker since.
         let age_us = jiff::Timestamp::now().as_microsecond().saturating_sub(row.created_at_us);
         let waited = Duration::from_micros(row.due_in_us.saturating_neg().min(age_us).try_into().unwrap_or(0));
@@ -239,16 +255,21 @@ impl Directory {
         let id = endpoint_of(row.destination.as_deref()).filter(|id| !id.is_empty());
         let id = id.ok_or_else(|| Failure::Dead(DeadCode::Refused, BAD_ID.to_owned()))?;
         let cached = self.cache.lock().get(id).filter(|(_, at)| at.elapsed() < CACHED_FOR).map(|(it, _)| it.clone());
-        let own = |rows: &[Arc<Endpoint>]| choose(rows.iter().filter(|it| self.belongs_to(it, &tenant)), &row.topic);
-        if let Ok(endpoint) = own(cached.as_slice()) {
+        let own = |rows: &[Arc<Endpoint>], topic: Option<&str>| {
+            choose(rows.iter().filter(|it| self.belongs_to(it, &tenant)), topic)
+        };
+        if let Ok(endpoint) = own(cached.as_slice(), Some(&row.topic)) {
             return Ok(endpoint);
         }
         match self.look_up_for(row, By::Id, id).await {
-            Ok(found) => own(&found).inspect_err(|failure| {
-                if let Failure::Attempt(fault) = failure {
-                    self.report_unreadable(row, By::Id, id, fault);
+            Ok(found) => match (own(&found, Some(&row.topic)), own(&found, None)) {
+                (Err(_), Ok(endpoint)) if self.was_addressed(row).await? => Ok(endpoint),
+                (Err(Failure::Attempt(fault)), _) => {
+                    self.report_unreadable(row, By::Id, id, &fault);
+                    Err(Failure::Attempt(fault))
                 }
-            }),
+                (chosen, _) => chosen,
+            },
             Err(fault) if matches!(fault.class, Class::Refused | Class::NotConnected) => Err(Failure::Attempt(fault)),
             Err(fault) => {
                 Err(Failure::Attempt(Fault::transient("endpoint_row", format!("cannot read its endpoint: {fault}"))))
@@ -282,13 +303,17 @@ pub(super) fn tenant_of(settings: &EndpointsFrom, row: &OutboxRow) -> Result<Str
     })
 }
 
-/// Decides which of the rows with a copy's id and tenant may get that copy.
-pub(super) fn choose<'a>(own: impl Iterator<Item = &'a Arc<Endpoint>>, topic: &str) -> Result<Arc<Endpoint>, Failure> {
+/// Decides which of the rows with a copy's id and tenant may get that copy. Without a `topic`, it needs no subscription.
+pub(super) fn choose<'a>(
+    own: impl Iterator<Item = &'a Arc<Endpoint>>,
+    topic: Option<&str>,
+) -> Result<Arc<Endpoint>, Failure> {
     let dead = |code, why: &str| Err(Failure::Dead(code, why.to_owned()));
-    let Some(endpoint) = own.min_by_key(|row| (row.is_disabled(), !row.topics.may_include(topic))) else {
+    let Some(endpoint) = own.min_by_key(|row| (row.is_disabled(), topic.is_some_and(|it| !row.topics.may_include(it))))
+    else {
         return dead(DeadCode::Cancelled, NOT_FOUND);
     };
-    match endpoint.topics.includes(topic) {
+    match topic.map_or(Ok(true), |topic| endpoint.topics.includes(topic)) {
         _ if endpoint.is_disabled() => dead(DeadCode::EndpointDisabled, DISABLED),
         Err(why) => Err(Failure::Attempt(
             Fault::transient("endpoint_topics", format!("the topics of the endpoint {why}")).tripping(),

@@ -54,7 +54,7 @@ impl Network {
 
 /// The host of a URL, with its port.
 fn host(url: &str) -> &str {
-    url.split(['/', '?', '#']).nth(2).unwrap_or_default()
+    url.split(['/', '?', '#']).nth(2).and_then(|authority| authority.rsplit('@').next()).unwrap_or_default()
 }
 
 impl Directory {

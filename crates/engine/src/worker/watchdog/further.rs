@@ -99,7 +99,8 @@ impl OutboxWatchdog {
         let mut due = self.inspect(rows).await;
         let fans_out = self.relay.routes_in_database();
         let queue_of = |due: &DueRow| {
-            let key = due.row.key.as_deref().filter(|_| due.could_start)?.into();
+            let keeps_order = self.relay.keeps_order(due.row.destination.as_deref());
+            let key = due.row.key.as_deref().filter(|_| due.could_start && keeps_order)?.into();
             let endpoint = endpoint_of(due.row.destination.as_deref());
             let destination = self
                 .destination_of(due)

@@ -1,5 +1,6 @@
 //! Customers' endpoints. The topic of a message is its tenant, and the URL of an endpoint says how it behaves.
 
+mod notices;
 mod tables;
 mod weeks;
 mod worlds;
@@ -48,6 +49,12 @@ pub fn settings(max_attempts: i32) -> EndpointsFrom {
         disable_after: 86_400 * SECOND,
         keep_missed_for: 86_400 * SECOND,
         disabled_topic: None,
+        failing_topic: None,
+        recovered_topic: None,
+        failing_after: 3_600 * SECOND,
+        blocked_networks: Vec::new(),
+        headers_column: None,
+        is_ordered: true,
         max_attempts,
     }
 }
@@ -55,7 +62,7 @@ pub fn settings(max_attempts: i32) -> EndpointsFrom {
 /// An endpoint for all topics, whose id is its tenant.
 pub fn endpoint(tenant: &str) -> Endpoint {
     let (id, tenant, url, secret) = (tenant.to_owned(), tenant.to_owned(), String::new(), String::new());
-    Endpoint { id, tenant, url, secret, previous_secret: None, topics: Topics::All, disabled_for: None }
+    Endpoint { id, tenant, url, secret, previous_secret: None, headers: None, topics: Topics::All, disabled_for: None }
 }
 
 struct Arrival {
@@ -163,6 +170,10 @@ impl Destination for Customers {
     async fn probe(&self) -> Result<(), Fault> {
         Ok(())
     }
+}
+
+fn settings_of(relay: &mut RelayConfig) -> &mut EndpointsFrom {
+    Arc::make_mut(relay.destinations.get_mut("east").unwrap().endpoints.as_mut().unwrap())
 }
 
 fn start_calm(customers: &Arc<Customers>, change: impl FnOnce(&mut RelayConfig)) -> Worker {

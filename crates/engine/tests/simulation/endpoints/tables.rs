@@ -5,9 +5,13 @@ use std::{collections::BTreeMap, time::Duration};
 use async_trait::async_trait;
 use queuebox_core::{
     Fault, Uuid,
+    attempts::FailedAttempt,
     message::State,
     ports::{
-        endpoints::{By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, SampledEndpoint},
+        endpoints::{
+            By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, NoticeStage, NoticeState,
+            SampledEndpoint,
+        },
         insert::NewMessage,
     },
 };
@@ -24,6 +28,7 @@ pub struct Tables {
     /// Earlier versions of rows, each with the time of its end.
     pub earlier: Vec<(Endpoint, Instant)>,
     pub failing: BTreeMap<String, (FailingEndpoint, Instant)>,
+    /// Each payload also has the `topic` of its notice, and its `number` in the order of the inserts.
     pub notices: BTreeMap<Uuid, serde_json::Value>,
     pub is_unreadable: bool,
     /// Reading a row of this tenant fails the statement.
@@ -32,6 +37,7 @@ pub struct Tables {
     /// The table of records is older than migration 19.
     pub lacks_times: bool,
     times: BTreeMap<Uuid, FailureTime>,
+    notice_states: BTreeMap<Uuid, NoticeState>,
 }
 
 impl Tables {
@@ -64,7 +70,7 @@ fn aged((record, since): &(FailingEndpoint, Instant)) -> FailingEndpoint {
 
 #[async_trait]
 impl Endpoints for Connection<'_> {
-    async fn describe(&self, _: &str) -> Result<EndpointTable, Fault> {
+    async fn describe(&self, _: &str, _: Option<&str>) -> Result<EndpointTable, Fault> {
         self.run(|_| EndpointTable::default()).await
     }
 
@@ -151,6 +157,43 @@ impl Endpoints for Connection<'_> {
         self.run(|tables| tables.times.extend([(record.notice_id, time)])).await
     }
 
+    async fn notice_states(&self, names: &[&str]) -> Result<Vec<(Uuid, NoticeState)>, Fault> {
+        self.run(|tables| {
+            let ids = names.iter().filter_map(|name| tables.failing.get(*name)).map(|(record, _)| record.notice_id);
+            ids.map(|id| (id, tables.notice_states.get(&id).cloned().unwrap_or_default())).collect()
+        })
+        .await
+    }
+
+    async fn set_last_failure(&self, record: &FailingEndpoint, attempt: &FailedAttempt) -> Result<(), Fault> {
+        self.run(|tables| {
+            tables.notice_states.entry(record.notice_id).or_default().last_failure = Some(attempt.clone())
+        })
+        .await
+    }
+
+    async fn advance_notice(&self, record: &FailingEndpoint, from: NoticeStage, to: NoticeStage) -> Result<(), Fault> {
+        self.run(|tables| {
+            let state = tables.notice_states.entry(record.notice_id).or_default();
+            if state.stage == from {
+                state.stage = to;
+            }
+        })
+        .await
+    }
+
+    async fn restart_failing(&self, record: &FailingEndpoint, url_digest: &str) -> Result<(), Fault> {
+        self.run(|tables| {
+            if let Some((old, since)) = tables.failing.get_mut(&record.destination)
+                && old.notice_id == record.notice_id
+            {
+                (old.url_digest, *since) = (url_digest.to_owned(), Instant::now());
+                tables.times.remove(&record.notice_id);
+            }
+        })
+        .await
+    }
+
     async fn retry_now(&self, destination: &str, until_us: Option<i64>) -> Result<u64, Fault> {
         self.0
             .call(|database| {
@@ -169,8 +212,12 @@ impl Endpoints for Connection<'_> {
     }
 
     async fn announce(&self, message: NewMessage<'_>) -> Result<(), Fault> {
-        let payload: serde_json::Value = serde_json::from_str(message.payload).unwrap();
-
-        self.run(|tables| drop(tables.notices.insert(message.id, payload.clone()))).await
+        self.run(|tables| {
+            let mut payload: serde_json::Value = serde_json::from_str(message.payload).unwrap();
+            payload["topic"] = message.topic.into();
+            payload["number"] = tables.notices.len().into();
+            tables.notices.entry(message.id).or_insert(payload);
+        })
+        .await
     }
 }

@@ -64,6 +64,12 @@ pub static CATALOG: Catalog = Catalog {
             sql: include_str!("../../migrations/0019_failure_times.sql"),
             min_reader: 14,
         },
+        Migration {
+            version: 20,
+            name: "notices",
+            sql: include_str!("../../migrations/0020_notices.sql"),
+            min_reader: 14,
+        },
     ],
     earlier_checksums: &[],
 };

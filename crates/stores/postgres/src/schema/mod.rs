@@ -51,7 +51,7 @@ macro_rules! migration {
     };
 }
 
-static STEPS: [Migration; 19] = [
+static STEPS: [Migration; 20] = [
     migration!(1, "outbox", "0001_outbox.sql", 1),
     migration!(2, "inbox", "0002_inbox.sql", 1),
     migration!(3, "claimed_at", "0003_claimed_at.sql", 1),
@@ -71,6 +71,7 @@ static STEPS: [Migration; 19] = [
     migration!(17, "pull_aggregates", "0017_pull_aggregates.sql", 14),
     migration!(18, "expiry_and_health", "0018_expiry_and_health.sql", 14),
     migration!(19, "failure_times", "0019_failure_times.sql", 14),
+    migration!(20, "notices", "0020_notices.sql", 14),
 ];
 
 /// The migrations of PostgreSQL.

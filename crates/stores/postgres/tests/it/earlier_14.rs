@@ -30,7 +30,7 @@ async fn the_index_of_keys_is_replaced_after_an_interruption_anywhere() {
             h.execute(statement).await;
         }
         let store = h.open();
-        assert_eq!(store.migrate(MigrateOptions::default()).await.unwrap().applied.len(), 5);
+        assert_eq!(store.migrate(MigrateOptions::default()).await.unwrap().applied.len(), 6);
         assert_eq!(h.column_of(KEY_INDEXES).await, wanted, "after {done} statements");
         store.close().await;
     }
@@ -43,6 +43,6 @@ async fn an_index_that_is_right_is_not_built_again() {
     let indexes = "SELECT indexrelid::text FROM pg_index WHERE indrelid = 'outbox'::regclass
                      AND indexrelid::regclass::text <> 'idx_outbox_dead_key' ORDER BY 1";
     let before = h.column_of(indexes).await;
-    assert_eq!(h.open().migrate(MigrateOptions::default()).await.unwrap().applied.len(), 5);
+    assert_eq!(h.open().migrate(MigrateOptions::default()).await.unwrap().applied.len(), 6);
     assert_eq!(h.column_of(indexes).await, before);
 }

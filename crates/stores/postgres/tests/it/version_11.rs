@@ -58,7 +58,7 @@ async fn an_older_schema_is_refused() {
     for statement in store.migration_statements(baseline).await.unwrap() {
         h.execute(&statement).await;
     }
-    assert_eq!(store.check().await.unwrap().version, 19);
+    assert_eq!(store.check().await.unwrap().version, 20);
 }
 
 #[tokio::test]
@@ -77,10 +77,10 @@ async fn version_11_is_upgraded_and_keeps_its_indexes() {
 
     let store = h.open();
     let migrated = store.migrate(MigrateOptions::default()).await.unwrap();
-    assert_eq!((migrated.from, migrated.to, migrated.adopted), (Some(11), 19, Some(11)));
-    assert_eq!(migrated.applied.len(), 8, "{:?}", migrated.applied);
+    assert_eq!((migrated.from, migrated.to, migrated.adopted), (Some(11), 20, Some(11)));
+    assert_eq!(migrated.applied.len(), 9, "{:?}", migrated.applied);
     let report = store.check().await.unwrap();
-    assert_eq!((report.version, report.notes.len()), (19, 1), "{:?}", report.notes);
+    assert_eq!((report.version, report.notes.len()), (20, 1), "{:?}", report.notes);
     let note = &report.notes[0];
     assert!(note.contains("default 5 for max_attempts") && note.contains("\"max_attempts\" DROP DEFAULT"), "{note}");
     let after = h.column_of("SELECT indexname::text FROM pg_indexes WHERE schemaname = 'public' ORDER BY 1").await;
@@ -119,7 +119,7 @@ async fn classic_history_is_adopted_only_when_the_tables_have_it() {
     let fault = store.migrate(MigrateOptions::default()).await.unwrap_err();
     assert!(fault.detail.contains("--baseline"), "{fault}");
     let migrated = store.migrate(MigrateOptions { baseline: Some(9), ..MigrateOptions::default() }).await.unwrap();
-    assert_eq!(migrated.applied.len(), 10, "{:?}", migrated.applied);
+    assert_eq!(migrated.applied.len(), 11, "{:?}", migrated.applied);
     store.check().await.unwrap();
 }
 

@@ -54,6 +54,9 @@ SELECT {readable c.oid::regclass}, {readable quote_ident(r.rolname)}
            AND EXISTS (SELECT FROM unnest(p.polroles) AS m(oid)
                         WHERE CASE WHEN m.oid = 0 THEN TRUE ELSE pg_has_role(r.oid, m.oid, 'USAGE') END)) IS NOT TRUE";
 
+/// Stands for the column of headers, whatever its name is.
+const HEADERS: &str = "(headers)";
+
 /// What QueueBox makes of a type.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Family {
@@ -99,7 +102,9 @@ fn demand(dialect: Dialect, column: &str, family: Family) -> Option<&'static str
         ("url" | "secret" | "previous_secret", Array | Json | Flag | Opaque) => Some("a text"),
         ("topics", Text | ShortBytes | Array | Json) => None,
         // SQL Server gives `NULL AS topics` the type int.
-        ("topics", Other) if dialect == Dialect::SqlServer => None,
+        ("topics" | HEADERS, Other) if dialect == Dialect::SqlServer => None,
+        (HEADERS, Text | Json) => None,
+        (HEADERS, _) => Some("a JSON object"),
         ("topics", _) => Some("a text, an array or a JSON array"),
         ("disabled_at", Array | Json | Flag | Opaque) => {
             Some("a time or NULL, such as CASE WHEN NOT active THEN updated_at END")
@@ -109,7 +114,12 @@ fn demand(dialect: Dialect, column: &str, family: Family) -> Option<&'static str
 }
 
 /// Implements [`Endpoints::describe`](queuebox_core::ports::endpoints::Endpoints::describe).
-pub(super) async fn describe<P: Portable>(store: &P, dialect: Dialect, name: &str) -> Result<EndpointTable, Fault> {
+pub(super) async fn describe<P: Portable>(
+    store: &P,
+    dialect: Dialect,
+    name: &str,
+    headers_column: Option<&str>,
+) -> Result<EndpointTable, Fault> {
     let for_table = |query| fill(query, &[("table", &dialect.table(name))]);
     let types = for_table(match dialect {
         Dialect::Postgres => POSTGRES_TYPES,
@@ -117,10 +127,18 @@ pub(super) async fn describe<P: Portable>(store: &P, dialect: Dialect, name: &st
         Dialect::SqlServer => SQL_SERVER_TYPES,
         Dialect::Sqlite => SQLITE_TYPES,
     });
-    let (mut table, mut problems) = (EndpointTable { name: name.to_owned(), ..EndpointTable::default() }, Vec::new());
+    let (mut table, mut problems) = (
+        EndpointTable {
+            name: name.to_owned(),
+            headers_column: headers_column.map(str::to_owned),
+            ..EndpointTable::default()
+        },
+        Vec::new(),
+    );
     for [column, type_name] in texts(store, &types, &[]).await? {
         let (column, family) = (column.to_lowercase(), family(dialect, &type_name));
-        if let Some(wanted) = demand(dialect, &column, family) {
+        let has_headers = headers_column.is_some_and(|name| name.eq_ignore_ascii_case(&column));
+        if let Some(wanted) = demand(dialect, if has_headers { HEADERS } else { &column }, family) {
             problems.push(format!(
                 "column {column} has the unsupported type {type_name}: use a view that makes it {wanted}"
             ));

@@ -11,17 +11,18 @@ mod script;
 use async_trait::async_trait;
 use queuebox_core::{
     Class, Fault, Uuid,
+    attempts::FailedAttempt,
     ports::{
         endpoints::{
-            By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, KeyType, LIST_MAX, SampledEndpoint,
-            Topics,
+            By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, KeyType, LIST_MAX, NoticeStage,
+            NoticeState, SampledEndpoint, Topics,
         },
         insert::{Insert, NewMessage},
     },
 };
 use serde_json::json;
 
-use self::rows::{EndpointRows, FailingRows, FailureTimes, IdsFor, NoColumns};
+use self::rows::{EndpointRows, FailingRows, FailureTimes, IdsFor, NoColumns, NoticeStates};
 pub use self::script::script;
 use crate::{
     Quote,
@@ -48,12 +49,19 @@ const TIMES: &str = "
 SELECT {readable notice_id}, {readable first_message}, counted_until_us, counted_us
   FROM {endpoint} WHERE scope = '{outbox_name}' AND ";
 
-const SET_TIME: &str = "
-UPDATE {endpoint} SET counted_until_us = NULLIF({?}, -1), counted_us = {?}, first_message = {?}
- WHERE scope = '{outbox_name}' AND destination = {?} AND notice_id = {?}";
+const SET_TIME: &str = "counted_until_us = NULLIF({?}, -1), counted_us = {?}, first_message = {?}";
+
+const RESTART: &str =
+    "url_digest = {?}, failing_since = {now}, first_message = NULL, counted_until_us = NULL, counted_us = NULL";
 
 const ADD_TIMES: &str = "run \"queuebox migrate\", or add these columns to queuebox_endpoint: \
                          first_message VARCHAR(36), counted_until_us BIGINT, counted_us BIGINT";
+
+const NOTICES: &str = "
+SELECT {readable notice_id}, notice_stage, {readable last_failure} FROM {endpoint} WHERE scope = '{outbox_name}' AND ";
+
+const ADD_NOTICES: &str = "run \"queuebox migrate\", or add these columns to queuebox_endpoint: \
+                           notice_stage BIGINT, last_failure VARCHAR(1000)";
 
 const RETRIES: &str = "
 SELECT {o.id}, {readable {o.destination}} FROM {outbox} {unlocked}
@@ -116,7 +124,11 @@ impl Dialect {
     /// The columns for [`EndpointRows`].
     fn columns(self, table: &EndpointTable) -> String {
         let (id, tenant, topics) = (self.key("id", table.id), self.key("tenant", table.tenant), self.topics(table));
-        let texts = ["url", "secret", "previous_secret"].map(|column| self.text(column)).join(", ");
+        let mut texts = ["url", "secret", "previous_secret"].map(|column| self.text(column)).to_vec();
+        // SQLite would take an unknown name in double quotes for a text.
+        let quote = if self == Self::Sqlite { Quote::Backtick } else { self.quote() };
+        texts.extend(table.headers_column.as_ref().map(|name| self.text(&quote.apply(name))));
+        let texts = texts.join(", ");
         // SQL Server prints its older types with the name of the month.
         let is_converted = self == Self::SqlServer && table.has_plain_time;
         let disabled_at = self.text(if is_converted { "CONVERT(DATETIME2, disabled_at)" } else { "disabled_at" });
@@ -136,6 +148,13 @@ impl<P: Portable> EndpointTables<'_, P> {
         let mut statement = Statement::default();
         statement.push::<P>(text, values);
         statement
+    }
+
+    /// Updates one record, and no later one of its endpoint.
+    fn update(failing: &FailingEndpoint, changes: &str, mut values: Vec<Value>) -> Statement {
+        const RECORD: &str = "scope = '{outbox_name}' AND destination = {?} AND notice_id = {?}";
+        values.extend(texts(&[&failing.destination, &failing.notice_id.to_string()]));
+        Self::statement(&format!("UPDATE {{endpoint}} SET {changes} WHERE {RECORD}"), values)
     }
 
     /// Ends a statement with `column IN (values)`.
@@ -175,6 +194,11 @@ impl<P: Portable> EndpointTables<'_, P> {
     }
 }
 
+/// Says how to add the columns that a statement has missed.
+fn with_cure(fault: Fault, cure: &str) -> Fault {
+    if fault.class == Class::Misconfigured { Fault { detail: format!("{fault}; {cure}"), ..fault } } else { fault }
+}
+
 /// Another worker may insert the same row at the same time.
 fn unless_duplicate(inserted: Result<(), Fault>) -> Result<(), Fault> {
     inserted.or_else(|fault| if fault.code == "unique_violation" { Ok(()) } else { Err(fault) })
@@ -182,8 +206,8 @@ fn unless_duplicate(inserted: Result<(), Fault>) -> Result<(), Fault> {
 
 #[async_trait]
 impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
-    async fn describe(&self, table: &str) -> Result<EndpointTable, Fault> {
-        describe::describe(self.0, self.1, table).await
+    async fn describe(&self, table: &str, headers_column: Option<&str>) -> Result<EndpointTable, Fault> {
+        describe::describe(self.0, self.1, table, headers_column).await
     }
 
     async fn sample(&self, table: &EndpointTable) -> Result<Vec<SampledEndpoint>, Fault> {
@@ -268,17 +292,32 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
 
     async fn failure_times(&self, destinations: &[&str]) -> Result<Vec<(Uuid, FailureTime)>, Fault> {
         let statement = Self::with_list(Self::statement(TIMES, Vec::new()), "destination", texts(destinations));
-        self.0.rows(FailureTimes, statement).await.map_err(|fault| match fault.class {
-            Class::Misconfigured => Fault { detail: format!("{fault}; {ADD_TIMES}"), ..fault },
-            _ => fault,
-        })
+        self.0.rows(FailureTimes, statement).await.map_err(|fault| with_cure(fault, ADD_TIMES))
     }
 
     async fn set_failure_time(&self, failing: &FailingEndpoint, time: FailureTime) -> Result<(), Fault> {
         let mut values = vec![Value::Number(time.counted_until_us.unwrap_or(-1)), Value::Number(time.counted_us)];
-        let message = time.first_message.unwrap_or_default().to_string();
-        values.extend(texts(&[&message, &failing.destination, &failing.notice_id.to_string()]));
-        self.0.change(Self::statement(SET_TIME, values)).await
+        values.push(Value::Text(time.first_message.unwrap_or_default().to_string()));
+        self.0.change(Self::update(failing, SET_TIME, values)).await
+    }
+
+    async fn notice_states(&self, destinations: &[&str]) -> Result<Vec<(Uuid, NoticeState)>, Fault> {
+        let statement = Self::with_list(Self::statement(NOTICES, Vec::new()), "destination", texts(destinations));
+        self.0.rows(NoticeStates, statement).await.map_err(|fault| with_cure(fault, ADD_NOTICES))
+    }
+
+    async fn set_last_failure(&self, failing: &FailingEndpoint, attempt: &FailedAttempt) -> Result<(), Fault> {
+        self.0.change(Self::update(failing, "last_failure = {?}", texts(&[attempt.line().trim_end()]))).await
+    }
+
+    async fn advance_notice(&self, failing: &FailingEndpoint, from: NoticeStage, to: NoticeStage) -> Result<(), Fault> {
+        let mut statement = Self::update(failing, "notice_stage = {?}", vec![Value::Number(to as i64)]);
+        statement.push::<P>(" AND COALESCE(notice_stage, 0) = {?}", [Value::Number(from as i64)]);
+        self.0.change(statement).await
+    }
+
+    async fn restart_failing(&self, failing: &FailingEndpoint, url_digest: &str) -> Result<(), Fault> {
+        self.0.change(Self::update(failing, RESTART, texts(&[url_digest]))).await
     }
 
     async fn retry_now(&self, destination: &str, until_us: Option<i64>) -> Result<u64, Fault> {

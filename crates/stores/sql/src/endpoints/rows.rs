@@ -2,7 +2,10 @@
 
 use queuebox_core::{
     Uuid,
-    ports::endpoints::{Endpoint, EndpointTable, FailingEndpoint, FailureTime, KeyType, Topics},
+    attempts::FailedAttempts,
+    ports::endpoints::{
+        Endpoint, EndpointTable, FailingEndpoint, FailureTime, KeyType, NoticeStage, NoticeState, Topics,
+    },
 };
 
 use super::disabled_at;
@@ -26,6 +29,7 @@ impl Decoder for EndpointRows<'_> {
             url: cells.text()?.unwrap_or_default(),
             secret: cells.text()?.unwrap_or_default(),
             previous_secret: cells.text()?.filter(|secret| !secret.is_empty()),
+            headers: if self.0.headers_column.is_some() { cells.text()? } else { None },
             topics: Topics::parse(cells.text()?.as_deref()),
             disabled_for: match cells.text()? {
                 Some(text) => Some(disabled_at::elapsed(&text, cells.time()?.map_or(0, C::unix_us))?),
@@ -69,6 +73,21 @@ impl Decoder for FailureTimes {
             counted_us: cells.bigint()?.unwrap_or_default(),
         };
         Ok((notice_id, time))
+    }
+}
+
+pub(super) struct NoticeStates;
+
+impl Decoder for NoticeStates {
+    type Row = (Uuid, NoticeState);
+
+    fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error> {
+        use NoticeStage::{Announced, Closed, Due, Recovered};
+        let (notice_id, number) = (cells.text()?.and_then(|id| id.parse().ok()).unwrap_or_default(), cells.bigint()?);
+        let stage =
+            [Due, Announced, Recovered, Closed].into_iter().find(|it| Some(*it as i64) == number).unwrap_or_default();
+        let last_failure = cells.text()?.and_then(|line| FailedAttempts::parse(&line).kept.pop());
+        Ok((notice_id, NoticeState { stage, last_failure }))
     }
 }
 

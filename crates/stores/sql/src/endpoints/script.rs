@@ -1,5 +1,7 @@
 //! The script of `queuebox generate endpoints`.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::Dialect;
 use crate::{Catalog, Migration, Names, template::fill};
 
@@ -10,7 +12,7 @@ CREATE TABLE {table} (
     url             {varchar}(2048) NOT NULL,
     secret          {varchar}(255) NOT NULL,
     previous_secret {varchar}(255),
-    topics          {varchar}(4000),
+    topics          {varchar}(4000),{headers}
     disabled_at     {time} NULL
 );
 CREATE INDEX {index} ON {table} (tenant);
@@ -20,22 +22,38 @@ const LOG_INDEX: &str = "-- For the delivery log. Workers do not need this index
 CREATE INDEX {concurrently}{index} ON {outbox} ({o.destination}, {o.sequence}){partial};
 ";
 
-/// Creates `tables` and what goes with them. Without the `role` of the workers, the grants are comments.
-pub fn script(dialect: Dialect, catalog: &Catalog, names: &Names, tables: &[&str], role: Option<&str>) -> String {
-    let (varchar, exact, time) = match dialect {
-        Dialect::Postgres => ("VARCHAR", "", "TIMESTAMPTZ"),
-        Dialect::Mysql => ("VARCHAR", " CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", "DATETIME(6)"),
-        Dialect::SqlServer => ("NVARCHAR", " COLLATE Latin1_General_100_BIN2", "DATETIME2"),
-        Dialect::Sqlite => ("VARCHAR", "", "TEXT"),
+/// Creates `tables`, each with its columns for headers, and what goes with them.
+/// Without the `role` of the workers, the grants are comments.
+pub fn script(
+    dialect: Dialect,
+    catalog: &Catalog,
+    names: &Names,
+    tables: &BTreeMap<&str, BTreeSet<&str>>,
+    role: Option<&str>,
+) -> String {
+    let (varchar, exact, time, json) = match dialect {
+        Dialect::Postgres => ("VARCHAR", "", "TIMESTAMPTZ", "JSONB"),
+        Dialect::Mysql => ("VARCHAR", " CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", "DATETIME(6)", "JSON"),
+        Dialect::SqlServer => ("NVARCHAR", " COLLATE Latin1_General_100_BIN2", "DATETIME2", "NVARCHAR(MAX)"),
+        Dialect::Sqlite => ("VARCHAR", "", "TEXT", "TEXT"),
     };
     let index =
         |table: &str, column: &str| dialect.quote().apply(&format!("idx_{:.45}_{column}", table.replace('.', "_")));
     let (mut parts, mut grants) = (Vec::new(), vec!["SELECT, INSERT, UPDATE, DELETE ON {endpoint}".to_owned()]);
-    for name in tables {
+    for (name, columns) in tables {
+        let headers: Vec<_> =
+            columns.iter().map(|it| format!("\n    {:15} {json} NULL,", dialect.quote().apply(it))).collect();
         let (table, index) = (dialect.table(name), index(name, "tenant"));
         parts.push(fill(
             TABLE,
-            &[("table", &table), ("index", &index), ("varchar", varchar), ("exact", exact), ("time", time)],
+            &[
+                ("table", &table),
+                ("index", &index),
+                ("varchar", varchar),
+                ("exact", exact),
+                ("time", time),
+                ("headers", &headers.concat()),
+            ],
         ));
         grants.push(format!("SELECT, UPDATE (disabled_at) ON {table}"));
     }

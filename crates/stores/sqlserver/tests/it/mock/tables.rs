@@ -163,7 +163,8 @@ async fn workers_run_on_version_14_and_migration_15_adds_an_index() {
             "16 bytes_and_attempts",
             "17 pull_aggregates",
             "18 expiry_and_health",
-            "19 failure_times"
+            "19 failure_times",
+            "20 notices"
         ]
     );
     assert_eq!(mock.requests("CREATE INDEX idx_outbox_dead_created ON [dbo].[outbox] (created_at, id)").len(), 1);
@@ -293,7 +294,7 @@ async fn the_original_0_9_is_taken_over() {
     let (_, store) =
         original.with("classic", "version", "nvarchar").with("inbox", "updated_at", "datetime2").open(|_| {});
     let migrated = store.migrate(MigrateOptions::default()).await.unwrap();
-    assert_eq!((migrated.adopted, migrated.to, migrated.applied.len()), (Some(11), 19, 8));
+    assert_eq!((migrated.adopted, migrated.to, migrated.applied.len()), (Some(11), 20, 9));
 }
 
 async fn forward(store: &SqlServerStore) {
