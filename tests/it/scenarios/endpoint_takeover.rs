@@ -174,3 +174,20 @@ async fn a_blocked_network_is_refused_although_private_addresses_are_allowed_on_
     assert_eq!(world.receiver.count(), 0);
     world.finish().await;
 }
+
+#[tokio::test]
+async fn without_order_later_messages_pass_one_that_fails_and_keep_their_key_on_sqlite() {
+    let world = with_settings(
+        with_printed_table(World::on(Kind::Sqlite).await).await,
+        json!({ "ordered": false, "tenant": "{{ key }}" }),
+    );
+    add(&world, "1", "k0").await;
+    world.receiver.answer_with(|it| Answer::status(if it.json()["n"] == 0 { 422 } else { 200 }));
+    world.db.insert(message("", 0)).await;
+    world.start().await;
+    wait_count(&world, "outbox WHERE attempt > 0", 1).await;
+    world.db.insert_all([message("", 7), message("", 14)]).await;
+    world.db.wait_states("outbox", &[("pending", 1), ("sent", 5)]).await;
+    assert!(world.receiver.requests().iter().all(|it| it.header("x-message-key") == "k0"));
+    world.finish().await;
+}

@@ -120,11 +120,12 @@ impl Routes {
         (!needs_column || name == Some(&self.names[destination])).then_some((destination, route))
     }
 
-    /// The queue of a row at its destination, if the row has a key. Each endpoint has its own queues.
+    /// The queue of a row at its destination, if its key is kept in order there. Each endpoint has its own queues.
     pub fn key_queue(&self, row: &FoundRow, destination: usize) -> Option<KeyQueue> {
         let of_endpoint = row.destination.as_deref().filter(|to| row.parent_id.and(endpoint_of(Some(to))).is_some());
         let name = || of_endpoint.map_or_else(|| self.names[destination].clone(), Arc::from);
-        Some(KeyQueue { key: row.key.as_deref()?.into(), destination: self.fans_out.then(name) })
+        let key = row.key.as_deref().filter(|_| self.config.keeps_order(row.destination.as_deref()))?;
+        Some(KeyQueue { key: key.into(), destination: self.fans_out.then(name) })
     }
 
     /// The routes that a topic could take.

@@ -22,6 +22,9 @@ fn has_second_destination(seed: u64) -> bool {
     seed.is_multiple_of(3)
 }
 
+/// Worlds from this seed on have `ordered: false`.
+const UNORDERED: u64 = 1_000_000;
+
 fn start(customers: &Arc<Customers>, seed: u64, rng: &mut StdRng) -> Worker {
     let (lists_writers, old_snapshot) = (seed % 4 < 2, seed % 4 == 1);
     let weather =
@@ -29,6 +32,7 @@ fn start(customers: &Arc<Customers>, seed: u64, rng: &mut StdRng) -> Worker {
     let line =
         Line::new(customers.database.clone(), weather, rng.random(), Arc::default(), Arc::default(), Arc::default());
     customers.start(line, rng.random(), 90 * SECOND, |relay| {
+        super::settings_of(relay).is_ordered = seed < UNORDERED;
         let bounds = &mut relay.outbox.bounds;
         if seed % 5 < 2 {
             (bounds.queues, bounds.scan, bounds.routings) =
@@ -120,7 +124,8 @@ fn judge(customers: &Customers, mut owed: BTreeMap<String, Vec<Row>>, seed: u64)
     let (mut arrived, mut last) = (BTreeSet::new(), BTreeMap::new());
     for it in arrivals.iter().filter(|it| arrived.insert((&it.endpoint, it.row.sequence)) && it.row.key.is_some()) {
         let before = last.insert((&it.endpoint, &it.row.key), it.row.sequence);
-        assert!(before < Some(it.row.sequence), "seed {seed}: {:?} came after {before:?}", it.row);
+        let may_pass = seed >= UNORDERED && !it.endpoint.is_empty();
+        assert!(may_pass || before < Some(it.row.sequence), "seed {seed}: {:?} came after {before:?}", it.row);
     }
     for (id, endpoint) in &tables.endpoints.rows {
         let notices = tables.endpoints.notices.values().filter(|notice| notice["endpoint"] == **id).count();
@@ -149,4 +154,11 @@ fn each_endpoint_gets_the_messages_of_its_tenant_in_order() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     let (copies, disabled): (Vec<usize>, Vec<usize>) = (0..worlds).map(|seed| runtime().block_on(run(seed))).unzip();
     assert!(copies.iter().sum::<usize>() > 1_000 && disabled.iter().sum::<usize>() > 20, "{copies:?} {disabled:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn unordered_endpoints_lose_nothing_and_other_destinations_keep_their_order() {
+    for seed in 0..std::env::var("QUEUEBOX_ENDPOINT_WORLDS").map_or(3, |count| count.parse().unwrap()) {
+        run(UNORDERED + seed).await;
+    }
 }
