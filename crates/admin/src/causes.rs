@@ -468,7 +468,7 @@ fn inbox(relay: &checked::Relay, state: &WorkerState) -> Vec<Cause> {
 fn failing_endpoints(state: &WorkerState) -> Option<Cause> {
     let waiting = state.backlog.held.for_failing_endpoints;
     let why = format!(
-        "waiting messages: {waiting}. Other endpoints go on. The console and the table queuebox_endpoint name those that fail"
+        "waiting messages: {waiting}. Other endpoints go on. The console and `queuebox explain -f` name those that fail"
     );
     (waiting > 0).then(|| Cause::new(CauseKind::EndpointsFailing, "Customers' endpoints failing", why).counted())
 }

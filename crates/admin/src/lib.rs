@@ -23,6 +23,7 @@ mod causes;
 mod console;
 mod database_check;
 pub mod diff;
+pub mod endpoints;
 pub mod erase;
 mod flow;
 mod health;

@@ -29,6 +29,7 @@ const HEARTBEAT: Duration = Duration::from_secs(10);
 pub(crate) struct Filter {
     topic: Option<Pattern>,
     destination: Option<String>,
+    endpoint: Option<String>,
     key: Option<String>,
     status: Vec<Status>,
 }
@@ -48,6 +49,7 @@ impl Filter {
                     filter.topic = Some(pattern.map_err(|error| Failure::invalid(format!("topic: {error}")))?);
                 }
                 "destination" => filter.destination = Some(value),
+                "endpoint" => filter.endpoint = Some(value),
                 "key" => filter.key = Some(value),
                 "status" => {
                     for word in value.split(',') {
@@ -55,7 +57,7 @@ impl Filter {
                     }
                 }
                 _ => {
-                    let known = "topic, destination, key, status";
+                    let known = "topic, destination, endpoint, key, status";
                     return Err(Failure::invalid(format!("{name}: unknown parameter; must be one of {known}")));
                 }
             }
@@ -65,13 +67,14 @@ impl Filter {
 
     /// Whether it asks for what only the admin API shows.
     fn is_private(&self) -> bool {
-        self.topic.is_some() || self.key.is_some()
+        self.topic.is_some() || self.key.is_some() || self.endpoint.is_some()
     }
 
     fn takes(&self, outcome: &Outcome) -> bool {
         let same = |wanted: &Option<String>, found: &Option<String>| wanted.is_none() || wanted == found;
         (self.status.is_empty() || self.status.contains(&outcome.status))
             && same(&self.destination, &outcome.destination)
+            && same(&self.endpoint, &outcome.endpoint)
             && same(&self.key, &outcome.key)
             && self.topic.as_ref().is_none_or(|pattern| outcome.topic.as_ref().is_some_and(|it| pattern.matches(it)))
     }
@@ -84,7 +87,7 @@ fn status(word: &str) -> Result<Status, Failure> {
     })
 }
 
-/// One line for users and programs. `all` adds topic, key and the text of the error.
+/// One line for users and programs. `all` adds topic, key, endpoint and the text of the error.
 fn line(outcome: &Outcome, all: bool) -> Value {
     let time = |us: i64| jiff::Timestamp::from_microsecond(us).ok().map(|time| time.to_string());
     let mut line = json!({
@@ -98,6 +101,9 @@ fn line(outcome: &Outcome, all: bool) -> Value {
         "ageMs": outcome.created_at_us.map(|created| (outcome.at_us - created).max(0) / 1_000),
         "error": if all { outcome.error.as_deref().map(redact) } else { crate::privacy::public_error(outcome) },
     });
+    if let Some(endpoint) = outcome.endpoint.as_deref().filter(|_| all) {
+        line["endpoint"] = endpoint.into();
+    }
     if let Some(line) = line.as_object_mut().filter(|_| !all) {
         line.retain(|field, _| field != "topic" && field != "key");
     }
@@ -145,7 +151,7 @@ pub(crate) fn follow(tail: &Tail, readiness: &watch::Receiver<Readiness>, uri: &
 pub(crate) fn open(tail: &Tail, readiness: &watch::Receiver<Readiness>, uri: &Uri) -> Result<Response, Failure> {
     let filter = Filter::of(uri)?;
     if filter.is_private() {
-        return Err(Failure::invalid("only /admin/tail shows topic and key; set Relay.spec.admin"));
+        return Err(Failure::invalid("only /admin/tail shows endpoint, topic and key; set Relay.spec.admin"));
     }
     stream(tail, readiness, filter, false)
 }

@@ -683,6 +683,7 @@ fn outcome(number: u32, topic: &str, status: Status) -> Outcome {
         message_id: id(number),
         topic: Some(topic.to_owned()),
         key: Some("k".to_owned()),
+        endpoint: None,
         destination: Some("events".to_owned()),
         attempt: 0,
         created_at_us: Some(1_790_000_000_000_000),

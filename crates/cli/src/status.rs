@@ -4,6 +4,7 @@
 //! Invariant: they only read, and only need access to the port.
 
 mod admin_api;
+mod endpoints;
 mod groups;
 mod handler_errors;
 
@@ -104,6 +105,11 @@ pub async fn explain(options: &Options) -> anyhow::Result<()> {
         match Box::pin(handler_errors::lines(&status, loaded)).await {
             Ok(lines) => out!("{lines}"),
             Err(error) => eprintln!("cannot read the errors of handlers: {error:#}"),
+        }
+        match Box::pin(tokio::time::timeout(ANSWER_MAX, endpoints::lines(loaded))).await {
+            Ok(Ok(lines)) => out!("{lines}"),
+            Ok(Err(error)) => eprintln!("cannot name the endpoints: {error:#}"),
+            Err(_) => eprintln!("cannot name the endpoints: the database does not respond"),
         }
         match groups::lines(loaded).await {
             Ok(lines) => out!("{lines}"),

@@ -39,6 +39,10 @@ pub struct Options {
     #[arg(long, value_name = "NAME")]
     destination: Option<String>,
 
+    /// Only this endpoint of endpointsFrom.
+    #[arg(long, value_name = "ID")]
+    endpoint: Option<String>,
+
     /// Only this key.
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
@@ -62,7 +66,12 @@ pub struct Options {
 
 impl Options {
     fn query(&self) -> Vec<(&'static str, String)> {
-        let given = [("topic", &self.topic), ("destination", &self.destination), ("key", &self.key)];
+        let given = [
+            ("topic", &self.topic),
+            ("destination", &self.destination),
+            ("endpoint", &self.endpoint),
+            ("key", &self.key),
+        ];
         let mut query: Vec<_> = given.into_iter().filter_map(|(name, value)| Some((name, value.clone()?))).collect();
         if !self.statuses.is_empty() {
             query.push(("status", self.statuses.join(",")));
@@ -188,7 +197,7 @@ fn outcome(line: &[u8]) -> anyhow::Result<Option<Value>> {
 fn text(outcome: &Value) -> String {
     let word = |field: &str| outcome[field].as_str().unwrap_or_default();
     let mut text = format!("{}  {:8}  {}  {}", word("at"), word("status"), word("messageId"), word("topic"));
-    for (label, field) in [("  key ", "key"), ("  -> ", "destination")] {
+    for (label, field) in [("  key ", "key"), ("  -> ", "destination"), ("/", "endpoint")] {
         if !word(field).is_empty() {
             text.push_str(label);
             text.push_str(word(field));

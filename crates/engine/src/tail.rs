@@ -78,6 +78,8 @@ pub struct Outcome {
     pub key: Option<String>,
     /// Where it went, or should have gone.
     pub destination: Option<String>,
+    /// The id of the customer's endpoint there.
+    pub endpoint: Option<String>,
     /// Failed attempts before this one, as in `X-Attempt`.
     pub attempt: i32,
     /// `created_at`, in microseconds since 1970.
@@ -166,6 +168,7 @@ mod tests {
             topic: None,
             key: None,
             destination: None,
+            endpoint: None,
             attempt: 0,
             created_at_us: None,
             error: None,

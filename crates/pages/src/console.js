@@ -1,4 +1,4 @@
-// Pages read without this. It shows them again while they are open, copies ids, and follows the tail.
+// Pages read without this. It shows them again while they are open, copies ids, ticks all rows, and follows the tail.
 "use strict";
 
 // --- pages that show themselves again -------------------------------------------------------------
@@ -7,9 +7,9 @@ const REFRESH_MS = 3000;
 
 function isBusy(main) {
   const active = document.activeElement;
-  const types = active && main.contains(active) && active.matches("input, select, textarea");
+  const types = active && main.contains(active) && active.matches("input:not([type=checkbox]), select, textarea");
   const selects = !document.getSelection().isCollapsed;
-  return document.hidden || types || selects || main.querySelector("details[open]");
+  return document.hidden || types || selects || main.querySelector("details[open], input:checked");
 }
 
 // What a control does, which stays when its text changes.
@@ -91,6 +91,14 @@ function addCopyButtons() {
   }
 }
 
+// --- ticked rows ----------------------------------------------------------------------------------
+
+document.documentElement.classList.add("scripted");
+document.addEventListener("change", ({ target }) => {
+  if (!target.matches("[data-all]")) return;
+  for (const box of target.form.querySelectorAll("tbody input")) box.checked = target.checked;
+});
+
 // --- the tail -------------------------------------------------------------------------------------
 
 const ROWS_MAX = 200;
@@ -99,6 +107,7 @@ const OUTCOMES = {
   failed: ["warning", "Failed"],
   dead: ["bad", "Dead letter"],
   expanded: ["quiet", "Split"],
+  expired: ["quiet", "Expired"],
   dropped: ["quiet", "Dropped"],
 };
 
@@ -121,7 +130,8 @@ function element(name, text, className) {
 }
 
 function tailRow(outcome) {
-  const [tone, word] = OUTCOMES[outcome.status] ?? ["quiet", outcome.status];
+  const isExpired = outcome.status === "dead" && outcome.error?.startsWith("expired:");
+  const [tone, word] = OUTCOMES[isExpired ? "expired" : outcome.status] ?? ["quiet", outcome.status];
   const row = element("tr");
   const [state, message, key, time] = [0, 1, 2, 3].map(() => row.appendChild(element("td")));
   state.append(element("span", word, `badge ${tone}`));
@@ -129,6 +139,10 @@ function tailRow(outcome) {
   link.href = `/console/messages/outbox/${outcome.messageId}`;
   message.append(link);
   if (outcome.destination) message.append(element("span", `to ${outcome.destination}`, "kind"));
+  if (outcome.endpoint) {
+    const endpoint = message.appendChild(element("a", `endpoint ${outcome.endpoint}`, "kind"));
+    endpoint.href = `/console/endpoint?${new URLSearchParams({ destination: outcome.destination, id: outcome.endpoint })}`;
+  }
   if (outcome.error) message.append(element("span", outcome.error, "why"));
   key.dataset.label = "Key";
   if (outcome.key) key.append(element("code", outcome.key));

@@ -62,6 +62,8 @@ mod doctor;
 #[cfg(feature = "all")]
 mod endings;
 #[cfg(feature = "all")]
+mod endpoint_console;
+#[cfg(feature = "all")]
 mod endpoint_recovery;
 #[cfg(feature = "all")]
 mod endpoint_tables;

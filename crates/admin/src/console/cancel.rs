@@ -53,7 +53,7 @@ pub(super) async fn preview(
             }
             section {
                 h2 { @if found.matched > rows.len() as u64 { "The oldest " (rows.len()) } @else { "Messages" } }
-                (list(&console, asked.table, &rows))
+                (list(&console, asked.table, &rows).await)
             }
         }
     };

@@ -8,16 +8,17 @@ use axum::{
     response::Html,
 };
 use maud::{Markup, html};
-use queuebox_core::ports::Scope;
+use queuebox_core::ports::{Scope, endpoints::Recipient};
 use serde::Deserialize;
 
 use super::{
     Console,
     access::Visitor,
+    endpoints::Names,
     format::{count, number, short, when},
     page::{Page, Problem, Section, reason, table_name},
 };
-use crate::replay::{self, GROUPS_MAX, Group, Groups, Request};
+use crate::replay::{self, GROUPS_MAX, Group, Groups, Request, is_stopped};
 
 /// Rows of each table that the page groups at first. It is shown again every few seconds.
 const GROUPED: u64 = 10_000;
@@ -48,6 +49,12 @@ pub(super) async fn show(
     )?;
     outbox.groups.truncate(GROUPS_MAX - inbox.groups.len().min(GROUPS_MAX / 2));
     inbox.groups.truncate(GROUPS_MAX - outbox.groups.len());
+    let mut columns = Vec::new();
+    for group in &outbox.groups {
+        let to = group.to.as_deref().unwrap_or_default();
+        columns.extend(group.main_endpoints().0.into_iter().map(|(id, _)| Recipient::new(to, Some(id)).column()));
+    }
+    let names = Names::of(&console, columns).await;
     let content = html! {
         h1 { "Dead letters" }
         @if outbox.groups.is_empty() && inbox.groups.is_empty() {
@@ -56,20 +63,23 @@ pub(super) async fn show(
                 p.muted { "A message becomes a dead letter when QueueBox has given up on it. It stays here until you send it again or discard it, or retention deletes it." }
             }
         } @else {
-            p.muted { "QueueBox has given up on these. Fix the cause, then send them again." }
-            (table(Scope::Outbox, &outbox, &asked))
-            (table(Scope::Inbox, &inbox, &asked))
+            @if outbox.groups.iter().chain(&inbox.groups).any(|group| !is_stopped(group.code)) {
+                p.muted { "QueueBox has given up on these. Fix the cause, then send them again." }
+            }
+            (table(Scope::Outbox, &outbox, &asked, &names))
+            (table(Scope::Inbox, &inbox, &asked, &names))
         }
     };
     let page = Page::new("Dead letters", Section::DeadLetters, content);
     Ok(Page { is_live: !asked.all, ..page }.show(&console, &visitor))
 }
 
-fn table(table: Scope, found: &Groups, asked: &Asked) -> Markup {
+fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
+    let (stopped, failed): (Vec<_>, Vec<_>) = found.groups.iter().partition(|group| is_stopped(group.code));
     html! {
         @if !found.groups.is_empty() {
             section.letters {
-                h2 { @if table == Scope::Outbox { "Not delivered" } @else { "Received, not usable" } }
+                @if !failed.is_empty() { h2 { @if table == Scope::Outbox { "Not delivered" } @else { "Received, not usable" } } }
                 @if found.has_more {
                     p {
                         "These are the newest " (number(found.rows)) ". Older ones may have other reasons and destinations. "
@@ -77,7 +87,12 @@ fn table(table: Scope, found: &Groups, asked: &Asked) -> Markup {
                     }
                 }
                 @if !found.totals.is_empty() { (totals(table, found)) }
-                @for group in &found.groups { (card(table, group)) }
+                @for group in &failed { (card(table, group, names)) }
+                @if !stopped.is_empty() {
+                    h2 { @if table == Scope::Outbox { "Cancelled or expired" } @else { "Received and cancelled" } }
+                    p.muted { "These were stopped on purpose. They are sent again only if you choose their group." }
+                    @for group in &stopped { (card(table, group, names)) }
+                }
                 @if found.others() > 0 {
                     p.muted.note { (count(found.others(), "message")) " more in smaller groups. They appear when these are gone." }
                 }
@@ -116,16 +131,23 @@ fn totals(table: Scope, found: &Groups) -> Markup {
     }
 }
 
-fn card(table: Scope, group: &Group) -> Markup {
+fn card(table: Scope, group: &Group, names: &Names) -> Markup {
+    let (endpoints, others) = group.main_endpoints();
     let to = group.to.as_deref().or((table == Scope::Outbox).then_some(replay::NO_DESTINATION));
     let link = |verb: &str| link(verb, table, to, Some(group));
     html! {
         article.group {
             header {
                 h3 { @match &group.to { Some(to) => (short(to, 80)), None => "No destination" } }
-                span.count { (number(group.rows)) }
+                span.count.stopped[is_stopped(group.code)] { (number(group.rows)) }
             }
             p.why { (reason(&short(&group.example, EXAMPLE_MAX))) }
+            @if !endpoints.is_empty() {
+                p.actions {
+                    @for (id, rows) in endpoints { span { (names.link(to.unwrap_or_default(), id)) span.kind { (number(rows)) } } }
+                    @if others > 0 { span.muted { "and " (count(others as u64, "other endpoint")) } }
+                }
+            }
             p.muted {
                 @if group.keys > 0 { (count(group.keys, "key")) ", " }
                 @if group.rows == 1 { "created " (when(group.newest_us)) } @else { "created " (when(group.oldest_us)) " to " (when(group.newest_us)) }

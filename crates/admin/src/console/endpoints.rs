@@ -1,53 +1,134 @@
-//! The part of the overview that lists the customers' endpoints that fail, at any worker.
+//! Customers' endpoints on other pages than their own: on the overview, in the results of a search, and by name in lists.
 
-use std::{cmp::Reverse, time::Duration};
+use std::time::Duration;
 
 use maud::{Markup, html};
-use queuebox_core::ports::endpoints::{FailingEndpoint, LIST_MAX, Recipient};
+use queuebox_api::checked::current_name;
+use queuebox_core::ports::endpoints::{By, endpoint_of};
+use tokio::time::timeout;
 
 use super::{
-    Console,
-    format::duration,
+    Console, encoded,
+    format::{duration, number, short},
     page::{Tone, badge},
 };
+use crate::endpoints::{self, Summary};
 
 const SHOWN_MAX: usize = 50;
-/// The overview must appear while the database hangs.
-const READ_MAX: Duration = Duration::from_secs(2);
+/// Pages must appear while the application's table is locked.
+pub(super) const READ_MAX: Duration = Duration::from_secs(2);
 
-pub(super) async fn section(console: &Console) -> Markup {
-    let destinations = &console.parts.relay.destinations;
-    if destinations.iter().all(|destination| destination.endpoints().is_none()) {
-        return html! {};
+/// Where one endpoint is shown. Its id may be any text, so it is no part of the path.
+pub(super) fn path(destination: &str, id: &str) -> String {
+    format!("/console/endpoint?destination={}&id={}", encoded(destination), encoded(id))
+}
+
+/// The endpoints that a page mentions. Those that cannot be read are named by their ids alone.
+pub(super) struct Names(Vec<Summary>);
+
+impl Names {
+    /// Takes values of the column `destination`.
+    pub async fn of(console: &Console, mut columns: Vec<String>) -> Self {
+        let (relay, mut all) = (&console.parts.relay, Vec::new());
+        columns.sort_unstable();
+        columns.dedup();
+        for destination in &relay.destinations {
+            let ids: Vec<String> = columns
+                .iter()
+                .filter(|it| current_name(&relay.routes, it) == destination.name)
+                .filter_map(|it| endpoint_of(Some(it)).map(str::to_owned))
+                .collect();
+            if let Ok(Ok(found)) =
+                timeout(READ_MAX, endpoints::find(console.parts.history.as_ref(), destination, By::Id, &ids)).await
+            {
+                all.extend(found);
+            }
+        }
+        Self(all)
     }
-    let read = async { console.parts.history.endpoints()?.failing_after("", LIST_MAX).await };
-    let Ok(Ok(mut failing)) = tokio::time::timeout(READ_MAX, read).await else {
-        return html! { p.muted.note { "The failing endpoints cannot be read from the database." } };
-    };
-    failing.retain(|record| destinations.iter().any(|it| it.name == Recipient::parse(&record.destination).name));
-    failing.sort_by_key(|record| Reverse(record.failing_for_us));
-    html! {
-        @if !failing.is_empty() {
-            section {
-                h2 { "Failing endpoints" }
-                table.lines {
-                    thead { tr { th scope="col" { "Endpoint" } th scope="col" { "First failure" } th.number scope="col" { "Without a success for" } } }
-                    tbody { @for record in failing.iter().take(SHOWN_MAX) { (line(record)) } }
-                }
-                @if failing.len() > SHOWN_MAX { p.muted.note { "The table queuebox_endpoint lists the others." } }
+
+    /// `acme, endpoint 42`.
+    pub fn link(&self, destination: &str, id: &str) -> Markup {
+        let row = self.0.iter().find(|it| it.destination == destination && it.id == id).and_then(|it| it.row.as_ref());
+        html! {
+            a href=(path(destination, id)) title=[row.map(|row| &row.host)] {
+                @if let Some(row) = row { (short(&row.tenant, 40)) ", " }
+                "endpoint " (short(id, 40))
             }
         }
     }
 }
 
-fn line(record: &FailingEndpoint) -> Markup {
-    let Recipient { name: destination, endpoint: id } = Recipient::parse(&record.destination);
+/// The part of the overview.
+pub(super) async fn section(console: &Console) -> Markup {
+    if !console.has_endpoints() {
+        return html! {};
+    }
+    let read = endpoints::troubled(console.parts.history.as_ref(), &console.parts.relay, SHOWN_MAX);
+    let Ok(Ok(found)) = timeout(READ_MAX, read).await else {
+        return html! { p.muted.note { "The failing endpoints cannot be read from the database." } };
+    };
     html! {
-        tr {
-            th scope="row" { (id.unwrap_or_default()) span.kind { (destination) } }
-            td { (badge(Tone::Bad, &record.first_error)) }
-            td.number data-label="Without a success for" { (duration(record.failing_for_us.max(0).unsigned_abs() / 1_000_000)) }
+        (table("Failing endpoints", &found.failing))
+        (table("Recently disabled endpoints", &found.disabled))
+        @if found.has_more { p.muted.note { "There are more. Search for their tenant or id." } }
+    }
+}
+
+/// The part of a search, and whether it has found an endpoint.
+pub(super) async fn found(console: &Console, text: &str) -> (Markup, bool) {
+    match timeout(READ_MAX, endpoints::search(console.parts.history.as_ref(), &console.parts.relay, text)).await {
+        Ok(Ok(found)) => {
+            let part = html! {
+                (table("Endpoints", &found[..found.len().min(SHOWN_MAX)]))
+                @if found.len() > SHOWN_MAX { p.muted.note { "These are the first " (number(SHOWN_MAX as u64)) ". Search for the id of another one." } }
+            };
+            (part, !found.is_empty())
         }
-        @if record.is_announced { tr.reason { td colspan="3" { "Workers cannot set its disabled_at, so your application must disable it." } } }
+        _ => (html! { p.muted.note { "The endpoints cannot be read from the database." } }, false),
+    }
+}
+
+pub(super) fn state_badge(endpoint: &Summary) -> Markup {
+    match (endpoint.disabled_for(), &endpoint.failing, &endpoint.row) {
+        (Some(_), ..) => badge(Tone::Warning, "Disabled"),
+        (_, Some(_), _) => badge(Tone::Bad, "Failing"),
+        (.., Some(_)) => badge(Tone::Good, "Enabled"),
+        (.., None) => badge(Tone::Quiet, "Unknown"),
+    }
+}
+
+/// For how long it has had that state.
+pub(super) fn since(endpoint: &Summary) -> Markup {
+    html! {
+        @if let Some(time) = endpoint.disabled_for() { @if !time.is_zero() { "for " (duration(time.as_secs())) } }
+        @else if let Some(record) = &endpoint.failing {
+            "for " (duration(record.failing_for_us.max(0).unsigned_abs() / 1_000_000)) ", at first with " (record.first_error)
+            @if record.is_announced { ". Workers cannot set its disabled_at, so your application must disable it." }
+        }
+    }
+}
+
+fn table(title: &str, all: &[Summary]) -> Markup {
+    let line = |it: &Summary| {
+        html! {
+            tr {
+                th scope="row" { a href=(path(&it.destination, &it.id)) { "Endpoint " (short(&it.id, 40)) } span.kind { (it.destination) } }
+                td data-label="Tenant" { @if let Some(row) = &it.row { (short(&row.tenant, 60)) } }
+                td data-label="Host" { @if let Some(row) = &it.row { (short(&row.host, 60)) } }
+                td { (state_badge(it)) span.kind { (since(it)) } }
+            }
+        }
+    };
+    html! {
+        @if !all.is_empty() {
+            section {
+                h2 { (title) }
+                table.lines.endpoints {
+                    thead { tr { @for name in ["Endpoint", "Tenant", "Host", "State"] { th scope="col" { (name) } } } }
+                    tbody { @for endpoint in all { (line(endpoint)) } }
+                }
+            }
+        }
     }
 }

@@ -17,7 +17,8 @@ use super::{
     encoded,
     format::{count, number},
     guard::check_form,
-    page::{Page, Problem, Section, messages},
+    list::messages,
+    page::{Page, Problem, Section},
 };
 use crate::{
     erase::{Outcome, Request, erase},
@@ -81,7 +82,8 @@ pub(super) async fn preview(
             }
             section {
                 h2 { @if found.rows() > found.sample.len() as u64 { "The newest" } @else { "Messages" } }
-                (messages(&console, &found.sample.iter().map(|(table, row)| (*table, row)).collect::<Vec<_>>()))
+                @let rows = Vec::from_iter(found.sample.iter().map(|(table, row)| (*table, row)));
+                (messages(&console, &rows).await)
             }
         } @else {
             form.filters action="/console/erase" {

@@ -40,7 +40,7 @@ pub(super) async fn show(
         |value: &str, name: &str, chosen: &str| html! { option value=(value) selected[value == chosen] { (name) } };
     let content = html! {
         h1 { "Live" }
-        form.filters method="get" {
+        form.filters.compact method="get" {
             label { "Outcome" select name=(FILTERS[0]) {
                 (option("", "All", given("status")))
                 @for status in Status::ALL { (option(status.as_str(), status.as_str(), given("status"))) }
@@ -49,6 +49,7 @@ pub(super) async fn show(
                 (option("", "All", given("destination")))
                 @for destination in &console.parts.relay.destinations { (option(&destination.name, &destination.name, given("destination"))) }
             } }
+            @if console.has_endpoints() { label { "Endpoint" input type="text" name="endpoint" value=(given("endpoint")); } }
             label { "Topic" input type="text" name=(FILTERS[2]) value=(given("topic")) placeholder="order.*"; }
             label { "Key" input type="text" name=(FILTERS[3]) value=(given("key")); }
             button type="submit" { "Apply" }

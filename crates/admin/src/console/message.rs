@@ -22,6 +22,7 @@ use serde_json::Value;
 use super::{
     Console,
     access::Visitor,
+    endpoints::Names,
     format::{clock, short, when},
     page::{Page, Problem, Section, message_path, name, reason, state_badge, table_name},
 };
@@ -65,6 +66,15 @@ pub(super) async fn show(
     let (_, causes) = causes::now(&console.parts, &console.database).await;
     let row = &entry.entry.row;
     let name = name(row);
+    let columns = journey
+        .sent
+        .iter()
+        .flat_map(|it| &it.children)
+        .map(|child| &child.0)
+        .chain([row])
+        .filter_map(|it| it.destination.clone())
+        .collect();
+    let names = Names::of(&console, columns).await;
     let content = html! {
         header.title {
             h1 { (short(name, 120)) }
@@ -80,7 +90,7 @@ pub(super) async fn show(
             h2 { "Path" }
             ol.path {
                 @if let Some(received) = &journey.received { (received_step(received, row.id)) }
-                @for sent in &journey.sent { (outbox_steps(&console, sent, row.id, &causes)) }
+                @for sent in &journey.sent { (outbox_steps(&console, sent, row.id, &causes, &names)) }
             }
         }
         @for sent in journey.sent.iter().filter(|sent| sent.entry.row.id != id) { (super::attempts::section(&console, "Failed attempts in the outbox", sent)) }
@@ -145,7 +155,7 @@ fn received_step(entry: &Entry, shown: Uuid) -> Markup {
     let row = &entry.entry.row;
     let source = row.source.as_deref().unwrap_or_default();
     html! {
-        li.(step_class(row.state)) {
+        li.(step_class(row)) {
             div.step {
                 (named(Scope::Inbox, row, shown, &html! { "Received from " strong { (source) } }))
                 (state_badge(row))
@@ -156,7 +166,7 @@ fn received_step(entry: &Entry, shown: Uuid) -> Markup {
     }
 }
 
-fn outbox_steps(console: &Console, entry: &Entry, shown: Uuid, causes: &[Cause]) -> Markup {
+fn outbox_steps(console: &Console, entry: &Entry, shown: Uuid, causes: &[Cause], names: &Names) -> Markup {
     let row = &entry.entry.row;
     let is_expanded = !entry.children.is_empty() || row.is_copied();
     html! {
@@ -164,12 +174,12 @@ fn outbox_steps(console: &Console, entry: &Entry, shown: Uuid, causes: &[Cause])
             div.step { (named(Scope::Outbox, row, shown, &html! { "In the outbox as " strong { (row.topic.as_deref().unwrap_or_default()) } })) }
             p.muted { (when(row.created_at_us)) @if is_expanded { ", one message for each destination" } }
         }
-        @if !is_expanded { (delivery(console, row, shown, causes)) }
-        @for child in &entry.children { (delivery(console, &child.0, shown, causes)) }
+        @if !is_expanded { (delivery(console, row, shown, causes, names)) }
+        @for child in &entry.children { (delivery(console, &child.0, shown, causes, names)) }
     }
 }
 
-fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause]) -> Markup {
+fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause], names: &Names) -> Markup {
     let destinations = replay::destinations(row, &console.parts.relay.routes);
     let to = match destinations.as_slice() {
         [] if replay::is_conditional(row, &console.parts.relay.routes) => {
@@ -180,22 +190,17 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause]) 
     };
     let attempts_max = row.max_attempts.unwrap_or(console.parts.relay.max_attempts(row.destination.as_deref()));
     let is_due = row.scheduled_at_us <= jiff::Timestamp::now().as_microsecond();
-    let holding = |cause: &&Cause| {
-        let holds = |name: &String| {
-            name == "database"
-                || name == "outbox-poller"
-                || destinations.iter().any(|to| *name == format!("destination.{to}"))
-        };
-        cause.is_timed
-            && (cause.components.iter().any(holds)
-                || destinations
-                    .iter()
-                    .any(|to| cause.is(&[CauseKind::DestinationPaused, CauseKind::DestinationThrottled], to)))
-    };
+    let keeps_order = !console
+        .parts
+        .relay
+        .destinations
+        .iter()
+        .any(|it| it.name == to && it.endpoints().is_some_and(|from| !from.is_ordered));
     html! {
-        li.(step_class(row.state)) {
+        li.(step_class(row)) {
             div.step {
                 (named(Scope::Outbox, row, shown, &html! { "To " strong { (to) } }))
+                @if let Some(id) = row.endpoint() { (names.link(&to, id)) }
                 (state_badge(row))
             }
             @match row.state {
@@ -203,9 +208,10 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause]) 
                 MessageState::Pending | MessageState::Processing => {
                     @if row.attempt > 0 { p.muted { (row.attempt) " of " (attempts_max) " attempts failed." } }
                     @if !is_due { p { @if row.attempt == 0 && row.crashes == 0 { "Scheduled. It is sent " } @else { "Next attempt " } (when(row.scheduled_at_us)) "." } }
-                    @else if let Some(cause) = causes.iter().find(holding) { p { "It waits: " (cause.message()) "." } }
-                    @else { p.muted { "Due now. Earlier messages of its key go first." } }
+                    @else if let Some(cause) = holding(causes, &destinations) { p { "It waits: " (cause.message()) "." } }
+                    @else { p.muted { "Due now." @if keeps_order { " Earlier messages of its key go first." } } }
                 },
+                _ if replay::is_stopped(row.code()) => p.muted { "Stopped" @if let Some(at) = row.finished_at_us { " " (when(at)) } "." },
                 _ => p.muted { "Given up after " (super::format::count(row.attempt.unsigned_abs().into(), "attempt")) @if let Some(at) = row.finished_at_us { ", " (when(at)) } ". It is not tried again by itself." },
             }
             @if let (Some(error), true) = (&row.last_error, row.state != MessageState::Sent || row.is_erased() || row.is_dropped()) { p.why { (reason(error)) } }
@@ -213,13 +219,28 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause]) 
     }
 }
 
+/// What keeps all messages for one of these destinations waiting.
+pub(super) fn holding<'a>(causes: &'a [Cause], destinations: &[&str]) -> Option<&'a Cause> {
+    let holds = |name: &String| {
+        name == "database"
+            || name == "outbox-poller"
+            || destinations.iter().any(|to| *name == format!("destination.{to}"))
+    };
+    let kinds = [CauseKind::DestinationPaused, CauseKind::DestinationThrottled];
+    causes.iter().find(|cause| {
+        cause.is_timed && (cause.components.iter().any(holds) || destinations.iter().any(|to| cause.is(&kinds, to)))
+    })
+}
+
 /// A step of the path; the message that the page shows needs no link.
 fn named(table: Scope, row: &HistoryRow, shown: Uuid, text: &Markup) -> Markup {
     html! { @if row.id == shown { span { (text) } } @else { a href=(message_path(table, row.id)) { (text) } } }
 }
 
-fn step_class(state: MessageState) -> &'static str {
-    match state {
+fn step_class(row: &HistoryRow) -> &'static str {
+    match row.state {
+        MessageState::Dead if replay::is_stopped(row.code()) => "stopped",
+        MessageState::Sent if row.is_dropped() => "stopped",
         MessageState::Sent | MessageState::Processed => "done",
         MessageState::Dead => "dead",
         MessageState::Pending | MessageState::Processing => "open",

@@ -10,22 +10,24 @@ use axum::{
 use maud::{Markup, html};
 use queuebox_core::{
     Uuid,
-    message::State as MessageState,
     ports::{
         Scope,
         history::{Direction, HistoryCursor, HistoryFilter, HistoryRow, Search, SearchResult},
     },
 };
-use serde::Deserialize;
 
 use super::{
-    Console,
+    Console, Pairs,
     access::Visitor,
-    format::{clock, number, short},
-    key_order,
-    page::{Page, Problem, Section, message_path, messages},
+    endpoints,
+    filters::{self, Filters},
+    format::{clock, short},
+    key_order, list,
+    page::{Page, Problem, Section, message_path, table_name},
+    repair::value,
+    tabs::{self, TABS, Tab},
 };
-use crate::replay::Cursor;
+use crate::replay::{Cursor, unknown_field};
 
 /// Messages of each table that one search looks at.
 const WINDOW: u32 = 10_000;
@@ -38,43 +40,67 @@ const KEY_PATIENCE: Duration = Duration::from_secs(10);
 /// Instead of a cursor: there is nothing more.
 const END: &str = "end";
 
+/// The parameters besides the filters:
+/// - `by` is `key` or `text` for `q`. Without it, that is a key, and a text if no message has that key. `filters` lets the
+///   database look for those in all messages.
+/// - `outbox` and `inbox` say where each table is gone on with.
+const PARAMETERS: [&str; 5] = ["q", "by", "state", "outbox", "inbox"];
+
 /// What is asked for.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(super) struct Asked {
-    q: String,
-    state: String,
-    /// `key` or `text`; empty = as a key, and as a text if no message has that key.
-    by: String,
-    /// Where each table is gone on with; `end` = it has been looked through.
-    outbox: String,
-    inbox: String,
+struct Asked<'a> {
+    /// The parameters that are not empty.
+    pairs: Pairs,
+    tab: Tab,
+    filters: Filters<'a>,
 }
 
-impl Asked {
+impl<'a> Asked<'a> {
+    fn parse(console: &'a Console, mut pairs: Pairs) -> Result<Self, Problem> {
+        pairs.retain(|(_, value)| !value.trim().is_empty());
+        let known = [&PARAMETERS[..], &filters::NAMES].concat();
+        if let Some((name, _)) = pairs.iter().find(|(name, _)| !known.contains(&name.as_str())) {
+            return Err(Problem::invalid(unknown_field(name, &known)));
+        }
+        if pairs.iter().any(|(_, value)| value.contains('\0')) {
+            return Err(Problem::invalid("A search must not contain the character U+0000."));
+        }
+        let tab = Tab::parse(value(&pairs, "state").unwrap_or_default())?;
+        Ok(Self { tab, filters: Filters::parse(console, &pairs)?, pairs })
+    }
+
+    fn get(&self, name: &str) -> &str {
+        value(&self.pairs, name).unwrap_or_default().trim()
+    }
+
+    /// The first page with these changes.
+    fn link(&self, changes: &[(&str, &str)]) -> String {
+        let mut pairs = self.pairs.clone();
+        pairs.retain(|(name, _)| name != "outbox" && name != "inbox" && changes.iter().all(|it| it.0 != name));
+        pairs.extend(changes.iter().filter(|it| !it.1.is_empty()).map(|it| (it.0.to_owned(), it.1.to_owned())));
+        format!("/console/messages?{}", super::query(&pairs))
+    }
+
     /// Where a table is gone on with; `None` = it has been looked through.
     fn place(&self, table: Scope) -> Result<Option<Option<HistoryCursor>>, Problem> {
         let expired = || Problem::invalid("This page has expired.");
-        Ok(match self.cursor(table) {
+        Ok(match self.get(table_name(table)) {
+            _ if !self.filters.may_match(table) => None,
             "" => Some(None),
             END => None,
             cursor => Some(Some(Cursor::parse(table, cursor).ok_or_else(expired)?.place())),
         })
     }
 
-    fn cursor(&self, table: Scope) -> &str {
-        if table == Scope::Outbox { &self.outbox } else { &self.inbox }
+    /// How many rows the database returns. It knows neither the filters nor most tabs.
+    fn limit(&self) -> u32 {
+        if self.filters.is_given() || !matches!(self.tab, Tab::All | Tab::Done) { WINDOW } else { SHOWN }
     }
 
-    fn states(&self, table: Scope) -> Option<Vec<MessageState>> {
-        let done = if table == Scope::Outbox { MessageState::Sent } else { MessageState::Processed };
-        match self.state.as_str() {
-            "" => Some(Vec::new()),
-            "waiting" => Some(vec![MessageState::Pending, MessageState::Processing]),
-            "dead" => Some(vec![MessageState::Dead]),
-            "done" => Some(vec![done]),
-            _ => None,
-        }
+    /// The first rows of a result that are in the tab and match the filters.
+    fn narrow(&self, found: SearchResult) -> SearchResult {
+        let rows =
+            found.places.into_iter().zip(found.rows).filter(|(_, row)| self.tab.has(row) && self.filters.matches(row));
+        SearchResult::of(&Search { limit: SHOWN, ..Search::default() }, rows.collect(), found.next)
     }
 }
 
@@ -82,21 +108,22 @@ impl Asked {
 pub(super) async fn show(
     State(console): State<Arc<Console>>,
     Extension(visitor): Extension<Visitor>,
-    Query(mut asked): Query<Asked>,
+    Query(pairs): Query<Pairs>,
 ) -> Result<Response, Problem> {
-    if asked.q.contains('\0') {
-        return Err(Problem::invalid("A search must not contain the character U+0000."));
-    }
-    let text = asked.q.trim().to_owned();
+    let mut asked = Asked::parse(&console, pairs)?;
+    let text = asked.get("q").to_owned();
     if let Some(path) = by_id(&console, &text).await? {
         return Ok(Redirect::to(&path).into_response());
     }
-    let is_first = asked.outbox.is_empty() && asked.inbox.is_empty();
+    let is_new_search = !text.is_empty() && ["by", "outbox", "inbox"].iter().all(|name| asked.get(name).is_empty());
+    let (endpoints, has_endpoints) =
+        if is_new_search { endpoints::found(&console, &text).await } else { (html! {}, false) };
     let (mut found, mut is_key_unknown) = (None, false);
-    if asked.by == "key" || (asked.by.is_empty() && is_first && !text.is_empty()) {
+    // The way to an endpoint must not wait for a search of the whole table.
+    if asked.get("by") == "key" || (is_new_search && !has_endpoints) {
         let both =
             async { tokio::try_join!(by_key(&console, &asked, Scope::Outbox), by_key(&console, &asked, Scope::Inbox)) };
-        if asked.by == "key" {
+        if !is_new_search {
             found = Some(both.await?);
         } else {
             // A text can still be found where a table is too large to be read.
@@ -105,40 +132,51 @@ pub(super) async fn show(
             found.take_if(|(outbox, inbox)| outbox.rows.is_empty() && inbox.rows.is_empty());
         }
     }
-    if found.is_some() {
-        asked.by = "key".to_owned();
+    let is_by_key = found.is_some();
+    if is_by_key && is_new_search {
+        asked.pairs.push(("by".to_owned(), "key".to_owned()));
     }
     let (outbox, inbox) = match found {
         Some(found) => found,
         None => tokio::try_join!(find(&console, &asked, Scope::Outbox), find(&console, &asked, Scope::Inbox))?,
     };
-    let as_text = Asked { q: text.clone(), by: "text".to_owned(), ..Asked::default() };
+    // A count of the newest rows would not fit to what a search has found.
+    let is_list = text.is_empty() && asked.get("by").is_empty();
+    let counts = if is_list { tabs::counts(&console, &asked.filters).await? } else { Default::default() };
     let content = html! {
         h1 {
             @if text.is_empty() { "Messages" }
-            @else { "Messages with " @if asked.by == "key" { "the key " } "“" (short(&text, 60)) "”" }
+            @else { @if has_endpoints { "Endpoints and messages" } @else { "Messages" } " with " @if is_by_key { "the key " } "“" (short(&text, 60)) "”" }
         }
-        (states(&asked))
-        @if asked.state == "waiting" { p { a.button href="/console/cancel" { "Cancel waiting messages…" } } }
-        @if asked.by == "key" { p.muted { a href=(link(&as_text, &asked.state, ["", ""])) { "Look for it as a text instead" } } }
+        (endpoints)
+        nav.tabs aria-label="State" {
+            @for ((tab, word, title), count) in TABS.iter().zip(&counts) {
+                a href=(asked.link(&[("state", word)])) aria-current=[(asked.tab == *tab).then_some("true")] { (title) " " small { (count) } }
+            }
+        }
+        (filters::form(&console, &asked.pairs))
+        @if !has_endpoints && !asked.get("endpoint").is_empty() { (endpoints::found(&console, asked.get("endpoint")).await.0) }
+        @if matches!(asked.tab, Tab::Waiting | Tab::Scheduled | Tab::Retrying) { p { a.button href="/console/cancel" { "Cancel waiting messages…" } } }
+        @if is_by_key { p.muted { a href=(asked.link(&[("by", "text")])) { "Look for it as a text instead" } } }
+        @if has_endpoints { p.muted { a href=(asked.link(&[("by", "key")])) { "Look for it as a key instead" } } }
         @if is_key_unknown { p.muted { "The database did not look through all messages for this key in time. These are only the newest." } }
-        (results(&console, &asked, &outbox, &inbox))
+        (results(&console, &asked, &asked.narrow(outbox), &asked.narrow(inbox)).await)
     };
     let page = Page { search: &text, ..Page::new("Messages", Section::Messages, content) };
     Ok(page.show(&console, &visitor).into_response())
 }
 
 /// The messages with exactly this key, aggregate id or idempotency key, however old they are.
-async fn by_key(console: &Console, asked: &Asked, table: Scope) -> Result<SearchResult, Problem> {
-    let states = asked.states(table).ok_or_else(|| Problem::invalid("There is no such state."))?;
+async fn by_key(console: &Console, asked: &Asked<'_>, table: Scope) -> Result<SearchResult, Problem> {
+    let states = asked.tab.states(table);
     let Some(after) = asked.place(table)? else { return Ok(SearchResult::default()) };
-    let (key, all) = (Some(asked.q.trim().to_owned()), HistoryFilter { states, ..HistoryFilter::default() });
+    let (key, all) = (Some(asked.get("q").to_owned()), HistoryFilter { states, ..HistoryFilter::default() });
     let mut filters = vec![HistoryFilter { key: key.clone(), ..all.clone() }];
     if table == Scope::Inbox {
         // The index of idempotency keys begins with the source.
         let sources = console.parts.relay.sources.iter().map(|source| source.name.clone()).collect();
         filters.push(HistoryFilter { idempotency_key: key, sources, ..all });
-    } else if let Ok(parent) = Uuid::parse_str(asked.q.trim()) {
+    } else if let Ok(parent) = Uuid::parse_str(asked.get("q")) {
         // Copies can outlive the row whose id the application knows.
         filters.push(HistoryFilter { parent_id: Some(parent), ..all });
     }
@@ -158,16 +196,25 @@ async fn by_key(console: &Console, asked: &Asked, table: Scope) -> Result<Search
     Ok(SearchResult::of(&Search { limit: SHOWN, ..Search::default() }, rows, None))
 }
 
-async fn find(console: &Console, asked: &Asked, table: Scope) -> Result<SearchResult, Problem> {
-    let states = asked.states(table).ok_or_else(|| Problem::invalid("There is no such state."))?;
+async fn find(console: &Console, asked: &Asked<'_>, table: Scope) -> Result<SearchResult, Problem> {
+    let states = asked.tab.states(table);
     let Some(after) = asked.place(table)? else { return Ok(SearchResult::default()) };
+    if asked.get("by") == "filters" && asked.get("q").is_empty() {
+        let rows = console
+            .parts
+            .history
+            .page(table, &asked.filters.in_database(states), Direction::NewestFirst, after, WINDOW + 1)
+            .await?;
+        let rows = rows.into_iter().map(|row| (row.cursor, row)).collect();
+        return Ok(SearchResult::of(&Search { limit: WINDOW, ..Search::default() }, rows, None));
+    }
     let search = Search {
-        text: asked.q.trim().to_owned(),
+        text: asked.get("q").to_owned(),
         in_payloads: console.shows_payloads(),
         states,
         after,
         window: WINDOW,
-        limit: SHOWN,
+        limit: asked.limit(),
     };
     Ok(console.parts.history.search(table, &search).await?)
 }
@@ -183,31 +230,12 @@ async fn by_id(console: &Console, text: &str) -> Result<Option<String>, Problem>
     Ok(None)
 }
 
-fn link(asked: &Asked, state: &str, cursors: [&str; 2]) -> String {
-    let all =
-        [("q", asked.q.trim()), ("by", &asked.by), ("state", state), ("outbox", cursors[0]), ("inbox", cursors[1])];
-    let given = all.iter().filter(|(_, value)| !value.is_empty());
-    let pairs = given.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    format!("/console/messages?{}", super::query(&pairs))
-}
-
 /// Where a table is gone on with.
 fn next(table: Scope, found: &SearchResult) -> String {
     found.next.map_or_else(|| END.to_owned(), |(place, _)| Cursor::new(table, place).to_string())
 }
 
-fn states(asked: &Asked) -> Markup {
-    let all = [("", "All"), ("waiting", "Waiting"), ("dead", "Dead letters"), ("done", "Done")];
-    html! {
-        nav.tabs aria-label="State" {
-            @for (state, name) in all {
-                a href=(link(asked, state, ["", ""])) aria-current=[(asked.state == state).then_some("true")] { (name) }
-            }
-        }
-    }
-}
-
-fn results(console: &Console, asked: &Asked, outbox: &SearchResult, inbox: &SearchResult) -> Markup {
+async fn results(console: &Console, asked: &Asked<'_>, outbox: &SearchResult, inbox: &SearchResult) -> Markup {
     let rows = key_order::merge(&outbox.rows, &inbox.rows);
     let next = [next(Scope::Outbox, outbox), next(Scope::Inbox, inbox)];
     // Up to here both tables have been looked at.
@@ -215,32 +243,35 @@ fn results(console: &Console, asked: &Asked, outbox: &SearchResult, inbox: &Sear
     html! {
         @if rows.is_empty() { (nothing(console, asked, searched_to.is_some())) }
         @else {
-            (messages(console, &rows))
+            (list::with_ways(console, &rows, true).await)
         }
         @if let Some(searched_to) = searched_to {
             p.muted.note {
                 "Back to " (clock(searched_to)) " UTC. "
-                a href=(link(asked, &asked.state, [&next[0], &next[1]])) { "Look further back" }
+                a href=(asked.link(&[("outbox", &next[0]), ("inbox", &next[1])])) { "Look further back" }
+                @if asked.filters.narrows_in_database() && asked.get("q").is_empty() && asked.get("by").is_empty() {
+                    ", or " a href=(asked.link(&[("by", "filters")])) { "search all messages" } ", which may read the whole table."
+                }
             }
         }
     }
 }
 
-fn nothing(console: &Console, asked: &Asked, has_more: bool) -> Markup {
-    let is_plain =
-        asked.q.trim().is_empty() && [&asked.state, &asked.outbox, &asked.inbox].iter().all(|given| given.is_empty());
+fn nothing(console: &Console, asked: &Asked<'_>, has_more: bool) -> Markup {
     html! {
         div.empty {
-            @if is_plain {
+            @if asked.pairs.is_empty() {
                 p { "There are no messages yet." }
                 p.muted { "Your application inserts one into the table " code { "outbox" } " together with its own data:" }
                 pre { "INSERT INTO outbox (topic, key, payload)\nVALUES ('order.created', 'customer-7', '{\"order\": 7}');" }
             } @else {
-                p { "No such message" @if has_more { " among the newest " (number(WINDOW.into())) } "." }
-                p.muted {
-                    "You can look for the start of an id, and for any part of a key, topic, error, trace id or header"
-                    @if console.shows_payloads() { ", or of a payload" }
-                    "."
+                p { "No such message" @if has_more { " so far" } "." }
+                @if !asked.get("q").is_empty() {
+                    p.muted {
+                        "You can look for the start of an id, and for any part of a key, topic, error, trace id or header"
+                        @if console.shows_payloads() { ", or of a payload" }
+                        "."
+                    }
                 }
             }
         }

@@ -4,6 +4,8 @@
 //!   /console               ── overview ────── causes, snapshots of the worker
 //!   /console/messages…     ── messages ────── history: search, one message with its path
 //!   /console/dead-letters… ── dead_letters ── replay: groups, dry run, replay, discard
+//!   /console/ticked        ── ticked ──────── replay: the same for the ticked rows of a list
+//!   /console/endpoint      ── endpoint ────── endpoints: one of them, with its delivery log
 //!   /console/cancel        ── cancel ──────── replay: dry run, cancel
 //!   /console/erase         ── erase ───────── erase: preview, erase
 //!   /console/live          ── live ────────── tail
@@ -11,7 +13,7 @@
 //!
 //! Invariants:
 //! - Every rule is that of the admin API and the command line: pages only show what `causes`, `replay` and `tail` say.
-//! - A page costs the same whatever the size of the tables.
+//! - A page costs the same whatever the size of the tables, unless the user asks for a key or for all messages.
 //! - Pages read without JavaScript; nothing is loaded from elsewhere, and no text of a message is ever markup.
 
 mod access;
@@ -20,13 +22,16 @@ mod binary;
 mod cancel;
 mod dead_letters;
 mod edit;
+mod endpoint;
 mod endpoints;
 mod erase;
+mod filters;
 mod format;
 mod groups;
 mod guard;
 mod handlers;
 mod key_order;
+mod list;
 mod live;
 mod login;
 mod message;
@@ -37,6 +42,8 @@ mod pause;
 mod rates;
 mod repair;
 mod retrying;
+mod tabs;
+mod ticked;
 
 #[cfg(test)]
 mod tests;
@@ -67,6 +74,10 @@ struct Console {
 }
 
 impl Console {
+    fn has_endpoints(&self) -> bool {
+        self.parts.relay.destinations.iter().any(|destination| destination.endpoints().is_some())
+    }
+
     fn shows_payloads(&self) -> bool {
         self.parts.relay.admin.as_ref().is_none_or(|admin| admin.show_payloads)
     }
@@ -107,6 +118,8 @@ pub(crate) fn router(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) 
         .route("/console/dead-letters/{verb}", get(repair::preview).post(repair::act))
         .route("/console/dead-letters/{verb}/done", get(repair::result))
         .route("/console/destinations/{name}/{verb}", post(pause::act))
+        .route("/console/ticked", get(ticked::preview).post(ticked::act))
+        .route("/console/endpoint", get(endpoint::show).post(endpoint::try_now))
         .route("/console/cancel", get(cancel::preview).post(cancel::act))
         .route("/console/erase", get(erase::preview).post(erase::act))
         .route("/console/live", get(live::show))

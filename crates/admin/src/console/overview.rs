@@ -63,7 +63,8 @@ fn verdict(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
     let (holding, counted): (Vec<&Cause>, Vec<&Cause>) = causes.iter().partition(|cause| cause.is_timed);
     let is_down = holding.iter().any(|cause| !cause.components.is_empty());
     let due = state.backlog.outbox.oldest_due_age_us > 0;
-    let (tone, title) = match (holding.len(), counted.len()) {
+    let needed = counted.iter().filter(|cause| cause.kind != CauseKind::DeadLetters || state.backlog.has_failures());
+    let (tone, title) = match (holding.len(), needed.count()) {
         (0, 0) if due => ("good", "Messages are being delivered".to_owned()),
         (0, 0) => ("good", "Nothing is blocking messages".to_owned()),
         (0, _) => ("warning", "Messages are moving, and some need you".to_owned()),
@@ -85,7 +86,10 @@ fn verdict(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
             @for held in &state.backlog.held.first {
                 p { a href={ "/console/messages/outbox/" (held.dead_letter) } { "See the dead letter that blocks " (held.key) } }
             }
-            @for cause in counted.iter().filter(|cause| cause.kind != CauseKind::DeadLetters) { p { (cause.message()) "." } }
+            @for cause in counted.iter().filter(|cause| cause.kind != CauseKind::DeadLetters) {
+                @if cause.kind == CauseKind::EndpointsFailing { p { "Customers' endpoints that fail have " (count(state.backlog.held.for_failing_endpoints, "waiting message")) ". The others go on." } }
+                @else { p { (cause.message()) "." } }
+            }
             @if counted.iter().any(|cause| cause.kind == CauseKind::DeadLetters) { p { a href="/console/dead-letters" { "See why messages are dead letters, and send them again" } } }
         }
     }
@@ -119,7 +123,7 @@ fn figures(console: &Console, state: &WorkerState) -> Markup {
             div { dt { "Waiting" } dd { (figure(backlog.outbox.pending)) } }
             div { dt { "Oldest due for" } dd { @if backlog.outbox.oldest_due_age_us > 0 { (duration(oldest)) } @else { "–" } } }
             div { dt { "Delivered, last minute" } dd { (number(minute.delivered)) @if minute.failed > 0 { small.bad { (number(minute.failed)) " failed" } } } }
-            div { dt { a href="/console/dead-letters" { "Dead letters" } } dd.bad[backlog.outbox.dead + inbox_dead > 0] { (figure(backlog.outbox.dead + inbox_dead)) } }
+            div { dt { a href="/console/dead-letters" { "Dead letters" } } dd.bad[backlog.has_failures()] { (figure(backlog.outbox.dead + inbox_dead)) } }
         }
     }
 }

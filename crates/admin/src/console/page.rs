@@ -15,9 +15,9 @@ use queuebox_core::{
 use super::{
     Console,
     access::Visitor,
-    format::{counted, short, when},
+    format::{counted, short},
 };
-use crate::replay::{RequestError, destinations};
+use crate::replay::RequestError;
 
 pub(super) use queuebox_pages::{HOME, Tone, badge, document};
 
@@ -64,12 +64,13 @@ impl Page<'_> {
                     (entry(Section::Messages, "/console/messages", "Messages"))
                     a href="/console/dead-letters" aria-current=[(self.section == Section::DeadLetters).then_some("page")] {
                         "Dead letters"
-                        @if dead > 0 { " " span.count { (counted(dead)) } }
+                        @if dead > 0 { " " span.count.stopped[!backlog.has_failures()] { (counted(dead)) } }
                     }
                     (entry(Section::Live, "/console/live", "Live"))
                 }
                 form.search role="search" action="/console/messages" {
-                    input type="search" name="q" value=(self.search) placeholder="Find a message" aria-label="Find a message by id, key, topic or a word of its payload";
+                    input type="search" name="q" value=(self.search) placeholder={ "Find a message" @if console.has_endpoints() { " or tenant" } }
+                        aria-label={ "Find a message by id, key, topic or a word of its payload" @if console.has_endpoints() { ", or an endpoint by tenant or id" } };
                 }
                 @if visitor.has_session {
                     form.logout method="post" action="/console/logout" { button.quiet type="submit" { "Log out" } }
@@ -171,6 +172,8 @@ pub(super) fn state_badge(row: &HistoryRow) -> Markup {
         Some(Ending::NoSubscriber) => badge(Tone::Quiet, "No subscriber"),
         Some(Ending::Delivered) => badge(Tone::Good, "Delivered"),
         Some(Ending::Processed) => badge(Tone::Good, "Processed"),
+        Some(Ending::Dead(Some(DeadCode::Cancelled))) => badge(Tone::Quiet, "Cancelled"),
+        Some(Ending::Dead(Some(DeadCode::Expired))) => badge(Tone::Quiet, "Expired"),
         Some(Ending::Dead(_)) => badge(Tone::Bad, "Dead letter"),
     }
 }
@@ -190,37 +193,6 @@ pub(super) fn reason(error: &str) -> Markup {
 /// What a message is called in a list.
 pub(super) fn name(row: &HistoryRow) -> &str {
     row.topic.as_deref().or(row.event_type.as_deref()).or(row.source.as_deref()).unwrap_or("(no topic)")
-}
-
-/// A line for each message.
-pub(super) fn messages(console: &Console, rows: &[(Scope, &HistoryRow)]) -> Markup {
-    let line = |table: Scope, row: &HistoryRow| {
-        let way = match &row.source {
-            Some(source) => format!("from {source}"),
-            None => match destinations(row, &console.parts.relay.routes) {
-                none if none.is_empty() => String::new(),
-                all => format!("to {}", all.join(", ")),
-            },
-        };
-        html! {
-            tr {
-                td { (state_badge(row)) }
-                td {
-                    a.message href=(message_path(table, row.id)) { (short(name(row), 80)) }
-                    span.kind { (way) }
-                    @if let (Some(error), State::Dead | State::Pending) = (&row.last_error, row.state) { span.why { (reason(&short(error, 160))) } }
-                }
-                td data-label="Key" { @if let Some(key) = &row.key { code { (short(key, 40)) } } }
-                td data-label="Created" { (when(row.created_at_us)) }
-            }
-        }
-    };
-    html! {
-        table.messages {
-            thead { tr { th scope="col" { "State" } th scope="col" { "Message" } th scope="col" { "Key" } th scope="col" { "Created" } } }
-            tbody { @for (table, row) in rows { (line(*table, row)) } }
-        }
-    }
 }
 
 pub(super) fn table_name(table: Scope) -> &'static str {

@@ -23,7 +23,8 @@ use super::{
     access::Visitor,
     format::{count, number},
     guard::check_form,
-    page::{Page, Problem, Section, message_path, messages},
+    list::messages,
+    page::{Page, Problem, Section, message_path},
 };
 use crate::{
     admin, causes,
@@ -97,7 +98,7 @@ pub(super) fn value<'a>(pairs: &'a Pairs, name: &str) -> Option<&'a str> {
 }
 
 /// A time field of a browser has no offset, and no seconds when they are zero.
-fn in_utc(text: &str) -> String {
+pub(super) fn in_utc(text: &str) -> String {
     match text.len() {
         16 => format!("{text}:00Z"),
         19 => format!("{text}Z"),
@@ -152,7 +153,7 @@ pub(super) async fn preview(
         @if !rows.is_empty() {
             section {
                 h2 { @if found.matched > rows.len() as u64 { "The oldest " (rows.len()) } @else { "Messages" } }
-                (list(&console, asked.table, &rows))
+                (list(&console, asked.table, &rows).await)
             }
         }
     };
@@ -238,7 +239,7 @@ pub(super) async fn result(
     let rows = if verb == "discard" { Vec::new() } else { rows_of(&console, table, &ids).await? };
     let content = html! {
         h1 { @if verb == "discard" { (count(done, "message")) " discarded" } @else { (count(done, "message")) " sent again" } }
-        @if !rows.is_empty() { p.muted { "What becomes of the oldest " (rows.len()) ":" } (list(&console, table, &rows)) }
+        @if !rows.is_empty() { p.muted { "What becomes of the oldest " (rows.len()) ":" } (list(&console, table, &rows).await) }
         p { a href="/console/dead-letters" { "Back to the dead letters" } }
     };
     Ok(Page::new("Dead letters", Section::DeadLetters, content).live().show(&console, &visitor))
@@ -262,11 +263,12 @@ pub(super) async fn rows_of(console: &Console, table: Scope, ids: &[Uuid]) -> Re
         return Ok(Vec::new());
     }
     let filter = HistoryFilter { ids: ids.to_vec(), ..HistoryFilter::default() };
-    Ok(console.parts.history.page(table, &filter, Direction::OldestFirst, None, 10).await?)
+    Ok(console.parts.history.page(table, &filter, Direction::OldestFirst, None, ids.len() as u32).await?)
 }
 
-pub(super) fn list(console: &Console, table: Scope, rows: &[HistoryRow]) -> Markup {
-    messages(console, &rows.iter().map(|row| (table, row)).collect::<Vec<_>>())
+pub(super) async fn list(console: &Console, table: Scope, rows: &[HistoryRow]) -> Markup {
+    let rows: Vec<_> = rows.iter().map(|row| (table, row)).collect();
+    messages(console, &rows).await
 }
 
 /// What can be done with one finished message.

@@ -1,4 +1,5 @@
 mod dead_letters;
+mod lists;
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -113,6 +114,8 @@ async fn texts_of_messages_are_never_markup() {
         "/console/messages",
         search,
         "/console/dead-letters",
+        "/console/messages?key=%22%3E%3Cscript%3E&destination=%3Cscript%3E",
+        &format!("/console/ticked?verb=replay&outbox={}", id(1)),
         "/console/dead-letters/replay?createdBefore=2027-01-01T00:00",
         "/console/live?topic=%3Cscript%3E",
         &format!("/console/messages/outbox/{}", id(1)),

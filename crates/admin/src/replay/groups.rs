@@ -30,6 +30,8 @@ pub const GROUPS_MAX: usize = 50;
 const GROUPED_DEFAULT: u64 = 100_000;
 /// Maximum number of groups that are counted. It bounds the memory where no two errors are alike.
 const COUNTED_MAX: usize = 10_000;
+/// Number of endpoints that a group names.
+const ENDPOINTS_NAMED: usize = 5;
 /// Rows that one statement reads.
 const PAGE: u32 = 5_000;
 
@@ -52,6 +54,23 @@ pub struct Group {
     pub oldest_us: i64,
     /// `created_at` of the newest.
     pub newest_us: i64,
+    /// The number of rows for each customer's endpoint.
+    pub endpoints: HashMap<String, u64>,
+}
+
+impl Group {
+    /// The endpoints with the most rows, and the number of the others.
+    pub fn main_endpoints(&self) -> (Vec<(&str, u64)>, usize) {
+        let mut all: Vec<_> = self.endpoints.iter().map(|(id, rows)| (id.as_str(), *rows)).collect();
+        all.sort_unstable_by_key(|(id, rows)| (std::cmp::Reverse(*rows), *id));
+        all.truncate(ENDPOINTS_NAMED);
+        (all, self.endpoints.len().saturating_sub(ENDPOINTS_NAMED))
+    }
+}
+
+/// Whether a dead letter with this code was stopped on purpose, and has not failed.
+pub(crate) fn is_stopped(code: Option<DeadCode>) -> bool {
+    matches!(code, Some(DeadCode::Cancelled | DeadCode::Expired))
 }
 
 /// The largest groups, the largest first.
@@ -61,7 +80,7 @@ pub struct Groups {
     pub groups: Vec<Group>,
     /// Number of rows that were read.
     pub rows: u64,
-    /// Their number for each destination or source, the largest first.
+    /// The number of those that have failed for each destination or source, the largest first.
     pub totals: Vec<(String, u64)>,
     /// Whether there are older rows, which were not read.
     pub has_more: bool,
@@ -77,10 +96,16 @@ impl Groups {
     pub fn to_json(&self, table: Scope) -> Value {
         let to = if table == Scope::Outbox { "destination" } else { "source" };
         let group = |group: &Group| {
-            json!({
+            let mut fields = json!({
                 to: group.to, "reason": group.reason, "example": group.example, "messages": group.rows, "keys": group.keys,
                 "oldest": iso_8601(group.oldest_us), "newest": iso_8601(group.newest_us),
-            })
+            });
+            let (main, others) = group.main_endpoints();
+            if !main.is_empty() {
+                fields["endpoints"] = main.iter().map(|(id, rows)| json!({ "id": id, "messages": rows })).collect();
+                fields["otherEndpoints"] = others.into();
+            }
+            fields
         };
         let groups: Vec<Value> = self.groups.iter().map(group).collect();
         json!({ "groups": groups, "messages": self.rows, "others": self.others(), "hasMore": self.has_more })
@@ -136,7 +161,7 @@ impl Counts {
     /// Rows come newest first.
     fn add(&mut self, to: Option<String>, row: &HistoryRow) {
         self.rows += 1;
-        if let Some(to) = &to {
+        if let Some(to) = to.as_ref().filter(|_| !is_stopped(row.code())) {
             *self.totals.entry(to.clone()).or_default() += 1;
         }
         let example = redact(row.last_error.as_deref().unwrap_or_default());
@@ -146,10 +171,16 @@ impl Counts {
         }
         let (group, keys) = self.groups.entry(alike).or_insert_with_key(|(to, reason)| {
             let (to, reason, at) = (to.clone(), fingerprint(reason), row.created_at_us);
-            let code = row.code();
-            (Group { to, reason, code, example, rows: 0, keys: 0, oldest_us: at, newest_us: at }, HashSet::new())
+            let (code, endpoints) = (row.code(), HashMap::new());
+            (
+                Group { to, reason, code, example, rows: 0, keys: 0, oldest_us: at, newest_us: at, endpoints },
+                HashSet::new(),
+            )
         });
         group.rows += 1;
+        if let Some(id) = row.endpoint() {
+            *group.endpoints.entry(id.to_owned()).or_default() += 1;
+        }
         group.oldest_us = row.created_at_us;
         group.code = group.code.filter(|code| row.code() == Some(*code));
         keys.extend(row.key.as_deref().filter(|key| !key.is_empty()).map(|key| self.hasher.hash_one(key)));

@@ -24,7 +24,7 @@ pub(crate) const NO_DESTINATION: &str = "(none)";
 
 /// A filter, and the routes that its `destination` needs.
 #[derive(Clone, Copy)]
-pub(super) struct Matcher<'a> {
+pub(crate) struct Matcher<'a> {
     pub filter: &'a Filter,
     pub routes: &'a [Route],
 }
@@ -92,7 +92,7 @@ impl Matcher<'_> {
 
     /// Whether a list shows this row. That includes the rows that a replay would send to the filter's destination.
     /// As in a replay, copies stand for their original, unless the filter has its id.
-    pub async fn matches_list(
+    pub(super) async fn matches_list(
         &self,
         history: &dyn MessageHistory,
         rerouting: &mut Rerouting<'_>,

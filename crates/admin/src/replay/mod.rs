@@ -28,7 +28,8 @@ use queuebox_engine::pages::{self, BATCH};
 pub(crate) use self::{
     cancelling::outlast_reads,
     entry::shown_headers,
-    matching::NO_DESTINATION,
+    groups::is_stopped,
+    matching::{Matcher, NO_DESTINATION},
     request::unknown_field,
     retrying::{is_retrying, is_unfinished},
     routing::{destinations, is_conditional},

@@ -52,10 +52,17 @@ pub(super) async fn groups(Groups { filters, output }: &Groups) -> anyhow::Resul
     }
     let to = if filters.table == TableName::Outbox { "destination" } else { "source" };
     let mut table = Table::new();
-    table.load_style(ASCII_MARKDOWN).set_header(["messages", to, "reason", "example"]);
+    let has_endpoints = found.groups.iter().any(|group| !group.endpoints.is_empty());
+    let header = ["messages", to, "reason", "example"].into_iter().chain(has_endpoints.then_some("endpoints"));
+    table.load_style(ASCII_MARKDOWN).set_header(header);
     for group in &found.groups {
         let to = group.to.clone().unwrap_or_default();
-        table.add_row([group.rows.to_string(), to, group.reason.clone(), short(&group.example, REASON_MAX)]);
+        let (main, others) = group.main_endpoints();
+        let mut endpoints: Vec<_> =
+            main.iter().map(|(id, rows)| format!("{} ({rows})", short(id, REASON_MAX))).collect();
+        endpoints.extend((others > 0).then(|| format!("{others} more")));
+        let cells = [group.rows.to_string(), to, group.reason.clone(), short(&group.example, REASON_MAX)];
+        table.add_row(cells.into_iter().chain(has_endpoints.then(|| endpoints.join(", "))));
     }
     outln!("{table}");
     if found.others() > 0 {

@@ -160,6 +160,11 @@ pub trait StoreHarness: Sized + Send + Sync + 'static {
 macro_rules! store_tests {
     ($harness:tt) => {
         $crate::store_tests!($harness, without schema);
+        // These need what migrations have added since version 14.
+        $crate::store_tests!(@module endpoints, $harness;
+            the_notices_of_an_endpoint_change_only_from_the_expected_stage
+            the_copies_of_an_endpoint_are_listed_in_pages
+        );
         $crate::store_tests!(@module schema, $harness;
             migrate_twice
             printed_statements_migrate
@@ -240,9 +245,6 @@ macro_rules! store_tests {
         );
         $crate::store_tests!(@module unreadable, $harness;
             an_unreadable_row_harms_no_other
-        );
-        $crate::store_tests!(@module endpoints, $harness;
-            the_notices_of_an_endpoint_change_only_from_the_expected_stage
         );
         $crate::store_tests!(@module dead_keys, $harness;
             the_first_dead_letters_of_keys_are_found

@@ -272,6 +272,19 @@ pub struct NoticeState {
     pub last_failure: Option<FailedAttempt>,
 }
 
+/// A part of the delivery log of an endpoint.
+#[derive(Debug, Clone, Copy)]
+pub struct LogPage<'a> {
+    /// `NAME/ID`.
+    pub destination: &'a str,
+    /// Only copies with a lower `sequence`.
+    pub before: Option<i64>,
+    /// Only copies that have had an attempt.
+    pub only_tried: bool,
+    /// At most this many.
+    pub limit: usize,
+}
+
 /// Both tables. Each call can be repeated, also by another worker at the same time. Lists have at most [`LIST_MAX`] values.
 #[async_trait]
 pub trait Endpoints: Send + Sync {
@@ -288,6 +301,13 @@ pub trait Endpoints: Send + Sync {
 
     /// Sets `disabled_at`, unless it is set or the URL has changed.
     async fn disable(&self, table: &EndpointTable, endpoint: &Endpoint) -> Result<(), Fault>;
+
+    /// The ids of the endpoints that were disabled last.
+    async fn disabled(&self, table: &EndpointTable, limit: usize) -> Result<Vec<String>, Fault>;
+
+    /// The newest copies for an endpoint, each with its column [`failed_attempts`](crate::attempts). This reads the whole
+    /// outbox if that lacks the index of the delivery log.
+    async fn deliveries(&self, page: LogPage<'_>) -> Result<Vec<(Uuid, String)>, Fault>;
 
     /// The records of these destinations.
     async fn failing_among(&self, destinations: &[&str]) -> Result<Vec<FailingEndpoint>, Fault>;

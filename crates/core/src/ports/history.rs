@@ -112,6 +112,13 @@ pub struct HistoryRow {
     pub cursor: HistoryCursor,
 }
 
+impl HistoryRow {
+    /// Its place in the order of `(sequence, id)`. The inbox has no `sequence`, so there it is that of pages.
+    pub fn place_by_sequence(&self) -> HistoryCursor {
+        HistoryCursor { created_at: self.sequence.unwrap_or(self.cursor.created_at), id: self.id }
+    }
+}
+
 /// A row with payload and headers, both as JSON text.
 #[derive(Debug, Clone)]
 pub struct HistoryEntry {
@@ -322,6 +329,8 @@ fn without_blanks(json: &str) -> String {
 pub struct SearchResult {
     /// Rows that match, newest first.
     pub rows: Vec<HistoryRow>,
+    /// For each of them, where a search goes on behind it.
+    pub places: Vec<HistoryCursor>,
     /// Where the search goes on, with the `created_at` of the last row that was looked at, in microseconds since 1970; `None` = every row was looked at.
     pub next: Option<(HistoryCursor, i64)>,
 }
@@ -333,7 +342,8 @@ impl SearchResult {
         let has_more = rows.len() > limit;
         rows.truncate(limit);
         let last = rows.last().filter(|_| has_more).map(|(place, row)| (*place, row.created_at_us));
-        Self { rows: rows.into_iter().map(|(_, row)| row).collect(), next: last.or(end) }
+        let (places, rows) = rows.into_iter().unzip();
+        Self { rows, places, next: last.or(end) }
     }
 }
 
@@ -364,24 +374,41 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// One row whole.
     async fn entry(&self, table: Scope, id: Uuid) -> Result<Option<HistoryEntry>, Fault>;
 
+    /// The newest rows in one of `states`, or in any if that is empty, each with its place. [`search`](Self::search) reads
+    /// them. A store whose indexes have another order than that of pages uses that one.
+    async fn newest(
+        &self,
+        table: Scope,
+        states: &[State],
+        after: Option<HistoryCursor>,
+        limit: u32,
+    ) -> Result<Vec<(HistoryCursor, HistoryRow)>, Fault> {
+        let filter = HistoryFilter { states: states.to_vec(), ..HistoryFilter::default() };
+        let rows = self.page(table, &filter, Direction::NewestFirst, after, limit).await?;
+        Ok(rows.into_iter().map(|row| (row.cursor, row)).collect())
+    }
+
     /// Looks for rows that people know something of. What it costs is bounded by `window`, whatever the size of the table. A store
     /// that can look into payloads by itself does it faster than this: here each of them is read, so they are few.
     async fn search(&self, table: Scope, search: &Search) -> Result<SearchResult, Fault> {
         const READ_MAX: u32 = 500;
-        let filter = HistoryFilter { states: search.states.clone(), ..HistoryFilter::default() };
-        let window = search.window.max(1);
-        let rows = self.page(table, &filter, Direction::NewestFirst, search.after, window).await?;
+        // Without a text every row matches, so one more than the limit is enough.
+        let window =
+            if search.text.is_empty() { search.window.min(search.limit.saturating_add(1)) } else { search.window }
+                .max(1);
+        let rows = self.newest(table, &search.states, search.after, window).await?;
         let is_last = rows.len() < window as usize;
         let (mut result, mut read) = (SearchResult::default(), 0);
         let mut rows = rows.into_iter();
-        while let Some(row) = rows.next() {
-            let place = (row.cursor, row.created_at_us);
+        while let Some((cursor, row)) = rows.next() {
+            let place = (cursor, row.created_at_us);
             let is_meant = search.names(&row) || {
                 read += 1;
                 self.entry(table, row.id).await?.is_some_and(|entry| search.is_in(&entry))
             };
             if is_meant {
                 result.rows.push(row);
+                result.places.push(cursor);
             }
             let is_full = result.rows.len() >= search.limit as usize || read >= READ_MAX;
             if is_full || rows.len() == 0 {

@@ -46,6 +46,16 @@ pub struct Backlog {
     pub counted_at: Option<Instant>,
     /// How much later than usual the outbox is counted next, because counting is expensive.
     pub postponed: Duration,
+    /// The dead letters of the outbox and of the inbox that alerts count, if that is known.
+    pub failed: (Option<i64>, Option<i64>),
+}
+
+impl Backlog {
+    /// Whether a dead letter may be neither cancelled, expired, nor caused by a customer's endpoint.
+    pub fn has_failures(&self) -> bool {
+        (self.outbox.dead > 0 && self.failed.0 != Some(0))
+            || (self.inbox.iter().any(|it| it.dead > 0) && self.failed.1 != Some(0))
+    }
 }
 
 /// See the module. Run it with [`run`](Self::run).
@@ -138,6 +148,7 @@ impl Maintenance {
         counter: Option<&mut HeldCounter>,
     ) {
         let (began, mut outbox, mut inbox, mut postponed) = (Instant::now(), None, None, Duration::ZERO);
+        let mut failed_rows = (None, None);
         // One after the other, so that an idle worker needs one connection.
         if began >= outbox_pace.next {
             outbox = self.store.outbox_backlog(COUNT_BOUND).await.ok();
@@ -145,6 +156,7 @@ impl Maintenance {
                 && let Ok(failed) = self.count_failed(Scope::Outbox, backlog.dead).await
             {
                 self.metrics.outbox_dead.with_label_values::<&str>(&[]).set(failed.values().sum());
+                failed_rows.0 = Some(failed.values().sum());
             }
             postponed = outbox_pace.counted(began, outbox.map(|it| it.pending + it.dead));
         }
@@ -155,6 +167,7 @@ impl Maintenance {
                 && let Ok(failed) = self.count_failed(Scope::Inbox, all.iter().map(|it| it.dead).sum()).await
             {
                 self.show_inbox(all, &failed);
+                failed_rows.1 = Some(failed.values().sum());
             }
             inbox_pace.counted(now, inbox.as_ref().map(|(all, _)| all.iter().map(|it| it.pending + it.dead).sum()));
         }
@@ -176,12 +189,15 @@ impl Maintenance {
             self.metrics.for_failing_endpoints.set(held.for_failing_endpoints.cast_signed());
             self.show_outbox(outbox);
             counted.0 = true;
-            self.backlog.send_modify(|backlog| (backlog.outbox, backlog.held) = (outbox, held));
+            self.backlog.send_modify(|backlog| {
+                (backlog.outbox, backlog.held, backlog.failed.0) = (outbox, held, failed_rows.0)
+            });
         }
         if let Some((inbox, pull)) = inbox {
             self.show_pull(&pull);
             counted.1 = true;
-            self.backlog.send_modify(|backlog| (backlog.inbox, backlog.pull) = (inbox, pull));
+            self.backlog
+                .send_modify(|backlog| (backlog.inbox, backlog.pull, backlog.failed.1) = (inbox, pull, failed_rows.1));
         }
         self.backlog.send_modify(|backlog| {
             if counted.0 && counted.1 && (is_anew || backlog.counted_at.is_none()) {

@@ -1,6 +1,7 @@
 //! Finished rows behind their port: pages, replay, discard (contract 11). Never on the hot path. Retention has a file of its own.
 
 mod expand;
+mod newest;
 mod select;
 
 use async_trait::async_trait;
@@ -204,6 +205,16 @@ impl MessageHistory for SqlServerStore {
         limit: u32,
     ) -> Result<Vec<HistoryRow>, Fault> {
         Ok(self.list(table, filter, direction, after, limit).await?)
+    }
+
+    async fn newest(
+        &self,
+        table: Scope,
+        states: &[State],
+        after: Option<HistoryCursor>,
+        limit: u32,
+    ) -> Result<Vec<(HistoryCursor, HistoryRow)>, Fault> {
+        Ok(self.newest_rows(table, states, after, limit).await?)
     }
 
     async fn select(&self, table: Scope, select: &Select) -> Result<Selected, Fault> {

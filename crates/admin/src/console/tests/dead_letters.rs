@@ -20,7 +20,7 @@ async fn post(world: &World, path: &str, body: Value) -> (StatusCode, Value) {
 }
 
 /// The address of the first link with this text.
-fn link(page: &str, text: &str) -> String {
+pub(super) fn link(page: &str, text: &str) -> String {
     let (before, _) = page.split_once(&format!("\">{text}</a>")).unwrap_or_else(|| panic!("no {text} in {page}"));
     before.rsplit_once("href=\"").unwrap().1.replace("&amp;", "&")
 }

@@ -184,6 +184,7 @@ impl Dispatcher {
                 topic: Some(message.row.topic.clone()),
                 key: message.row.key.clone(),
                 destination: self.name_of(message).map(str::to_owned),
+                endpoint: endpoint_of(message.row.destination.as_deref()).map(str::to_owned),
                 attempt: message.row.version.attempt,
                 created_at_us: message.created_at_us,
                 error: error.cloned(),
@@ -196,6 +197,7 @@ impl Dispatcher {
     pub(super) fn report_dead_letters(&mut self, rows: Vec<DeadLetter>) {
         let mut routes = Routes::new(self.parts.config.clone());
         for row in rows {
+            let endpoint = endpoint_of(row.destination.as_deref()).map(str::to_owned);
             let destination = match routes.way(&row.topic, row.destination.as_deref(), true) {
                 Way::One { destination, .. } => Some(self.name(destination).to_owned()),
                 _ => row.destination,
@@ -207,6 +209,7 @@ impl Dispatcher {
                 topic: Some(row.topic),
                 key: row.key,
                 destination,
+                endpoint,
                 attempt: row.attempt,
                 created_at_us: Some(row.created_at_us),
                 error: Some(row.error),

@@ -9,7 +9,7 @@ use queuebox_core::{
     message::State,
     ports::{
         endpoints::{
-            By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, NoticeStage, NoticeState,
+            By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, LogPage, NoticeStage, NoticeState,
             SampledEndpoint,
         },
         insert::NewMessage,
@@ -108,6 +108,14 @@ impl Endpoints for Connection<'_> {
             }
         })
         .await
+    }
+
+    async fn disabled(&self, _: &EndpointTable, _: usize) -> Result<Vec<String>, Fault> {
+        unreachable!("only the console reads this")
+    }
+
+    async fn deliveries(&self, _: LogPage<'_>) -> Result<Vec<(Uuid, String)>, Fault> {
+        unreachable!("only the console reads this")
     }
 
     async fn failing_among(&self, names: &[&str]) -> Result<Vec<FailingEndpoint>, Fault> {

@@ -2,7 +2,8 @@
 //!
 //! What it costs may not depend on the size of the table. Dead rows have an index by time, and waiting ones by `sequence`. No index
 //! knows when any other row of the outbox was created: it would be one more entry for each message. So a small table is sorted, and a
-//! large one is read along its ids, which begin with the time unless the application makes others.
+//! large one is read along its ids, which begin with the time unless the application makes others. Copies have random ids, and
+//! most of those are above the id of the present. So the ids below it come first.
 
 use queuebox_core::{
     message::State,
@@ -45,10 +46,21 @@ SELECT o.* FROM {outbox} o
  ORDER BY o.{o.created_at} DESC, o.{o.id} DESC LIMIT $4";
 
 /// States are looked at later: the next row of a rare one may be a million rows away.
+/// The two parts run in their order. An outer ORDER BY would read the second one each time.
 const OUTBOX_BY_ID: &str = "
-SELECT o.* FROM {outbox} o
- WHERE cardinality($1::text[]) >= 0 AND ($2::timestamptz IS NULL OR o.{o.id} < $3::uuid)
- ORDER BY o.{o.id} DESC LIMIT $4";
+SELECT o.* FROM (
+    (SELECT p.* FROM {outbox} p
+      WHERE p.{o.id} < coalesce($3::uuid, {present}) AND ($2::timestamptz IS NULL OR $3 < {present})
+      ORDER BY p.{o.id} DESC LIMIT $4)
+    UNION ALL
+    (SELECT p.* FROM {outbox} p
+      WHERE p.{o.id} >= {present} AND p.{o.id} < CASE WHEN $3 >= {present} THEN $3 ELSE 'ffffffff-ffff-ffff-ffff-ffffffffffff' END
+      ORDER BY p.{o.id} DESC LIMIT $4)) o
+ WHERE cardinality($1::text[]) >= 0 LIMIT $4";
+
+/// The id of version 7 an hour from now, which allows for the clocks of applications.
+const PRESENT: &str =
+    "(SELECT rpad(lpad(to_hex((extract(epoch FROM now()) * 1000)::bigint + 3600000), 12, '0'), 32, '0')::uuid)";
 
 /// Each state has an index of its own.
 const OUTBOX_WAITING: &str = "
@@ -101,7 +113,7 @@ impl PostgresStore {
         let (window, order) = match (table, way) {
             (Scope::Inbox, _) => (INBOX, "i.{i.created_at} DESC, i.{i.id} DESC"),
             (Scope::Outbox, Order::Time) => (OUTBOX_BY_TIME, "o.{o.created_at} DESC, o.{o.id} DESC"),
-            (Scope::Outbox, Order::Id) => (OUTBOX_BY_ID, "o.{o.id} DESC"),
+            (Scope::Outbox, Order::Id) => (OUTBOX_BY_ID, "o.{o.id} >= {present}, o.{o.id} DESC"),
             (Scope::Outbox, Order::Sequence) => (OUTBOX_WAITING, "o.{o.sequence} DESC, o.{o.id} DESC"),
         };
         let (row, found, end) = match table {
@@ -110,7 +122,7 @@ impl PostgresStore {
         };
         let variant = if table == Scope::Inbox { 3 } else { way as u32 };
         let sql = |name, text: &str| {
-            let text = fill(text, &[("row", row), ("window", window), ("order", order)]);
+            let text = fill(text, &[("row", row), ("window", window), ("order", order), ("present", PRESENT)]);
             self.variant(name, variant, || (text, self.words()))
         };
         let states: Vec<&str> = match (table, search.states.as_slice()) {
@@ -118,16 +130,19 @@ impl PostgresStore {
             (Scope::Inbox, []) => ["pending", "processing", "processed", "dead"].to_vec(),
             (_, states) => states.iter().map(|state| state.as_str()).collect(),
         };
+        // Without a text, these ways read only rows that match.
+        let is_plain = search.text.is_empty() && (way != Order::Id || search.states.is_empty());
+        let size = if is_plain { search.window.min(search.limit.saturating_add(1)) } else { search.window };
         let window = || {
             let after = search.after.map(|place| place.created_at);
             let args = Args::new().bind(states.clone());
             let args = if way == Order::Sequence { args.bind(after) } else { args.bind(after.map(Ticks)) };
-            args.bind(search.after.map(|place| place.id)).bind(i64::from(search.window.max(1)))
+            args.bind(search.after.map(|place| place.id)).bind(i64::from(size.max(1)))
         };
         let args = window().bind(&search.text).bind(search.in_payloads).bind(i64::from(search.limit.max(1)) + 1);
         let rows = self.db.rows_planned(&sql("search", found), args.bind(search.in_json())).await?;
-        let place = |row: &HistoryRow| match (way, row.sequence) {
-            (Order::Sequence, Some(sequence)) => HistoryCursor { created_at: sequence, id: row.id },
+        let place = |row: &HistoryRow| match way {
+            Order::Sequence => row.place_by_sequence(),
             _ => row.cursor,
         };
         let rows = rows.iter().map(|row| history_row(&mut RowReader::of(row)).map(|row| (place(&row), row)));

@@ -2,6 +2,7 @@
 
 use queuebox_core::{
     Uuid,
+    message::State,
     ports::{
         Scope,
         history::{Place, Select, Selected},
@@ -29,7 +30,8 @@ const CHILDLESS: &str = "
 impl PostgresStore {
     pub(super) async fn select_ids(&self, table: Scope, select: &Select) -> Result<Selected, Error> {
         let is_outbox = table == Scope::Outbox;
-        let without_parents = is_outbox && select.without_parents;
+        // No parent is dead, and the search for children may read their whole index.
+        let without_parents = is_outbox && select.without_parents && select.filter.states != [State::Dead];
         let sql = self.variant("select", u32::from(is_outbox) + u32::from(without_parents), || {
             let (filter, kind) = if is_outbox { (OUTBOX_FILTER, "bigint") } else { (INBOX_FILTER, "timestamptz") };
             let (number, id) = (place_column(table), column(table, "id"));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use queuebox_conformance::{
     dialect::Dialect,
-    store::{Capabilities, OpenTransaction, Setup, StoreHarness, history},
+    store::{Capabilities, OpenTransaction, Setup, StoreHarness, endpoints, history},
 };
 use queuebox_core::ports::Store;
 
@@ -59,4 +59,5 @@ impl StoreHarness for LargeOutbox {
 #[tokio::test]
 async fn search_of_a_large_outbox_finds_the_same() {
     history::search_finds_what_people_know::<LargeOutbox>().await;
+    endpoints::the_copies_of_an_endpoint_are_listed_in_pages::<LargeOutbox>().await;
 }

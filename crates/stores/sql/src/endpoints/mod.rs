@@ -14,15 +14,15 @@ use queuebox_core::{
     attempts::FailedAttempt,
     ports::{
         endpoints::{
-            By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, KeyType, LIST_MAX, NoticeStage,
-            NoticeState, SampledEndpoint, Topics,
+            By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, KeyType, LIST_MAX, LogPage,
+            NoticeStage, NoticeState, SampledEndpoint, Topics,
         },
         insert::{Insert, NewMessage},
     },
 };
 use serde_json::json;
 
-use self::rows::{EndpointRows, FailingRows, FailureTimes, IdsFor, NoColumns, NoticeStates};
+use self::rows::{EndpointRows, FailingRows, FailureTimes, IdsFor, LogsFor, NoColumns, NoticeStates};
 pub use self::script::script;
 use crate::{
     Quote,
@@ -62,6 +62,10 @@ SELECT {readable notice_id}, notice_stage, {readable last_failure} FROM {endpoin
 
 const ADD_NOTICES: &str = "run \"queuebox migrate\", or add these columns to queuebox_endpoint: \
                            notice_stage BIGINT, last_failure VARCHAR(1000)";
+
+const LOG: &str = "
+SELECT {o.id}, {readable {o.destination}}, {readable {o.failed_attempts}} FROM {outbox} {unlocked}
+ WHERE {o.destination} = {?} AND {o.parent_id} IS NOT NULL";
 
 const RETRIES: &str = "
 SELECT {o.id}, {readable {o.destination}} FROM {outbox} {unlocked}
@@ -257,6 +261,26 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
         self.0
             .change(self.with_lookup(Self::statement(&text, texts(&[&endpoint.url])), table, By::Id, &[&endpoint.id]))
             .await
+    }
+
+    async fn disabled(&self, table: &EndpointTable, limit: usize) -> Result<Vec<String>, Fault> {
+        let (id, name) = (self.1.key("id", table.id), self.1.table(&table.name));
+        let query = format!(
+            "SELECT {id} FROM {name} WHERE disabled_at IS NOT NULL ORDER BY disabled_at DESC {{limit {limit}}}"
+        );
+        Ok(portable::texts(self.0, &query, &[]).await?.into_iter().map(|[id]| id).collect())
+    }
+
+    async fn deliveries(&self, page: LogPage<'_>) -> Result<Vec<(Uuid, String)>, Fault> {
+        let mut select = Self::statement(LOG, texts(&[page.destination]));
+        if let Some(before) = page.before {
+            select.push::<P>(" AND {o.sequence} < {?}", [Value::Number(before)]);
+        }
+        if page.only_tried {
+            select.push::<P>(" AND {o.failed_attempts} IS NOT NULL", []);
+        }
+        select.push::<P>(&format!(" ORDER BY {{o.sequence}} DESC {{limit {}}}", page.limit), []);
+        Ok(self.0.rows(LogsFor(page.destination), select).await?.into_iter().flatten().collect())
     }
 
     async fn failing_among(&self, destinations: &[&str]) -> Result<Vec<FailingEndpoint>, Fault> {

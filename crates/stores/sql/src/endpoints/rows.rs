@@ -103,6 +103,17 @@ impl Decoder for IdsFor<'_> {
     }
 }
 
+/// The same with their attempts.
+pub(super) struct LogsFor<'a>(pub &'a str);
+
+impl Decoder for LogsFor<'_> {
+    type Row = Option<(Uuid, String)>;
+
+    fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error> {
+        Ok(IdsFor(self.0).decode(cells)?.zip(Some(cells.text()?.unwrap_or_default())))
+    }
+}
+
 pub(super) struct NoColumns;
 
 impl Decoder for NoColumns {

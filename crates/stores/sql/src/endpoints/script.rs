@@ -18,7 +18,7 @@ CREATE TABLE {table} (
 CREATE INDEX {index} ON {table} (tenant);
 ";
 
-const LOG_INDEX: &str = "-- For the delivery log. Workers do not need this index.
+const LOG_INDEX: &str = "-- For the delivery log, also in the console. Deliveries do not need this index.
 CREATE INDEX {concurrently}{index} ON {outbox} ({o.destination}, {o.sequence}){partial};
 ";
 

@@ -1,0 +1,92 @@
+//! The filters of the list of messages. They have the names and the rules of those of the admin API.
+
+use maud::{Markup, html};
+use queuebox_api::checked::Route;
+use queuebox_core::{
+    message::State,
+    ports::{
+        Scope,
+        history::{HistoryFilter, HistoryRow},
+    },
+};
+
+use super::{
+    Console, Pairs,
+    page::Problem,
+    repair::{in_utc, value},
+};
+use crate::{
+    admin,
+    replay::{Filter, Matcher, Request, Verb},
+};
+
+pub(super) const NAMES: [&str; 6] = ["topic", "key", "destination", "endpoint", "createdAfter", "createdBefore"];
+
+pub(super) struct Filters<'a> {
+    filter: Filter,
+    routes: &'a [Route],
+}
+
+impl<'a> Filters<'a> {
+    pub fn parse(console: &'a Console, pairs: &Pairs) -> Result<Self, Problem> {
+        let own = pairs.iter().filter(|(name, _)| NAMES.contains(&name.as_str()));
+        let fields =
+            own.map(|(name, it)| (name.clone(), if name.starts_with("created") { in_utc(it) } else { it.clone() }));
+        let fields = admin::fields_of(fields).map_err(|failure| Problem::invalid(failure.error))?;
+        Ok(Self {
+            filter: Request::parse(Scope::Outbox, Verb::List, &fields)?.filter,
+            routes: &console.parts.relay.routes,
+        })
+    }
+
+    fn matcher(&self) -> Matcher<'_> {
+        Matcher { filter: &self.filter, routes: self.routes }
+    }
+
+    pub fn is_given(&self) -> bool {
+        self.filter.is_given()
+    }
+
+    /// Received messages have no destination.
+    pub fn may_match(&self, table: Scope) -> bool {
+        table == Scope::Outbox || (self.filter.destination.is_none() && self.filter.endpoint.is_none())
+    }
+
+    /// Whether a search of the whole table can skip rows. The database knows neither patterns nor routes.
+    pub fn narrows_in_database(&self) -> bool {
+        let it = self.in_database(Vec::new());
+        it.key.is_some() || !it.topics.is_empty() || it.created_after_us.or(it.created_before_us).is_some()
+    }
+
+    pub fn in_database(&self, states: Vec<State>) -> HistoryFilter {
+        self.matcher().in_database(states)
+    }
+
+    pub fn matches(&self, row: &HistoryRow) -> bool {
+        self.filter.created_after_us.is_none_or(|after| row.created_at_us > after)
+            && self.filter.created_before_us.is_none_or(|before| row.created_at_us < before)
+            && self.matcher().matches(row)
+    }
+}
+
+pub(super) fn form(console: &Console, pairs: &Pairs) -> Markup {
+    let chosen = value(pairs, "destination");
+    let mut destinations: Vec<&str> = console.parts.relay.destinations.iter().map(|it| it.name.as_str()).collect();
+    destinations.extend(chosen.filter(|name| !destinations.contains(name)));
+    html! {
+        form.filters.compact action="/console/messages" {
+            @for name in ["q", "state"] { @if let Some(value) = value(pairs, name) { input type="hidden" name=(name) value=(value); } }
+            label { "Topic" input type="text" name="topic" value=[value(pairs, "topic")] placeholder="order.*"; }
+            label { "Key" input type="text" name="key" value=[value(pairs, "key")]; }
+            label { "Destination" select name="destination" {
+                option value="" { "All" }
+                @for name in destinations { option value=(name) selected[chosen == Some(name)] { (name) } }
+            } }
+            @if console.has_endpoints() { label { "Endpoint" input type="text" name="endpoint" value=[value(pairs, "endpoint")]; } }
+            @for (name, title) in [("createdAfter", "Created after (UTC)"), ("createdBefore", "Created before (UTC)")] {
+                label.time { (title) input type="datetime-local" name=(name) value=[value(pairs, name).map(|it| it.trim_end_matches('Z'))]; }
+            }
+            button type="submit" { "Filter" }
+        }
+    }
+}
