@@ -4,6 +4,8 @@
 //! with their outbox rows, kills that process in the middle, and sends webhooks, some of them twice. Then it prints
 //! what arrived and which repeats were recognized.
 
+mod shop;
+
 use std::{
     collections::BTreeMap,
     net::TcpListener as StdListener,
@@ -35,7 +37,7 @@ use tokio::{
 /// `queuebox demo`.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// Keep everything running until Ctrl-C.
+    /// Keep running until Ctrl-C, with steady orders, a customer that fails, and dead letters to replay.
     #[arg(long, alias = "stay")]
     keep_running: bool,
 
@@ -100,7 +102,13 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     receiver.verdict()?;
     outln!();
     if options.keep_running {
-        stay(&folder, &url, ports.1).await?;
+        queuebox.kill().await.context("cannot stop QueueBox")?;
+        shop::open(&folder.join("manifests"), &database, receiver.port).await?;
+        queuebox = start(&folder, ports.1).await?;
+        tokio::select! {
+        stopped = stay(&folder, &url, ports.1) => stopped?,
+        failed = shop::trade(&database) => failed?,
+        }
     } else {
         outln!(
             "Next: docs/tutorials/first-steps.md, or run the example yourself with `queuebox run -f deploy/examples/quickstart`."
@@ -251,6 +259,10 @@ async fn post_webhook(url: &str) -> anyhow::Result<(u16, String)> {
 
 async fn stay(folder: &Path, url: &str, management: u16) -> anyhow::Result<()> {
     outln!("Still running. See it in your browser: http://127.0.0.1:{management}/console");
+    outln!("Orders go to the warehouse and to three customers. Search for their names:");
+    outln!("  acme     works");
+    outln!("  globex   responds with 503, so its messages are retried");
+    outln!("  initech  has refused some messages and is repaired, so send what it missed");
     outln!("Or try:");
     outln!("  curl -X POST {url} -d '{{\"id\":\"evt_43\",\"order\":\"order-9\"}}'");
     outln!("  sqlite3 {}/queuebox.db \"SELECT topic, key, state, attempt FROM outbox\"", folder.display());
@@ -288,7 +300,7 @@ impl Receiver {
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await?;
         let port = listener.local_addr()?.port();
         let seen: Arc<Mutex<Seen>> = Arc::default();
-        let router = Router::new().route("/events", post(receive)).with_state(seen.clone());
+        let router = Router::new().route("/events", post(receive)).with_state(seen.clone()).merge(shop::receivers());
         tokio::spawn(async move { axum::serve(listener, router).await });
         Ok(Self { port, seen, shown: AtomicUsize::new(0) })
     }

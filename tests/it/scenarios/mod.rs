@@ -56,6 +56,8 @@ mod database_faults;
 #[cfg(feature = "all")]
 mod database_layouts;
 #[cfg(feature = "all")]
+mod demo;
+#[cfg(feature = "all")]
 mod diff;
 #[cfg(feature = "all")]
 mod doctor;
