@@ -80,7 +80,12 @@ async fn secrets_and_headers(
     let which = if sample.len() < LIST_MAX { "enabled" } else { "sampled" };
     let line = |(warning, own): (String, BTreeSet<&str>)| {
         let example = own.first().copied().unwrap_or_default();
-        format!("{} of {} {which} endpoints in {}, such as {example:?}: {warning}", own.len(), ids.len(), table.name)
+        format!(
+            "{} of {} {which} endpoints of {}, such as {example:?}: {warning}",
+            own.len(),
+            ids.len(),
+            destination.name
+        )
     };
     ids_by_warning.into_iter().map(line).collect()
 }

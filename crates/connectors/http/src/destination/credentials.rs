@@ -11,7 +11,7 @@ use queuebox_core::{
     headers::{self, is_hop_by_hop},
     ports::endpoints::Endpoint,
     settings::Encoding,
-    signature::Signatures,
+    signature::{Part, Signatures},
 };
 use url::Url;
 
@@ -109,14 +109,52 @@ pub fn examine_endpoint(signatures: &Signatures, taken: &[&str], row: &Endpoint)
     }
     let ours = [&["x-message-id", "x-message-key", "x-topic", "x-attempt"], taken, &signatures.headers()].concat();
     let is_ours = |name: &String| is_hop_by_hop(name) || ours.iter().any(|it| it.eq_ignore_ascii_case(name));
-    match column(row) {
-        Ok(own) => warnings.extend(
-            own.iter()
-                .map(|(name, _)| name.to_lowercase())
-                .filter(is_ours)
-                .map(|name| format!("an endpoint cannot set the header {name}, so that is ignored")),
-        ),
-        Err(fault) => warnings.push(fault.detail),
+    let own = column(row).inspect_err(|fault| warnings.push(fault.detail.clone())).unwrap_or_default();
+    for name in own.iter().map(|(name, _)| name.to_lowercase()).filter(is_ours) {
+        warnings.push(format!("an endpoint cannot set the header {name}, so that is ignored"));
+    }
+    for part in signatures.hmac.iter().flat_map(|scheme| &scheme.text) {
+        if let Part::Header(name) = part
+            && !ours.iter().chain(&["host", "user-agent", "content-type"]).any(|it| it.eq_ignore_ascii_case(name))
+            && headers::last(&own, name).is_none()
+        {
+            warnings.push(format!("signedText needs the header {name}, and messages without it become dead letters"));
+        }
     }
     warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use queuebox_core::{
+        ports::endpoints::Topics,
+        signature::{Algorithm, Scheme},
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_signed_header_that_nothing_sets_is_a_warning() {
+        let scheme = Scheme {
+            header: "X-Signature".to_owned(),
+            separator: None,
+            prefix: String::new(),
+            encoding: Encoding::Hex,
+            algorithm: Algorithm::Hmac { hash: Default::default(), secret: None },
+            timestamp: None,
+            text: ["X-Message-Id", "X-Own", "X-Fixed", "X-Mesage-Id"].map(|it| Part::Header(it.to_owned())).into(),
+        };
+        let row = Endpoint {
+            id: "1".to_owned(),
+            tenant: "acme".to_owned(),
+            url: String::new(),
+            secret: "k".repeat(KEY_BYTES_MIN),
+            previous_secret: None,
+            topics: Topics::All,
+            disabled_for: None,
+            headers: Some(r#"{"x-own": "1"}"#.to_owned()),
+        };
+        let warnings = examine_endpoint(&Signatures { standard: None, hmac: Some(scheme.into()) }, &["x-fixed"], &row);
+        assert!(matches!(&warnings[..], [only] if only.contains("X-Mesage-Id")), "{warnings:?}");
+    }
 }
