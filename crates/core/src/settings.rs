@@ -284,6 +284,9 @@ pub struct BatchSettings {
     pub format: BatchFormat,
     /// What an element is.
     pub element: BatchElement,
+    /// A request has the messages of one key, and each keeps its own form. They go to
+    /// [`Destination::publish_run`](crate::ports::Destination::publish_run).
+    pub is_per_key: bool,
 }
 
 impl Default for BatchSettings {
@@ -294,6 +297,7 @@ impl Default for BatchSettings {
             max_wait: std::time::Duration::ZERO,
             format: BatchFormat::default(),
             element: BatchElement::default(),
+            is_per_key: false,
         }
     }
 }

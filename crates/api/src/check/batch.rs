@@ -81,6 +81,7 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Ba
         max_wait,
         format: spec.format.unwrap_or_default(),
         element: if events.is_some() { BatchElement::Payload } else { spec.element.unwrap_or_default() },
+        is_per_key: false,
     })
 }
 

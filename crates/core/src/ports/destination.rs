@@ -89,6 +89,15 @@ pub trait Destination: Send + Sync + 'static {
         Err(Fault::refused("batch", "this destination takes one message at a time"))
     }
 
+    /// Publishes `first`, and as many of the `next` messages of its key as can follow it without a risk to their order.
+    /// Returns how many are delivered, counted from `first`. Further ones may have arrived too, but none after a gap.
+    ///
+    /// # Errors
+    /// The failure of `first`. Then no other message was sent.
+    async fn publish_run(&self, first: &Delivery, _next: &[Delivery]) -> Result<usize, Fault> {
+        self.publish(first.clone()).await.map(|()| 1)
+    }
+
     /// Publishes one message to a customer's endpoint, and returns the status of the response. No failure of the
     /// endpoint is `NotConnected`, because that would hold the other endpoints.
     async fn publish_to(&self, _endpoint: &Endpoint, _delivery: Delivery) -> Result<u16, Fault> {

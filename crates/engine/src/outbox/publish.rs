@@ -71,8 +71,9 @@ impl Publisher {
             messages[0].row.max_attempts.or(self.destination.endpoints.as_ref().map(|it| it.max_attempts));
         let attempt = AssertUnwindSafe(self.attempt(messages, fresh_until, &mut progress)).catch_unwind().await;
         let result = attempt.unwrap_or_else(|_| Err(Failure::Attempt(panicked())));
-        for span in progress.spans.into_iter().map(Some) {
+        for (index, span) in progress.spans.into_iter().map(Some).enumerate() {
             match &result {
+                _ if index >= progress.messages.max(1) => spans::end(span, Some("left for a later batch")),
                 Ok(_) => spans::end(span, None),
                 Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.summary())),
                 Err(Failure::Dead(code, _)) => spans::end(span, Some(code.as_str())),
@@ -200,10 +201,36 @@ impl Publisher {
             bytes += delivery.payload.len() as u64;
             deliveries.push(delivery);
         }
+        if deliveries.len() > 1 && batch.is_some_and(|(batch, _)| batch.settings.is_per_key) {
+            return self.publish_runs(&deliveries, send_by, progress).await.map(|()| None);
+        }
         let (port, began) = (&self.destination.port, Instant::now());
         let publish =
             if deliveries.len() == 1 { port.publish(deliveries.remove(0)) } else { port.publish_batch(deliveries) };
         self.counted(publish.await, began).map(|()| None)
+    }
+
+    /// Hands the messages of one key to the connector, until all are delivered or their read is stale. Only the first one
+    /// can fail. A later failure just ends the request, and its message is the first of the next one.
+    async fn publish_runs(
+        &self,
+        deliveries: &[Delivery],
+        send_by: Instant,
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
+        progress.messages = 0;
+        while let Some([first, next @ ..]) = deliveries.get(progress.messages..) {
+            let began = Instant::now();
+            match self.counted(self.destination.port.publish_run(first, next).await, began) {
+                Ok(delivered) => progress.messages += delivered,
+                Err(failure) if progress.messages == 0 => return Err(failure),
+                Err(_) => break,
+            }
+            if Instant::now() > send_by {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Begins the span of an attempt, whose context goes out with the message.
