@@ -114,9 +114,9 @@ impl Queues {
 
     /// With `batch`, the keys for twice this many requests.
     fn keys_for_requests(&self, to: usize, requests: usize) -> usize {
-        let Some(batch) = &self.outlets[to].config.batch else { return 0 };
+        let Some(batch) = self.outlets[to].batch_of(Cohort::MAIN) else { return 0 };
         let fitting = (self.max_bytes(Holder::Destination(to)) / BYTES_PER_KEY) as usize;
-        (batch.settings.max_messages * requests * 2).min(fitting).min(self.config.outbox.bounds.buffers * 8)
+        (batch.max_messages * requests * 2).min(fitting).min(self.config.outbox.bounds.buffers * 8)
     }
 
     /// Each destination has an equal share of `maxInFlightBytes`, and the router as much for conditions. With `batch`, half

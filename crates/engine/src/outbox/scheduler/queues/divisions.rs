@@ -96,7 +96,7 @@ impl Queues {
     /// Lets the result of a request set the size of later ones.
     pub(super) fn resize_requests(&mut self, to: usize, flight: &Flight, published: &Published, now: Instant) {
         let (outlet, id, count) = (&mut self.outlets[to], flight.permit.cohort(), published.ids.len());
-        let Some(max_messages) = outlet.batch_of(id).map(|batch| batch.max_messages) else {
+        let Some(max_messages) = outlet.limits_of(id).map(|batch| batch.max_messages) else {
             // If a retry succeeds, its message was not bad after all.
             outlet.ready.group(id.group).request_size.0.take_if(|_| published.result.is_ok());
             return;

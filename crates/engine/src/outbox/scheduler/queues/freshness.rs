@@ -96,7 +96,11 @@ impl Queues {
         let (mut messages, mut row_bytes) = (per_request * requests, 1);
         // A key is in one request at a time, so free permits are no reason to read more of its rows.
         let per_key = (per_request * requests.min(1 + ready.starts.at(now) as usize)).div_ceil(ready.len());
-        for (queue, buffer) in listed.take(messages + MISSES_MAX) {
+        let (keys, per_key) = match outlet.limits_of(id).is_some_and(|batch| batch.is_per_key) {
+            true => (requests, per_request.min((self.config.outbox.batch_size as usize).div_ceil(requests))),
+            false => (messages + MISSES_MAX, per_key),
+        };
+        for (queue, buffer) in listed.take(keys) {
             let has_other_url = requests == 1 && buffer.url.zip(first.url).is_some_and(|(own, first)| own != first);
             row_bytes = buffer.row_bytes.unwrap_or(ready.row_bytes).clamp(1, max_bytes);
             let fitting = messages.min((bytes / row_bytes) as usize);

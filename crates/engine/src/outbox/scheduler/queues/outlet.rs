@@ -74,8 +74,13 @@ impl Outlet {
     }
 
     /// The limits of a request, unless the messages of this cohort are sent alone.
-    pub(super) fn batch_of(&self, id: Cohort) -> Option<&BatchSettings> {
+    pub(super) fn limits_of(&self, id: Cohort) -> Option<&BatchSettings> {
         self.config.batch.as_ref().filter(|_| id.kind != Kind::Retry).map(|batch| &batch.settings)
+    }
+
+    /// The same, if several keys share a request.
+    pub(super) fn batch_of(&self, id: Cohort) -> Option<&BatchSettings> {
+        self.limits_of(id).filter(|batch| !batch.is_per_key)
     }
 
     pub(super) fn lacks_memory(&self) -> bool {

@@ -53,7 +53,7 @@ struct Terms {
 impl Queues {
     /// The most messages and bytes of a request that begins with `first`, if others may join that message.
     pub(super) fn request_limits(&self, to: usize, id: Cohort, first: Uuid, now: Instant) -> Option<(usize, u64)> {
-        let (outlet, batch) = (&self.outlets[to], self.outlets[to].batch_of(id)?);
+        let (outlet, batch) = (&self.outlets[to], self.outlets[to].limits_of(id)?);
         let messages = self.divisions.limit_of(first).unwrap_or(batch.max_messages);
         let learned = outlet.learned_bytes.filter(|(_, until)| now < *until).map_or(u64::MAX, |(bytes, _)| bytes);
         let fitting = (self.budget(to).bytes / 2).max(BatchSettings::default().max_bytes);
@@ -119,6 +119,7 @@ impl Queues {
         for list in lists {
             let mut missed = Vec::new();
             while draft.ids.len() < terms.max_messages
+                && self.outlets[to].batch_of(id).is_some()
                 && missed.len() < MISSES_MAX
                 && let Some(queue) = list(&mut self.outlets[to].ready[id]).pop_front()
             {
