@@ -41,7 +41,9 @@ pub(crate) fn for_connector(destination: &checked::Destination) -> checked::Dest
 pub(crate) fn content_type(destination: &checked::Destination) -> Option<&str> {
     destination.cloud_events.as_ref().map(|events| match events.mode {
         CloudEventsMode::Binary => events.data_content_type.as_str(),
-        CloudEventsMode::Structured if destination.batch.is_some() => "application/cloudevents-batch+json",
+        CloudEventsMode::Structured if destination.batch.is_some_and(|batch| !batch.is_per_key) => {
+            "application/cloudevents-batch+json"
+        }
         CloudEventsMode::Structured => STRUCTURED,
     })
 }

@@ -82,6 +82,8 @@ mod health;
 #[cfg(feature = "all")]
 mod histories;
 #[cfg(feature = "all")]
+mod kafka_batches;
+#[cfg(feature = "all")]
 mod key_order;
 #[cfg(feature = "all")]
 mod keycloak;

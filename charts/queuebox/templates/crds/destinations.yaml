@@ -66,7 +66,9 @@ spec:
                     pattern: >-
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
               batch:
-                description: Sends several messages in one HTTP request. {} uses the defaults.
+                description: >-
+                  Sends several messages in one HTTP request, or several of a key together to
+                  Kafka. {} uses the defaults.
                 x-kubernetes-validations:
                 - message: maxWait must be at most 5s
                   rule: "!has(self.maxWait) || self.maxWait.contains('d') || duration(self.maxWait) <= duration('5s')"
@@ -89,7 +91,7 @@ spec:
                     type: string
                     pattern: ^(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(B|[KMGT]iB?|[kMGT])$
                   maxMessages:
-                    description: Most messages in a request. Default 100.
+                    description: Most messages in a request. Default 100, or 1000 with kafka.
                     type: integer
                     maximum: 1000
                     minimum: 1

@@ -7,15 +7,23 @@ use queuebox_core::settings::{
 };
 
 use super::Case;
-use crate::{checked::Transform, spec::DestinationSpec};
+use crate::{
+    checked::Transform,
+    spec::{BatchSpec, DestinationSpec},
+};
 
 /// After a much longer wait, the watchdog would report the message as stuck.
 const WAIT_MAX: Duration = Duration::from_secs(5);
+/// Consumers of Kafka do not see batches, so only speed decides their default size.
+const KAFKA_MESSAGES: usize = 1_000;
 
 pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<BatchSettings> {
     let (spec, defaults) = (destination.batch.as_ref()?, BatchSettings::default());
+    if destination.connector.kafka.is_some() {
+        return Some(for_kafka(case, spec));
+    }
     let Some(http) = &destination.connector.http else {
-        case.error("spec.batch", "supported only with http");
+        case.error("spec.batch", "supported only with http and kafka");
         return None;
     };
     let (events, max_wait) = (destination.cloud_events.as_ref(), spec.max_wait.map_or(defaults.max_wait, |it| it.0));
@@ -83,6 +91,27 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Ba
         element: if events.is_some() { BatchElement::Payload } else { spec.element.unwrap_or_default() },
         is_per_key: false,
     })
+}
+
+fn for_kafka(case: &Case<'_>, spec: &BatchSpec) -> BatchSettings {
+    const NO_BODY: &str = "each message stays a record of its own";
+    for (field, is_set, reason) in [
+        ("format", spec.format.is_some(), NO_BODY),
+        ("element", spec.element.is_some(), NO_BODY),
+        ("transform", spec.transform.is_some(), NO_BODY),
+        ("maxWait", spec.max_wait.is_some_and(|it| !it.0.is_zero()), "a batch takes the messages that wait already"),
+    ] {
+        if is_set {
+            case.error(&format!("spec.batch.{field}"), format!("unsupported with kafka, where {reason}; remove it"));
+        }
+    }
+    let defaults = BatchSettings::default();
+    BatchSettings {
+        max_messages: spec.max_messages.map_or(KAFKA_MESSAGES, |count| count as usize),
+        max_bytes: spec.max_bytes.map_or(defaults.max_bytes, |size| size.0),
+        is_per_key: true,
+        ..defaults
+    }
 }
 
 /// The messages of a request differ, so its transform has no variables.

@@ -40,8 +40,9 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Cl
         }
     }
     let event_type = spec.event_type.as_deref().unwrap_or("{{ topic }}");
+    let shares_body = destination.batch.is_some() && destination.connector.http.is_some();
     Some(CloudEvents {
-        mode: spec.mode.or(destination.batch.as_ref().map(|_| CloudEventsMode::Structured)).unwrap_or_default(),
+        mode: spec.mode.or(shares_body.then_some(CloudEventsMode::Structured)).unwrap_or_default(),
         source: spec.source.clone(),
         event_type: case.template("spec.cloudEvents.type", event_type, Vocabulary::Address)?,
         data_content_type,

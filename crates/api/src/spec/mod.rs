@@ -15,7 +15,7 @@ pub mod senders;
 pub mod source;
 pub mod status;
 
-pub use destination::{Destination, DestinationSpec};
+pub use destination::{BatchSpec, Destination, DestinationSpec};
 pub use relay::{Relay, RelaySpec};
 pub use source::{Source, SourceSpec};
 

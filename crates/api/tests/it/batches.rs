@@ -41,8 +41,19 @@ fn settings_of_a_destination_that_cannot_work_are_named() {
         assert!(found.contains(expected), "{http} {others}: {found}");
     }
     assert!(
-        findings("Destination", "kafka: {bootstrapServers: 'h:1', topic: t}, batch: {}").contains("only with http")
+        findings("Destination", "nats: {servers: 'h:1', subject: s}, batch: {}").contains("only with http and kafka")
     );
+}
+
+#[test]
+fn a_kafka_batch_has_limits_but_no_body() {
+    let with = |more: &str| findings("Destination", &format!("kafka: {{bootstrapServers: 'h:1', topic: t}}, {more}"));
+    for field in ["format: JsonArray", "element: Payload", "transform: {expression: '$'}", "maxWait: 1s"] {
+        let found = with(&format!("batch: {{{field}}}"));
+        assert!(found.contains("unsupported with kafka"), "{field}: {found}");
+    }
+    let others = "cloudEvents: {mode: Binary}, headerTemplates: {A: '{{ key }}'}, onDeadLetter: HoldKey";
+    assert_eq!(with(&format!("{others}, batch: {{maxMessages: 5, maxBytes: 1Ki}}")), with(others));
 }
 
 #[test]

@@ -159,6 +159,19 @@ pub(crate) struct Undelivered {
 }
 
 impl Undelivered {
+    /// Our own time limit has passed.
+    pub(crate) const TIMED_OUT: Self = Self { code: RDKafkaErrorCode::MessageTimedOut, assigned: true, given_up: true };
+
+    pub(crate) fn is_too_large(self) -> bool {
+        matches!(self.code, RDKafkaErrorCode::MessageSizeTooLarge | RDKafkaErrorCode::MessageBatchTooLarge)
+    }
+
+    /// Its batch was refused, or its producer has stopped.
+    pub(crate) fn may_blame_other_records(self) -> bool {
+        use RDKafkaErrorCode as C;
+        self.blames_the_batch() || matches!(self.code, C::Fatal | C::PurgeQueue | C::PurgeInflight)
+    }
+
     /// Other records of the same batch may be the cause, so the message is worth another attempt alone.
     pub(crate) fn blames_the_batch(self) -> bool {
         matches!(

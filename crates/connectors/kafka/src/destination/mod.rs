@@ -5,8 +5,8 @@
 //!   is asked first. So [`queuebox_core::Class::NotConnected`] always means that nothing was sent.
 //! - A failed record never costs another one its attempt: records that fail only because of their batch are sent again
 //!   alone.
-//! - Order per key: the engine has one record of a key in flight. Below that, the idempotent producer keeps the order
-//!   in which it received the records, also over its own retries.
+//! - Order per key: one record of a key is in flight, or with `batch` one [run](runs). Below that, the idempotent
+//!   producer keeps the order in which it received the records, also over its own retries.
 //! - Nothing here blocks the runtime: every blocking call of the library runs on a separate thread.
 //!
 //! ```text
@@ -23,7 +23,9 @@
 
 mod partitions;
 mod producer;
+mod receipt;
 mod record;
+mod runs;
 
 use std::{sync::Arc, time::Duration};
 
@@ -41,6 +43,7 @@ use self::{
     partitions::{Partition, Partitions},
     producer::Producers,
     record::Record,
+    runs::{RUN_MIN, RunProducer},
 };
 use crate::{
     client::fingerprint,
@@ -80,20 +83,39 @@ impl KafkaDestination {
         }
     }
 
-    async fn deliver(&self, delivery: &Delivery, record: &Record<'_>) -> Result<(), Fault> {
+    /// Sends a message, and some of the `next` ones of its key if they make a run with it. Returns how many are stored.
+    async fn deliver(&self, delivery: &Delivery, next: &[Delivery]) -> Result<usize, Fault> {
+        let record = &self.record(delivery)?;
         let budget = self.config.timeout.min(delivery.time_left);
         let began = Instant::now();
         let deadline = began + budget;
         let producers = self.connected(deadline).await.map_err(|fault| classify(&fault))?;
+        let acks = producers.link().acks();
+        let outcome = match self.run_after(record, next, &producers) {
+            None => producers.send(record, deadline).await.map(|()| 1),
+            Some((producer, others)) => match producer.send(record, &others, deadline).await {
+                // A record that has waited this long is not just the victim of another one.
+                Err(failed) if failed.may_blame_other_records() && began.elapsed() > budget / 2 => {
+                    Err(Undelivered::TIMED_OUT)
+                }
+                // The library keeps a record for a whole time-out, so giving up earlier would let it arrive late.
+                Err(failed) if failed.may_blame_other_records() => {
+                    producers.send(record, Instant::now() + budget).await.map(|()| 1)
+                }
+                outcome => outcome,
+            },
+        };
+        let failed = match outcome {
+            Ok(stored) => return Ok(stored),
+            Err(failed) => failed,
+        };
         let about = About {
             topic: &record.topic,
             servers: &self.config.cluster.bootstrap_servers,
             declared: self.declared.is_some(),
             size: record.size(),
-            budget_ms: u64::try_from(budget.as_millis()).unwrap_or(u64::MAX),
+            budget_ms: u64::try_from(budget.min(began.elapsed()).as_millis()).unwrap_or(u64::MAX),
         };
-        let acks = producers.link().acks();
-        let Err(failed) = producers.send(record, deadline).await else { return Ok(()) };
         if failed.given_up && budget < self.config.timeout && producers.link().acks() == acks {
             // The lease ends and nothing gets through. What the library still holds could arrive later, perhaps behind
             // the messages of the lane's next owner. So these producers are dropped, and closing them discards their
@@ -104,7 +126,7 @@ impl KafkaDestination {
         }
         let mut fault = from_delivery(failed, &about);
         match &mut fault {
-            KafkaFault::TooLarge { topic, limit, .. } => *limit = producers.limit_of(topic, deadline).await,
+            KafkaFault::TooLarge { topic, limit, .. } => *limit = Box::pin(producers.limit_of(topic, deadline)).await,
             // The library remembers that a topic is missing. Asking makes it check again, for the next attempt.
             KafkaFault::TopicMissing { topic, .. } => producers.refresh(topic),
             _ => {}
@@ -117,7 +139,24 @@ impl KafkaDestination {
                 (fault.code, fault.detail) = (code.into(), format!("{fault}; {problem}"));
             }
         }
-        Err(fault)
+        Err(locate_outage(self, delivery, fault))
+    }
+
+    /// The records that can follow `first` in a run, and their producer. Kafka keeps no order between partitions, so a
+    /// run ends where the topic or the record key changes.
+    fn run_after<'a>(
+        &'a self,
+        first: &Record<'_>,
+        next: &'a [Delivery],
+        producers: &Producers,
+    ) -> Option<(Arc<RunProducer>, Vec<Record<'a>>)> {
+        if first.key.is_none() || 1 + next.len() < RUN_MIN {
+            return None;
+        }
+        let producer = producers.runs.producer(&first.topic).filter(|producer| producer.takes(first))?;
+        let follows = |it: &Record<'_>| it.topic == first.topic && it.key == first.key && producer.takes(it);
+        let others: Vec<_> = next.iter().map_while(|delivery| self.record(delivery).ok().filter(follows)).collect();
+        (1 + others.len() >= RUN_MIN).then_some((producer, others))
     }
 
     /// Fails for a partition without a leader. Missing replicas are a remark, because the others may be enough.
@@ -220,8 +259,11 @@ impl Destination for KafkaDestination {
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
-        let record = self.record(&delivery)?;
-        self.deliver(&delivery, &record).await.map_err(|fault| locate_outage(self, &delivery, fault))
+        self.deliver(&delivery, &[]).await.map(drop)
+    }
+
+    async fn publish_run(&self, first: &Delivery, next: &[Delivery]) -> Result<usize, Fault> {
+        self.deliver(first, next).await
     }
 
     fn part_of(&self, delivery: &Delivery) -> Option<String> {

@@ -18,17 +18,26 @@ use rdkafka::{
     config::{ClientConfig, RDKafkaLogLevel},
     error::{KafkaError, RDKafkaErrorCode},
     message::{DeliveryResult, Message},
-    producer::{BaseRecord, NoCustomPartitioner, Producer, ProducerContext, PurgeConfig, ThreadedProducer},
+    producer::{NoCustomPartitioner, Producer, ProducerContext, PurgeConfig, ThreadedProducer},
 };
-use tokio::{runtime::Handle, sync::oneshot, time::Instant};
+use tokio::{runtime::Handle, time::Instant};
 
-use super::{not_queued, partitions::Partition, record::Record};
+use super::{
+    not_queued,
+    partitions::Partition,
+    receipt::{Tally, hand_over},
+    record::Record,
+    runs::Runs,
+};
 use crate::{
     client::{DropElsewhere, Fingerprint, log, overrides, properties},
     config::{Compression, DestinationConfig},
     fault::{KafkaFault, Undelivered, reason_of},
     token::{self, Tokens, plain_reason},
 };
+
+/// The largest batch of records for one partition. It is just below the limit that topics have by default.
+pub(super) const BATCH_BYTES: u64 = 1_000_000;
 
 /// Maximum number of remembered topics that accept only smaller batches than ours.
 const NARROW_MAX: usize = 1024;
@@ -125,9 +134,12 @@ impl Link {
 }
 
 /// Receives the library's reports on its polling thread.
-struct Reports {
+#[derive(Clone)]
+pub(super) struct Reports {
     link: Arc<Link>,
     tokens: Option<Arc<Tokens>>,
+    /// A fatal error is how the producer for runs stops at a gap, so it is not logged as one.
+    is_for_runs: bool,
 }
 
 impl ClientContext for Reports {
@@ -138,7 +150,7 @@ impl ClientContext for Reports {
     }
 
     fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
-        log(level, facility, text);
+        log(if self.is_for_runs && facility == "FATAL" { RDKafkaLogLevel::Debug } else { level }, facility, text);
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
@@ -146,33 +158,29 @@ impl ClientContext for Reports {
     }
 }
 
-type Answer = oneshot::Sender<Result<(), Undelivered>>;
-
 impl ProducerContext<NoCustomPartitioner> for Reports {
-    type DeliveryOpaque = Box<Answer>;
+    type DeliveryOpaque = Arc<Tally>;
 
-    fn delivery(&self, result: &DeliveryResult<'_>, answer: Box<Answer>) {
-        let outcome = match result {
-            Ok(_) => {
+    fn delivery(&self, result: &DeliveryResult<'_>, tally: Arc<Tally>) {
+        tally.count(match result {
+            Ok(message) => {
                 self.link.acks.fetch_add(1, Ordering::Relaxed);
                 self.link.up();
-                Ok(())
+                Ok(message.partition())
             }
             Err((error, message)) => Err(Undelivered {
                 code: error.rdkafka_error_code().unwrap_or(RDKafkaErrorCode::Unknown),
                 assigned: message.partition() >= 0,
                 given_up: false,
             }),
-        };
-        // The caller may have given up.
-        let _ = answer.send(outcome);
+        });
     }
 }
 
 type Native = DropElsewhere<ThreadedProducer<Reports>>;
 
 /// One producer for nearly everything, and a second one that sends records alone. The second one is created when the
-/// first batch is refused as a whole. Both have the same credentials.
+/// first batch is refused as a whole. A third one sends [runs](super::runs). All have the same credentials.
 pub(super) struct Producers {
     servers: String,
     /// The settings that all clients of this cluster need.
@@ -183,6 +191,7 @@ pub(super) struct Producers {
     tokens: Option<Arc<Tokens>>,
     batching: Native,
     single: OnceLock<Option<Native>>,
+    pub runs: Arc<Runs>,
     /// Topics whose limit is below our batch size, so their records are sent alone.
     narrow: RwLock<HashMap<String, Instant>>,
     limits: tokio::sync::Mutex<HashMap<String, (Instant, Option<u64>)>>,
@@ -219,12 +228,14 @@ impl Producers {
             .set("message.max.bytes", "1000000000")
             // Measured on a busy machine: 0 costs half the throughput in requests, 5 (the default) only adds latency.
             .set("linger.ms", "1")
-            .set("batch.size", "1000000");
+            .set("batch.size", BATCH_BYTES.to_string());
         overrides(&mut native, &config.cluster);
         let link = Arc::new(Link::default());
         let servers = config.cluster.bootstrap_servers.clone();
         let tokens = Tokens::of(&config.cluster, &Handle::current());
-        let batching = start(&native, Reports { link: link.clone(), tokens: tokens.clone() }, &servers)?;
+        let reports = |is_for_runs| Reports { link: link.clone(), tokens: tokens.clone(), is_for_runs };
+        let batching = start(&native, reports(false), &servers)?;
+        let runs = Runs::new(native.clone(), reports(true));
         Ok(Self {
             servers,
             shared,
@@ -234,6 +245,7 @@ impl Producers {
             tokens,
             batching,
             single: OnceLock::new(),
+            runs,
             narrow: RwLock::default(),
             limits: tokio::sync::Mutex::default(),
         })
@@ -252,7 +264,7 @@ impl Producers {
         if self.is_narrow(&record.topic) {
             return self.send_alone(record, deadline).await;
         }
-        match hand_over(&self.batching, record, deadline).await {
+        match send_with(&self.batching, record, deadline).await {
             Err(failed) if failed.blames_the_batch() => {
                 let outcome = self.send_alone(record, deadline).await;
                 if outcome.is_ok() {
@@ -270,7 +282,7 @@ impl Producers {
             let _ = tokio::task::spawn_blocking(move || producers.start_single()).await;
         }
         match self.single.get() {
-            Some(Some(single)) => hand_over(single, record, deadline).await,
+            Some(Some(single)) => send_with(single, record, deadline).await,
             _ => Err(not_queued(RDKafkaErrorCode::CriticalSystemResource)),
         }
     }
@@ -280,9 +292,13 @@ impl Producers {
         self.single.get_or_init(|| {
             let mut config = self.config.clone();
             config.set("batch.num.messages", "1").set("linger.ms", "0");
-            start(&config, Reports { link: self.link.clone(), tokens: self.tokens.clone() }, &self.servers)
-                .inspect_err(|fault| tracing::warn!(%fault, "cannot create a second Kafka producer"))
-                .ok()
+            start(
+                &config,
+                Reports { link: self.link.clone(), tokens: self.tokens.clone(), is_for_runs: false },
+                &self.servers,
+            )
+            .inspect_err(|fault| tracing::warn!(%fault, "cannot create a second Kafka producer"))
+            .ok()
         });
     }
 
@@ -404,6 +420,7 @@ impl Producers {
     /// Takes back whatever these producers still hold; every record of it ends as ambiguous. They cannot be used afterwards:
     /// the gap breaks the idempotent sequence.
     pub(super) fn take_back(&self) {
+        self.runs.stop();
         let single = self.single.get().and_then(Option::as_ref);
         for producer in std::iter::once(&self.batching).chain(single).filter_map(DropElsewhere::get) {
             producer.purge(PurgeConfig::default().queue().inflight());
@@ -436,28 +453,9 @@ fn start(config: &ClientConfig, reports: Reports, servers: &str) -> Result<Nativ
 }
 
 /// Gives a record to a producer and waits for its outcome.
-async fn hand_over(producer: &Native, record: &Record<'_>, deadline: Instant) -> Result<(), Undelivered> {
-    let receive = {
-        let (answer, receive) = oneshot::channel();
-        let mut wire = BaseRecord::with_opaque_to(&record.topic, Box::new(answer)).headers(record.wire_headers());
-        if let Some(payload) = record.payload {
-            wire = wire.payload(payload);
-        }
-        if let Some(key) = &record.key {
-            wire = wire.key(key.as_str());
-        }
-        let producer = producer.get().ok_or(not_queued(RDKafkaErrorCode::CriticalSystemResource))?;
-        // The failed record is large and no longer needed.
-        producer.send(wire).map_err(|(error, _)| {
-            not_queued(error.rdkafka_error_code().unwrap_or(RDKafkaErrorCode::InvalidArgument))
-        })?;
-        receive
-    };
-    match tokio::time::timeout_at(deadline, receive).await {
-        Ok(Ok(outcome)) => outcome,
-        Ok(Err(_closed)) => Err(Undelivered { code: RDKafkaErrorCode::DestroyBroker, assigned: true, given_up: false }),
-        Err(_late) => Err(Undelivered { code: RDKafkaErrorCode::MessageTimedOut, assigned: true, given_up: true }),
-    }
+async fn send_with(producer: &Native, record: &Record<'_>, deadline: Instant) -> Result<(), Undelivered> {
+    let producer = producer.get().ok_or(not_queued(RDKafkaErrorCode::CriticalSystemResource))?;
+    hand_over(producer, std::slice::from_ref(record), None)?.wait(deadline).await.map(drop)
 }
 
 async fn describe_limit(config: ClientConfig, topic: &str, wait: Duration) -> Option<u64> {

@@ -11,6 +11,7 @@ mod outages;
 mod passwords;
 mod poll_interval_exceeded;
 mod rebalances;
+mod runs;
 mod source;
 mod tls;
 mod too_large_record;
