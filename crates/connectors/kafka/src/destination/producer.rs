@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::{Mutex, RwLock};
 use rdkafka::{
-    ClientContext,
+    ClientContext, Offset,
     admin::{AdminClient, AdminOptions, ResourceSpecifier},
     client::OAuthToken,
     config::{ClientConfig, RDKafkaLogLevel},
@@ -111,7 +111,6 @@ impl Link {
         use RDKafkaErrorCode as C;
         let login = matches!(code, C::Authentication | C::SaslAuthenticationFailed | C::UnsupportedSASLMechanism);
         match code {
-            C::Fatal => self.give_up(),
             C::AllBrokersDown => self.doubt(text),
             _ if login => self.doubt(text),
             _ => {}
@@ -163,6 +162,11 @@ impl ProducerContext<NoCustomPartitioner> for Reports {
 
     fn delivery(&self, result: &DeliveryResult<'_>, tally: Arc<Tally>) {
         tally.count(match result {
+            // The library takes a record for stored when a later one is, and then has no offset for it. That is wrong if
+            // the partition did not know the producer yet, because then it accepts any sequence number.
+            Ok(message) if Offset::from_raw(message.offset()) == Offset::Invalid => {
+                Err(Undelivered { code: RDKafkaErrorCode::NoOffset, assigned: true, given_up: false })
+            }
             Ok(message) => {
                 self.link.acks.fetch_add(1, Ordering::Relaxed);
                 self.link.up();
@@ -455,7 +459,13 @@ fn start(config: &ClientConfig, reports: Reports, servers: &str) -> Result<Nativ
 /// Gives a record to a producer and waits for its outcome.
 async fn send_with(producer: &Native, record: &Record<'_>, deadline: Instant) -> Result<(), Undelivered> {
     let producer = producer.get().ok_or(not_queued(RDKafkaErrorCode::CriticalSystemResource))?;
-    hand_over(producer, std::slice::from_ref(record), None)?.wait(deadline).await.map(drop)
+    let outcome = async { hand_over(producer, std::slice::from_ref(record), None)?.wait(deadline).await };
+    outcome.await.map(drop).inspect_err(|_| {
+        // The library reports a fatal error under the code of its cause, so it has to be asked.
+        if producer.client().fatal_error().is_some() {
+            producer.context().link.give_up();
+        }
+    })
 }
 
 async fn describe_limit(config: ClientConfig, topic: &str, wait: Duration) -> Option<u64> {

@@ -10,6 +10,7 @@ mod destination;
 mod outages;
 mod passwords;
 mod poll_interval_exceeded;
+mod rare_responses;
 mod rebalances;
 mod runs;
 mod source;
