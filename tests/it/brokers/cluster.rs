@@ -40,6 +40,32 @@ impl Cluster {
         Cluster { nodes, line, _name_server: name_server }
     }
 
+    /// A further topic with one replica or three. At first, each of its three partitions is led by the node of that number.
+    pub async fn kafka_topic(&self, replicas: usize, bytes_max: usize) -> Line {
+        let line = Line { name: unique("qb"), ..self.line.clone() };
+        let nodes = [&[0, 1, 2][..replicas], &[1, 2, 0][..replicas], &[2, 0, 1][..replicas]];
+        let (limit, in_sync) = (bytes_max.to_string(), replicas.min(2).to_string());
+        let topic = NewTopic::new(&line.name, 3, TopicReplication::Variable(&nodes));
+        let topics = [topic.set("max.message.bytes", &limit).set("min.insync.replicas", &in_sync)];
+        let admin: AdminClient<DefaultClientContext> = line.broker.kafka_config().create().unwrap();
+        admin.create_topics(&topics, &AdminOptions::new()).await.unwrap().remove(0).unwrap();
+        line
+    }
+
+    /// Hands each partition back to its first leader, while its present one keeps running.
+    pub async fn restore_kafka_leaders(&self) {
+        let Server::Kafka(server) = &self.nodes[0].server else { panic!("only Kafka has this") };
+        let admin: AdminClient<DefaultClientContext> = self.line.broker.kafka_config().create().unwrap();
+        eventually("all replicas in sync", PATIENCE, || async {
+            let metadata = tokio::task::block_in_place(|| admin.inner().fetch_metadata(None, STEP)).ok()?;
+            let mut partitions = metadata.topics().iter().flat_map(|topic| topic.partitions());
+            partitions.all(|it| it.isr().len() == it.replicas().len()).then_some(())
+        })
+        .await;
+        let options = ["--election-type", "preferred", "--all-topic-partitions"];
+        server.tool("org.apache.kafka.tools.LeaderElectionCommand", &options).await;
+    }
+
     /// Waits until all replicas are there, and returns the index of the node that leads them.
     pub async fn leader(&self) -> usize {
         eventually("a leader with two followers", PATIENCE, || self.try_leader()).await

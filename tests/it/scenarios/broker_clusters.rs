@@ -98,6 +98,8 @@ async fn nats_on_postgres() {
 
 /// `./dev test broker-clusters` runs these.
 mod on_request {
+    mod kafka_batches;
+
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
