@@ -106,3 +106,15 @@ async fn bench_measures_endpoints() {
     let suites = serde_json::from_str::<Value>(&stdout).unwrap()["suites"].take();
     assert!(suites[0]["peak_sockets"].as_u64() > Some(3) && suites[3]["p99_ms"].is_number(), "{suites}");
 }
+
+#[tokio::test]
+async fn bench_measures_kafka_without_and_with_batches() {
+    let url = testkit::postgres().await.url();
+    let words = "bench --suite kafka-keys --messages 60 --messages-few 16 --keys 20 --output json --database-url";
+    let (status, stdout, stderr) = Process::queuebox(words.split(' ').chain([&*url])).run(PATIENCE * 3).await;
+    assert!(status.success(), "{stderr}");
+    let report: Value = serde_json::from_str(&stdout).unwrap();
+    let names: Vec<_> = report["suites"].as_array().unwrap().iter().map(|it| it["suite"].as_str().unwrap()).collect();
+    let both = |case| [format!("kafka-{case}"), format!("kafka-batch-{case}")];
+    assert_eq!(names, ["keys-20", "keys-10", "keys-1", "steady"].map(both).concat());
+}

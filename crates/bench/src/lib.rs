@@ -9,6 +9,9 @@
 
 mod cpu;
 mod database;
+mod debezium;
+#[cfg(feature = "servers")]
+mod distance;
 mod kind;
 mod model;
 mod mysql;
@@ -59,6 +62,8 @@ pub struct Options {
     pub groups: u64,
     /// The program `queuebox`, for suites whose worker is a process of its own.
     pub program: std::path::PathBuf,
+    /// The directory of Debezium Server, which then takes part in `kafka-keys`.
+    pub debezium: Option<std::path::PathBuf>,
     /// Servers that are there already.
     pub given: Given,
     /// Other programs as further suites.
@@ -81,6 +86,7 @@ impl Default for Options {
             workers: 1,
             groups: 100,
             program: "queuebox".into(),
+            debezium: None,
             given: Given::default(),
             others: Vec::new(),
         }

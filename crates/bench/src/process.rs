@@ -53,6 +53,22 @@ impl<'a> Program<'a> {
         destinations: &[(SocketAddr, Value)],
         routes: Value,
     ) -> anyhow::Result<Self> {
+        let specs = destinations.iter().cloned().map(|(address, mut spec)| {
+            if spec["http"].get("endpointsFrom").is_none() {
+                spec["http"]["url"] = json!(format!("http://{address}/"));
+            }
+            spec
+        });
+        Self::migrate_specs(path, database, specs.collect(), routes).await
+    }
+
+    /// The same with the whole `spec` of each Destination.
+    pub async fn migrate_specs(
+        path: &'a Path,
+        database: &Database,
+        destinations: Vec<Value>,
+        routes: Value,
+    ) -> anyhow::Result<Self> {
         let ports = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
         let (data_port, management_port) = (ports[0].local_addr()?, ports[1].local_addr()?);
         let relay = json!({
@@ -69,11 +85,7 @@ impl<'a> Program<'a> {
             object("Relay", "bench", relay),
             object("Source", SOURCE, source),
         ];
-        for (index, (address, settings)) in destinations.iter().enumerate() {
-            let mut spec = settings.clone();
-            if spec["http"].get("endpointsFrom").is_none() {
-                spec["http"]["url"] = json!(format!("http://{address}/"));
-            }
+        for (index, spec) in destinations.into_iter().enumerate() {
             objects.push(object("Destination", &format!("sink-{index}"), spec));
         }
         let manifests = objects.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n");
@@ -113,6 +125,11 @@ pub struct Process {
 }
 
 impl Process {
+    /// Watches another relay, which receives no webhooks.
+    pub fn without_port(child: Child) -> Self {
+        Self { id: child.id().unwrap_or_default(), child, data_port: ([127, 0, 0, 1], 0).into() }
+    }
+
     /// Waits for `work`, which would never end without the worker.
     pub async fn during<T>(&mut self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
         tokio::select! {

@@ -44,6 +44,8 @@ struct Started {
     rabbitmq: Option<queuebox_testkit::RabbitMq>,
     kafka: Option<queuebox_testkit::Kafka>,
     nats: Option<queuebox_testkit::Nats>,
+    distant_kafka: Option<(queuebox_testkit::Kafka, String)>,
+    logical_postgres: Option<queuebox_testkit::Postgres>,
 }
 
 /// Commits are flushed, pages are protected, and nothing cleans up in the middle of a suite that did not make the dirt.
@@ -116,6 +118,41 @@ impl Servers {
         kafka_bootstrap
     );
     server!(nats, queuebox_testkit::try_private_nats_with(""), queuebox_testkit::Nats::url, "--nats-url", nats_url);
+    server!(
+        distant_kafka,
+        start_distant_kafka(),
+        |it: &(_, String)| it.1.clone(),
+        "--kafka-bootstrap",
+        kafka_bootstrap
+    );
+
+    /// Starts a further server for a relay that reads the log. On a shared one, it would decode the others' writes too.
+    pub async fn logical_postgres(&mut self) -> anyhow::Result<String> {
+        #[cfg(feature = "servers")]
+        {
+            let settings = [&POSTGRES[..], &[("wal_level", "logical")]].concat();
+            Ok(self
+                .started
+                .logical_postgres
+                .insert(queuebox_testkit::try_private_postgres_with(&settings).await?)
+                .url())
+        }
+        #[cfg(not(feature = "servers"))]
+        bail!("remove --debezium: this build cannot start servers");
+    }
+}
+
+/// A broker behind [a proxy](crate::distance), and the address of that proxy.
+#[cfg(feature = "servers")]
+async fn start_distant_kafka() -> anyhow::Result<(queuebox_testkit::Kafka, String)> {
+    let (listener, behind) = (std::net::TcpListener::bind("127.0.0.1:0")?, queuebox_testkit::free_port());
+    let address = listener.local_addr()?.to_string();
+    crate::distance::forward(listener, behind);
+    let properties = format!(
+        "listeners={{listeners}},FAR://127.0.0.1:{behind}\nadvertised.listeners={{advertised.listeners}},FAR://{address}\n\
+         listener.security.protocol.map={{listener.security.protocol.map}},FAR:PLAINTEXT\n"
+    );
+    Ok((queuebox_testkit::try_private_kafka_with(&properties).await?, address))
 }
 
 /// A name that no earlier run has used.
@@ -145,8 +182,12 @@ pub async fn drop_nats_stream(url: &str, name: &str) {
 
 /// A topic with four partitions.
 pub async fn kafka_topic(bootstrap: &str, name: &str) -> anyhow::Result<()> {
+    create_kafka_topic(bootstrap, NewTopic::new(name, 4, TopicReplication::Fixed(1))).await
+}
+
+/// Creates any topic.
+pub async fn create_kafka_topic(bootstrap: &str, topic: NewTopic<'_>) -> anyhow::Result<()> {
     let admin = kafka_admin(bootstrap)?;
-    let topic = NewTopic::new(name, 4, TopicReplication::Fixed(1));
     let made = admin.create_topics([&topic], &AdminOptions::new()).await.context("cannot reach Kafka")?;
     for result in made {
         if let Err((_, code)) = result {

@@ -12,7 +12,7 @@ pub struct Options {
     /// inbox-http, inbox-nats, inbox-kafka, inbox-rabbitmq, latency, depth, held, snapshot, backlog, forward, fan-out,
     /// unique-keys, no-key, steady, idle, pull, pull-hot, sqs, failing-tenant, rate-limited, two-threads, import, outage,
     /// groups, report, paused, discard, conditions, bare-updates, batch, batch-far, batch-far-one-key, endpoints,
-    /// endpoints-failing, endpoints-table. Default: those up to latency.
+    /// endpoints-failing, endpoints-table, kafka-keys. Default: those up to latency.
     #[arg(long, alias = "rungs", value_delimiter = ',', value_name = "NAME,…")]
     suite: Vec<Suite>,
 
@@ -91,6 +91,10 @@ pub struct Options {
     /// done. If it creates the file BENCH_PREPARED_FILE, the measurement starts then. Can be repeated.
     #[arg(long, alias = "peer", value_name = "NAME=COMMAND")]
     compare: Vec<OtherRelay>,
+
+    /// Measure Debezium Server too in `kafka-keys`. Name the directory that has its run.sh.
+    #[arg(long, value_name = "DIRECTORY", conflicts_with = "database_url")]
+    debezium: Option<std::path::PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -109,6 +113,8 @@ enum Output {
 /// # Errors
 /// A server that is missing, or a benchmark that lost or reordered messages.
 pub async fn run(options: Options) -> anyhow::Result<()> {
+    let has_its_suite = options.debezium.is_none() || options.suite.contains(&Suite::KafkaKeys);
+    anyhow::ensure!(has_its_suite, "--debezium requires --suite kafka-keys");
     let plan = queuebox_bench::Options {
         suites: if options.suite.is_empty() { Suite::usual().to_vec() } else { options.suite },
         messages: options.messages,
@@ -123,6 +129,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         workers: options.workers,
         groups: options.groups,
         program: options.program.map_or_else(std::env::current_exe, Ok)?,
+        debezium: options.debezium,
         given: Given {
             database_url: options.database_url,
             rabbitmq_url: options.rabbitmq_url,

@@ -5,6 +5,7 @@ mod baseline;
 mod batches;
 mod endpoints;
 mod inbox;
+mod kafka_keys;
 mod outbox;
 mod pull;
 mod receivers;
@@ -121,11 +122,13 @@ pub enum Suite {
     EndpointsFailing,
     /// The same backlog with a small and a very large table of endpoints.
     EndpointsTable,
+    /// To a Kafka that is 1 ms away, with many keys, ten and one, without and with `batch`.
+    KafkaKeys,
 }
 
 impl Suite {
     /// All of them, in the order of the list.
-    pub const ALL: [Self; 46] = [
+    pub const ALL: [Self; 47] = [
         Self::Naive,
         Self::ClaimBatch,
         Self::Null,
@@ -172,6 +175,7 @@ impl Suite {
         Self::Endpoints,
         Self::EndpointsFailing,
         Self::EndpointsTable,
+        Self::KafkaKeys,
     ];
 
     /// What runs when nothing else is asked for: those up to `latency`.
@@ -228,6 +232,7 @@ impl Suite {
             Self::Endpoints => "endpoints",
             Self::EndpointsFailing => "endpoints-failing",
             Self::EndpointsTable => "endpoints-table",
+            Self::KafkaKeys => "kafka-keys",
         }
     }
 }
@@ -297,6 +302,7 @@ impl<'a> Stage<'a> {
             Suite::Endpoints => Box::pin(endpoints::fan_out(self, &database)).await.map(one),
             Suite::EndpointsFailing => Box::pin(endpoints::failing(self, &database)).await.map(one),
             Suite::EndpointsTable => Box::pin(endpoints::table_sizes(self, &database)).await,
+            Suite::KafkaKeys => Box::pin(kafka_keys::run(self, &database)).await,
             Suite::Groups => Box::pin(workloads::groups(self, &database)).await,
             Suite::Report => Box::pin(bad_days::report(self, &database)).await,
             Suite::Paused => Box::pin(bad_days::paused(self, &database)).await,

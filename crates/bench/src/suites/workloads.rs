@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Transactions per second in `steady`.
-const STEADY_RATE: u64 = 1_000;
+pub const STEADY_RATE: u64 = 1_000;
 
 /// A receiver for messages whose key is their number modulo `keys`.
 pub async fn receiver(aside: &Aside, seen: &Arc<Seen>, keys: u64) -> anyhow::Result<SocketAddr> {

@@ -1,0 +1,198 @@
+//! From PostgreSQL to Kafka with many keys, ten and one: QueueBox without and with `batch`, and Debezium Server if it is
+//! given. All relays keep running and take turns, each with its own database and topic.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use rdkafka::{
+    ClientConfig, Message, Offset, TopicPartitionList,
+    admin::{NewTopic, TopicReplication},
+    consumer::{BaseConsumer, Consumer},
+};
+use serde_json::json;
+use sqlx::Executor;
+
+use super::{PATIENCE, Spent, Stage, waiting::Load, with_cost, workloads::STEADY_RATE};
+use crate::{
+    Options,
+    database::Database,
+    debezium,
+    process::{Process, Program},
+    relay::TOPIC,
+    report::Measured,
+    servers,
+    sink::Seen,
+};
+
+const PARTITIONS: i32 = 6;
+/// A Java machine that is still compiling halves a rate.
+const WARM_UP_ROUNDS: usize = 4;
+/// The round with the median rate is reported.
+const ROUNDS: usize = 3;
+/// Without `batch`, a key moves one message in a round trip, so a round has no more than this many for each key.
+const UNBATCHED_PER_KEY: u64 = 500;
+const INSERT: &str = "INSERT INTO outbox (topic, key, payload) \
+    SELECT $1, 'k' || (n % $2), jsonb_build_object('n', n, 'fill', rpad('', 490, md5(n::text))) FROM generate_series(1, $3) n";
+
+struct Relay<'a> {
+    name: &'static str,
+    process: Process,
+    database: &'a Database,
+    topic: Topic,
+    most_per_key: u64,
+}
+
+pub async fn run(stage: &mut Stage<'_>, database: &Database) -> anyhow::Result<Vec<Measured>> {
+    database.require_postgres()?;
+    let bootstrap = stage.servers.distant_kafka().await?;
+    let (second, topics) = (stage.database().await?, [(); 3].map(|()| servers::fresh_name()));
+    let measured = start_and_measure(stage, [database, &second], &bootstrap, &topics).await;
+    second.drop().await;
+    for topic in &topics {
+        servers::drop_kafka_topic(&bootstrap, topic).await;
+    }
+    measured
+}
+
+async fn start_and_measure(
+    stage: &mut Stage<'_>,
+    databases: [&Database; 2],
+    bootstrap: &str,
+    topics: &[String; 3],
+) -> anyhow::Result<Vec<Measured>> {
+    let logical;
+    let mut relays = Vec::new();
+    let variants = [("kafka", json!({}), UNBATCHED_PER_KEY), ("kafka-batch", json!({ "batch": {} }), u64::MAX)];
+    for (index, (name, mut spec, most_per_key)) in variants.into_iter().enumerate() {
+        let (database, topic) = (databases[index], Topic::create(bootstrap, &topics[index]).await?);
+        spec["kafka"] = json!({ "bootstrapServers": bootstrap, "topic": topic.name });
+        let routes = json!([{ "topics": ["**"], "destinations": ["sink-0"] }]);
+        let mut process =
+            Program::migrate_specs(&stage.options.program, database, vec![spec], routes).await?.run().await?;
+        process.ready(database, PATIENCE).await?;
+        relays.push(Relay { name, process, database, topic, most_per_key });
+    }
+    if let Some(directory) = &stage.options.debezium {
+        logical = Database::make(&stage.servers.logical_postgres().await?).await?;
+        let topic = Topic::create(bootstrap, &topics[2]).await?;
+        let process = debezium::start(directory, &logical, bootstrap, &topic.name, PATIENCE).await?;
+        relays.push(Relay { name: "debezium", process, database: &logical, topic, most_per_key: u64::MAX });
+    }
+    measure(&mut relays, stage.options).await
+}
+
+async fn measure(relays: &mut [Relay<'_>], options: &Options) -> anyhow::Result<Vec<Measured>> {
+    // The last relay is Debezium, if it takes part.
+    for _ in 0..WARM_UP_ROUNDS {
+        relays.last_mut().context("no relay")?.burst(options.messages, options.keys).await?;
+    }
+    let mut measured = Vec::new();
+    for keys in [options.keys, 10, 1] {
+        let mut rounds = vec![Vec::new(); relays.len()];
+        for _ in 0..ROUNDS {
+            for (relay, rounds) in relays.iter_mut().zip(&mut rounds) {
+                rounds.push(relay.burst(options.messages, keys).await.context(relay.name)?);
+            }
+        }
+        for mut rounds in rounds {
+            rounds.sort_by(|a, b| a.messages_per_second.total_cmp(&b.messages_per_second));
+            measured.push(rounds.swap_remove(ROUNDS / 2));
+        }
+    }
+    for relay in relays {
+        measured.push(relay.steady(Load::new(STEADY_RATE, options.messages_few, options.keys)).await?);
+    }
+    Ok(measured)
+}
+
+impl Relay<'_> {
+    /// Commits all messages in one transaction.
+    async fn burst(&mut self, messages: u64, keys: u64) -> anyhow::Result<Measured> {
+        let count = messages.min(keys.saturating_mul(self.most_per_key));
+        let mut connection = self.database.connect().await?;
+        let insert = sqlx::query(INSERT).bind(TOPIC).bind(i64::try_from(keys)?).bind(i64::try_from(count)?);
+        self.round(&format!("keys-{keys}"), count, keys, async { Ok(insert.execute(&mut connection).await?) }).await
+    }
+
+    /// Commits each message by itself. The memory is the most that the relay has had in any round.
+    async fn steady(&mut self, load: Load) -> anyhow::Result<Measured> {
+        let measured = self.round("steady", load.count(), load.keys, load.insert(self.database.url.clone())).await?;
+        Ok(Measured { peak_memory_bytes: self.process.peak_memory_bytes(), ..measured })
+    }
+
+    async fn round<T>(
+        &mut self,
+        name: &str,
+        count: u64,
+        keys: u64,
+        insert: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<Measured> {
+        let from = self.topic.ends()?;
+        let spent = Spent { before: self.database.cost().await?, own: self.process.cpu() };
+        insert.await?;
+        self.process.during(self.topic.wait_for(from.iter().sum::<i64>() + i64::try_from(count)?)).await?;
+        let (cost, own) = (self.database.cost().await?, self.process.cpu());
+        let measured = Measured::new(format!("{}-{name}", self.name), count, self.topic.read(&from, count, keys)?);
+        // Otherwise autovacuum would do this in the round of another relay.
+        self.database.connect().await?.execute("VACUUM ANALYZE outbox").await?;
+        Ok(with_cost(measured, spent, cost, own, Duration::ZERO))
+    }
+}
+
+/// Its calls block, which delays nothing because the relays are other processes.
+struct Topic {
+    name: String,
+    consumer: BaseConsumer,
+}
+
+impl Topic {
+    async fn create(bootstrap: &str, name: &str) -> anyhow::Result<Self> {
+        let topic = NewTopic::new(name, PARTITIONS, TopicReplication::Fixed(1));
+        servers::create_kafka_topic(bootstrap, topic.set("message.timestamp.type", "LogAppendTime")).await?;
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", bootstrap).set("group.id", name).set("enable.auto.commit", "false");
+        let topic = Self { name: name.to_owned(), consumer: config.set("fetch.wait.max.ms", "10").create()? };
+        topic.wait_for(0).await?;
+        Ok(topic)
+    }
+
+    /// The next offset of each partition.
+    fn ends(&self) -> anyhow::Result<Vec<i64>> {
+        let mut latest = TopicPartitionList::new();
+        (0..PARTITIONS).try_for_each(|partition| latest.add_partition_offset(&self.name, partition, Offset::End))?;
+        let ends = self.consumer.offsets_for_times(latest, PATIENCE)?;
+        ends.elements().iter().map(|end| end.offset().to_raw().filter(|it| *it >= 0).context("no leader")).collect()
+    }
+
+    /// Waits until it has this many records. It reads none, which would take processor time from the relay.
+    async fn wait_for(&self, records: i64) -> anyhow::Result<()> {
+        let (mut stored, mut since) = (-1, Instant::now());
+        while stored < records {
+            ensure!(since.elapsed() < PATIENCE, "the topic has {stored} of {records} records, and gets no more");
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            if let Some(now) = self.ends().ok().map(|ends| ends.iter().sum()).filter(|now| *now > stored) {
+                (stored, since) = (now, Instant::now());
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the order of each key, and returns the time from the first record to the last by the broker's clock.
+    fn read(&self, from: &[i64], count: u64, keys: u64) -> anyhow::Result<Duration> {
+        let mut offsets = TopicPartitionList::new();
+        for (partition, offset) in (0..).zip(from) {
+            offsets.add_partition_offset(&self.name, partition, Offset::Offset(*offset))?;
+        }
+        self.consumer.assign(&offsets)?;
+        let (seen, mut first, mut last) = (Seen::new(count, false), i64::MAX, i64::MIN);
+        for _ in 0..count {
+            let record = self.consumer.poll(PATIENCE).context("records are missing")??;
+            let at = record.timestamp().to_millis().context("a record has no time")?;
+            (first, last) = (first.min(at), last.max(at));
+            seen.take_body(record.payload().unwrap_or_default(), keys);
+        }
+        self.consumer.unassign()?;
+        seen.verdict()?;
+        Ok(Duration::from_millis(last.abs_diff(first).max(1)))
+    }
+}
