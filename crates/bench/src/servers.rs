@@ -112,7 +112,7 @@ impl Servers {
     );
     server!(
         kafka,
-        queuebox_testkit::try_private_kafka_with(""),
+        queuebox_testkit::try_measured_kafka_with(""),
         queuebox_testkit::Kafka::bootstrap,
         "--kafka-bootstrap",
         kafka_bootstrap
@@ -152,7 +152,7 @@ async fn start_distant_kafka() -> anyhow::Result<(queuebox_testkit::Kafka, Strin
         "listeners={{listeners}},FAR://127.0.0.1:{behind}\nadvertised.listeners={{advertised.listeners}},FAR://{address}\n\
          listener.security.protocol.map={{listener.security.protocol.map}},FAR:PLAINTEXT\n"
     );
-    Ok((queuebox_testkit::try_private_kafka_with(&properties).await?, address))
+    Ok((queuebox_testkit::try_measured_kafka_with(&properties).await?, address))
 }
 
 /// A name that no earlier run has used.

@@ -164,15 +164,20 @@ pub async fn private_kafka() -> Kafka {
 /// [`private_kafka`] with more lines for `server.properties`; a later line wins, and `{name}` stands for the value before:
 /// `listeners={listeners},SASL://127.0.0.1:1234`.
 pub async fn private_kafka_with(properties: &str) -> Kafka {
-    try_private_kafka_with(properties).await.unwrap_or_else(|error| panic!("{error:#}"))
+    start_private(properties, |_| {}).await.unwrap_or_else(|error| panic!("{error:#}"))
 }
 
-/// [`private_kafka_with`] with an error instead of a panic.
-pub async fn try_private_kafka_with(properties: &str) -> Result<Kafka> {
+/// [`private_kafka_with`] for a benchmark. Its Java machine has its default heap, collector and compilers, as in production.
+pub async fn try_measured_kafka_with(properties: &str) -> Result<Kafka> {
+    start_private(properties, |launch| launch.args.retain(|arg| !arg.starts_with("-X"))).await
+}
+
+async fn start_private(properties: &str, adjust: fn(&mut Launch)) -> Result<Kafka> {
     crate::init();
     let more = properties.to_string();
     let server = blocking(move || {
-        Server::private(|folder, _, _| {
+        Server::private(|folder, launch, _| {
+            adjust(launch);
             let file = folder.join("server.properties");
             let text = std::fs::read_to_string(&file)?;
             let more = filled(&text, &more);

@@ -45,7 +45,7 @@ pub use disk::Disk;
 pub use evidence::{CANARY, keep};
 pub use kafka::{
     Kafka, KafkaProxy, OAUTHBEARER_LOGIN, access_token, kafka, kafka_cluster, private_kafka, private_kafka_with,
-    try_kafka, try_private_kafka_with,
+    try_kafka, try_measured_kafka_with,
 };
 pub use kubernetes::{Kubernetes, kubernetes, private_kubernetes, try_kubernetes};
 pub use mysql::{

@@ -82,9 +82,10 @@ async fn start_and_measure(
 }
 
 async fn measure(relays: &mut [Relay<'_>], options: &Options) -> anyhow::Result<Vec<Measured>> {
-    // The last relay is Debezium, if it takes part.
     for _ in 0..WARM_UP_ROUNDS {
-        relays.last_mut().context("no relay")?.burst(options.messages, options.keys).await?;
+        for relay in relays.iter_mut() {
+            relay.burst(options.messages, options.keys).await.context(relay.name)?;
+        }
     }
     let mut measured = Vec::new();
     for keys in [options.keys, 10, 1] {
