@@ -97,12 +97,12 @@ impl Link {
         self.acks.load(Ordering::Relaxed)
     }
 
-    /// Whether the producers must not be used again.
+    /// Marks the producers as unusable.
     pub(super) fn give_up(&self) {
         self.state.store(FAILED, Ordering::Release);
     }
 
-    /// Marks the producers as unusable.
+    /// Whether the producers must not be used again.
     pub(super) fn failed_for_good(&self) -> bool {
         self.state.load(Ordering::Acquire) == FAILED
     }
@@ -153,7 +153,11 @@ impl ClientContext for Reports {
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
-        self.link.complain(error.rdkafka_error_code().unwrap_or(RDKafkaErrorCode::Unknown), plain_reason(reason));
+        match error.rdkafka_error_code().unwrap_or(RDKafkaErrorCode::Unknown) {
+            // A stopped run says nothing about why the cluster cannot be reached.
+            RDKafkaErrorCode::GaplessGuarantee => {}
+            code => self.link.complain(code, plain_reason(reason)),
+        }
     }
 }
 
@@ -490,5 +494,19 @@ impl ClientContext for Quiet {
 
     fn error(&self, _error: KafkaError, reason: &str) {
         log(RDKafkaLogLevel::Debug, "ADMIN", reason);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stopped_run_does_not_hide_why_the_cluster_is_unreachable() {
+        let reports = Reports { link: Arc::default(), tokens: None, is_for_runs: true };
+        reports.error(KafkaError::Global(RDKafkaErrorCode::BrokerTransportFailure), "Connection refused");
+        reports.error(KafkaError::Global(RDKafkaErrorCode::GaplessGuarantee), "unable to satisfy gap-less guarantee");
+        let text = reports.link.unreachable("kafka:9092", "no response").to_string();
+        assert!(text.contains("Connection refused"), "{text}");
     }
 }
