@@ -95,7 +95,9 @@ impl Queues {
         let mut bytes = max_bytes.saturating_mul(requests as u64).min(sendable).max(max_bytes);
         let (mut messages, mut row_bytes) = (per_request * requests, 1);
         // A key is in one request at a time, so free permits are no reason to read more of its rows.
-        let per_key = (per_request * requests.min(1 + ready.starts.at(now) as usize)).div_ceil(ready.len());
+        let wanted = per_request * requests.min(1 + ready.starts.at(now) as usize);
+        // The rows that fit are spread over all keys, because a few keys may not have them.
+        let per_key = wanted.min(bytes.div_ceil(ready.row_bytes.max(1)) as usize).div_ceil(ready.len());
         let (keys, per_key) = match outlet.limits_of(id).is_some_and(|batch| batch.is_per_key) {
             true => (requests, per_request.min((self.config.outbox.batch_size as usize).div_ceil(requests))),
             false => (messages + MISSES_MAX, per_key),

@@ -63,13 +63,25 @@ impl Settings {
 }
 
 fn promises_hold_with_other_features(tier: Tier) {
-    let (mut broken, only) = (Vec::new(), setting("QUEUEBOX_SEED").filter(|_| tier == Tier::Full));
-    let mut tally = Tally::default();
-    for seed in only.map_or(tier.seeds(SEEDS), |seed| seed..seed + 1) {
+    match setting("QUEUEBOX_SEED").filter(|_| tier == Tier::Full) {
+        Some(seed) => judge([seed], true),
+        None => judge(tier.seeds(SEEDS), false),
+    }
+}
+
+/// In these worlds, `maxBytes` ends each request, and each key has one message.
+#[test]
+fn requests_of_large_payloads_take_few_reads() {
+    judge([319, 449], false);
+}
+
+fn judge(seeds: impl IntoIterator<Item = u64>, prints_requests: bool) {
+    let (mut broken, mut tally) = (Vec::new(), Tally::default());
+    for seed in seeds {
         // These receivers have no baseline.
         let world = World { settings: Settings::generate(seed), ..World::generate(100_000 + seed) };
         let history = run(&world, true);
-        history.requests.iter().filter(|it| only.is_some() && it.is_first).for_each(|it| println!("{it:.2?}"));
+        history.requests.iter().filter(|it| prints_requests && it.is_first).for_each(|it| println!("{it:.2?}"));
         tally.judge_history(&world, &history, Promise::ALL);
         let miss = batch_is_never_worse(&world, &history).and_then(Result::err);
         broken.extend(miss.map(|how| format!("seed {seed}: {how}: {world:?}")));
