@@ -35,7 +35,7 @@ const ROWS_PER_SHORT_QUEUE: usize = 2;
 /// What the last read says about the next one.
 #[derive(Default)]
 pub struct LastRead {
-    /// It ended at its bound on bytes.
+    /// A read has ended at its bound on bytes, and none since then has brought all the single rows that it asked for.
     lacked_bytes: bool,
     /// It was for buffers whose turn is near.
     was_for_turns: bool,
@@ -122,8 +122,12 @@ impl Queues {
         let is_full = self.free_bytes(buffer.holder) == 0;
         let is_new =
             buffer.row_bytes.is_none() && !buffer.keeps_turn && self.divisions.limit_of(buffer.position.id).is_none();
+        // Rows that do not fit into memory would be read in vain.
+        let row_bytes =
+            buffer.holder.destination().zip(buffer.cohort).map(|(to, id)| self.outlets[to].ready[id].row_bytes);
+        let fitting = row_bytes.and_then(|bytes| self.free_bytes(buffer.holder).checked_div(bytes)).unwrap_or(u64::MAX);
         // All keys of a read have one limit, so a key that needs few rows is not read with one that needs many.
-        let rows = buffer.rows_wanted.min(self.config.outbox.batch_size as usize) as u32;
+        let rows = buffer.rows_wanted.min(fitting.clamp(1, self.config.outbox.batch_size.into()) as usize) as u32;
         let differs =
             matches!(queue, QueueId::Key(_)) && !read.queues.is_empty() && rows.ilog2() != read.queue_limit.ilog2();
         match (buffer.holder, buffer.cohort) {
@@ -168,7 +172,7 @@ impl Queues {
         highest_floor: Option<i64>,
         now: Instant,
     ) -> bool {
-        if !read.queues.is_empty() || !read.rows.is_empty() {
+        if polled.is_cut || !read.rows.is_empty() {
             self.last_read.lacked_bytes = polled.is_cut;
         }
         self.last_read.ages = polled.ages.drain(..).collect();
@@ -255,9 +259,10 @@ impl Queues {
         };
         let Some((cohort, bytes_max)) = self.join_cohort(&queue, destination, first, route, now) else { return true };
         let (position, mut taken, mut taken_bytes) = (first.position(), Vec::with_capacity(rows.len()), 0);
+        let mut fits = true;
         for row in rows {
             let bytes = size(&row);
-            let fits = taken.is_empty()
+            fits = taken.is_empty()
                 || (bytes < self.free_bytes(Holder::Destination(destination)) && taken_bytes + bytes < bytes_max);
             let Some(route) = self.route_to(destination, &row).filter(|_| fits) else {
                 // Once a row is routed, every destination scans from there. Until then its queue ends with it.
@@ -273,9 +278,9 @@ impl Queues {
         };
         let is_listed = std::mem::take(&mut buffer.keeps_turn);
         (buffer.row_bytes, buffer.url) = (taken_bytes.checked_div(taken.len() as u64), taken.first().map(|it| it.url));
-        // A key that uses up its rows before they are stale gets more and more of them.
-        (buffer.rows_read, buffer.rows_wanted) =
-            (taken.len(), buffer.rows_wanted.saturating_mul(2 - usize::from(is_listed)));
+        // A key that uses up its rows before they are stale gets more and more of them, while they fit into memory.
+        let more = buffer.rows_wanted.saturating_mul(2 - usize::from(is_listed));
+        (buffer.rows_read, buffer.rows_wanted) = (taken.len(), if fits { more } else { taken.len().max(1) });
         (buffer.stage, buffer.waiting, buffer.read_again) = (BufferStage::Held, taken.into(), is_cut);
         (buffer.position, buffer.read_at, buffer.fresh_until, buffer.refusal) = (position, now, fresh_until, None);
         buffer.move_to(Some(cohort), taken_bytes, &mut self.outlets);

@@ -13,11 +13,23 @@ use crate::tiers::{Tier, in_tiers, setting};
 const SEEDS: u64 = 150;
 
 fn promises_hold_for_combined_settings(tier: Tier) {
-    let (mut broken, only) = (Vec::new(), setting("QUEUEBOX_SEED").filter(|_| tier == Tier::Full));
-    for seed in only.map_or(tier.seeds(SEEDS), |seed| seed..seed + 1) {
+    match setting("QUEUEBOX_SEED").filter(|_| tier == Tier::Full) {
+        Some(seed) => judge([seed], true),
+        None => judge(tier.seeds(SEEDS), false),
+    }
+}
+
+#[test]
+fn busy_keys_read_few_payloads_that_do_not_fit_into_memory() {
+    judge([532, 734, 1305], false);
+}
+
+fn judge(seeds: impl IntoIterator<Item = u64>, prints_requests: bool) {
+    let mut broken = Vec::new();
+    for seed in seeds {
         let world = World::generate(seed);
         let history = run(&world, world.max_messages);
-        history.requests.iter().filter(|_| only.is_some()).for_each(|request| println!("{request:.2?}"));
+        history.requests.iter().filter(|_| prints_requests).for_each(|request| println!("{request:.2?}"));
         for promise in PROMISES.iter().filter(|promise| (promise.applies_to)(&world)) {
             let miss = (promise.judge)(&world, &history).err();
             broken.extend(miss.map(|how| format!("seed {seed}: {}: {how}: {world:?}", promise.name)));
