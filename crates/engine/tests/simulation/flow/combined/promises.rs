@@ -137,7 +137,9 @@ fn batch_is_never_worse(world: &World, history: &History) -> Verdict {
     let learns_slowly = matches!(world.trouble, Trouble::BadMessages { every: ..100, .. })
         && world.has_group_by
         && world.interval > 0.0;
-    if divides_slowly || learns_slowly || is_not_worse(world.messages().len()) {
+    // The receiver is down again when a probe succeeds, so it is chance how many messages arrive.
+    let is_chance = matches!(world.trouble, Trouble::Rhythm(_)) && world.response_time >= 4.0;
+    if divides_slowly || learns_slowly || is_chance || is_not_worse(world.messages().len()) {
         return Ok(());
     }
     let without = run(world, None).arrived();
@@ -156,15 +158,28 @@ fn retry_after_holds(world: &World, history: &History) -> Verdict {
 }
 
 fn backlog_fills_requests(world: &World, history: &History) -> Verdict {
+    // The first requests leave out what they cannot transform in time, and those messages wait for the response.
+    if world.transform_time * world.max_messages.unwrap() as f64 > 2.0
+        && world.response_time > 2.0
+        && world.interval < 1.0
+    {
+        return Ok(());
+    }
     // The transforms of a request have at least one of the two seconds for which its read is trusted.
     let allowed = (BatchSettings::default().max_bytes as usize / world.payload_bytes)
         .min(world.max_messages.unwrap())
         .min((1.0 / world.transform_time) as usize);
     let (waits, mut busy_until, mut sent, mut possible) = (history.waits(world), HashMap::new(), 0, 0);
-    for Request { began, ended, messages, .. } in &history.requests {
+    let queue_of = |message: &usize| world.key_of(*message).unwrap_or(*message);
+    for (index, Request { began, ended, messages, .. }) in history.requests.iter().enumerate() {
+        // A request has its keys from its first transform on.
+        let is_filled = |it: &&Request| it.began - world.transform_time * (it.messages.len() as f64) < *began;
+        let others = history.requests[index + 1..].iter().filter(is_filled);
+        let taken: HashSet<usize> = others.flat_map(|it| &it.messages).map(queue_of).collect();
         busy_until.extend(messages.iter().filter_map(|it| world.key_of(*it)).map(|key| (key, 0.0)));
         let could_join = |it: &usize| {
             waits[*it].contains(began)
+                && !taken.contains(&queue_of(it))
                 && (!world.has_group_by || world.tenant_of(*it) == world.tenant_of(messages[0]))
                 && world.key_of(*it).and_then(|key| busy_until.get(&key)) < Some(began)
         };
@@ -215,9 +230,9 @@ fn rate_is_used(world: &World, history: &History) -> Verdict {
 
 /// The first read of a message tells its group, and all payloads have the same size.
 fn reading_follows_sending(world: &World, history: &History) -> Verdict {
-    // When a message expires, the next one of its key is read.
+    // When a message expires, the next one of its key is read, and perhaps one more in search of a live message.
     let expired = history.rows.iter().filter(|row| has_expired(row)).count();
     let (reads, sent) = (history.repeated_reads, history.arrived());
     let of_other = if world.fans_out { world.messages().len() } else { 0 };
-    demand(reads <= 3 * sent + expired + of_other, || format!("{reads} further reads for {sent} messages"))
+    demand(reads <= 3 * sent + 2 * expired + of_other, || format!("{reads} further reads for {sent} messages"))
 }

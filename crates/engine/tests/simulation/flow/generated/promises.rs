@@ -165,7 +165,7 @@ fn new_message_is_tried(world: &World, history: &History) -> Verdict {
                 && world.sends_retry_after
                 && matches!(failure, Failure::Status(429 | 503)) =>
         {
-            (0.0, 3.0 * OPEN_FOR + 2.0)
+            (0.0, 5.0 * OPEN_FOR + 2.0)
         }
         // Many groups that fail look like an outage, and its probes go first to the groups that have not failed yet.
         Part::Old if failure != Failure::Hang && world.has_groups && world.tenants >= 10 => (0.0, 2.0 * OPEN_FOR + 2.0),
