@@ -106,8 +106,8 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         shop::open(&folder.join("manifests"), &database, receiver.port).await?;
         queuebox = start(&folder, ports.1).await?;
         tokio::select! {
-        stopped = stay(&folder, &url, ports.1) => stopped?,
-        failed = shop::trade(&database) => failed?,
+            stopped = stay(&folder, &url, ports.1) => stopped?,
+            failed = shop::trade(&database) => failed?,
         }
     } else {
         outln!(
