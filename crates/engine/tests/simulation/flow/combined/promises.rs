@@ -200,6 +200,8 @@ fn turns_are_kept(world: &World, history: &History) -> Verdict {
         let all = tenants.entry(world.tenant_of(message)).or_insert(wait.clone());
         all.end = all.end.max(wait.end);
     }
+    // While requests take all the memory, a new tenant's row is read only after their responses.
+    let until_known = 5.0 + if world.payload_bytes > 100_000 { 2.0 * world.response_time } else { 0.0 };
     let mut served_at = HashMap::new();
     for (index, request) in history.requests.iter().enumerate() {
         // A tenant gets its turn before its rows are read again and transformed.
@@ -210,9 +212,9 @@ fn turns_are_kept(world: &World, history: &History) -> Verdict {
         let tenant = world.tenant_of(request.messages[0]);
         let since = served_at.insert(tenant, request.began).unwrap_or(tenants[&tenant].start);
         tenants.get_mut(&tenant).unwrap().start = request.ended;
-        let passed = tenants
-            .iter()
-            .find(|(other, wait)| wait.start + 5.0 < since && request.began + 2.5 < wait.end && !has_turn_too(**other));
+        let passed = tenants.iter().find(|(other, wait)| {
+            wait.start + until_known < since && request.began + 2.5 < wait.end && !has_turn_too(**other)
+        });
         demand(passed.is_none(), || format!("tenant {tenant} passed {passed:.1?} at {:.1}", request.began))?;
     }
     Ok(())

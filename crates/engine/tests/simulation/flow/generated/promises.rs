@@ -264,6 +264,11 @@ fn adapting_is_never_worse(world: &World, history: &History) -> Verdict {
 pub fn batch_is_never_worse(world: &World, history: &History) -> Verdict {
     let (arrived, mut other) = (history.delivered_since(0.0), world.clone());
     other.settings.max_messages.take()?;
+    // Without groups, a tenant that hangs is in every batch, and each step of a division waits for its time-out.
+    if !world.has_groups && world.traits.iter().any(|it| matches!(it, Trait::Failing(Part::Tenants(_), Failure::Hang)))
+    {
+        return demand(history.dead_letters == 0, format!("{} died", history.dead_letters));
+    }
     if history.dead_letters == 0 && is_not_worse(arrived, world.deliverable()) {
         return Some(Ok(()));
     }
