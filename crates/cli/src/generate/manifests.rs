@@ -70,6 +70,7 @@ A file may be UTF-8 or UTF-16. A byte order mark and one line end at its end are
 pub fn page() -> String {
     let mut page = Page { text: HEAD.to_owned(), shown: Vec::new() };
     for kind in [Kind::Relay, Kind::Destination, Kind::Source] {
+        page.shown.clear();
         page.section(2, kind.as_str(), &format!("{kind}.spec"), &derived_schema(kind));
     }
     page.text
@@ -77,7 +78,7 @@ pub fn page() -> String {
 
 struct Page {
     text: String,
-    /// The objects that have a section, with its heading. Other occurrences of the same object link to it.
+    /// The objects of the current kind that have a section, with its heading. Other occurrences of the same object link to it.
     shown: Vec<(Value, String)>,
 }
 
