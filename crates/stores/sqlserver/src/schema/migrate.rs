@@ -54,8 +54,26 @@ fn accepting_leftovers(template: &str) -> String {
     template.replace("CREATE SEQUENCE {sequence}", "IF OBJECT_ID(N'{sequence}') IS NULL CREATE SEQUENCE {sequence}")
 }
 
+/// Splits a line that adds several columns into a statement for each, which is the form that Babelfish runs too. Each
+/// statement checks for its own column, so a printed script can stop between them and run again.
+fn adding_single_columns(line: &str) -> Option<String> {
+    let (_, change) = line.strip_prefix("IF COL_LENGTH(")?.split_once(" ALTER TABLE ")?;
+    let (table, columns) = change.trim_end_matches(';').strip_suffix(" NULL")?.split_once(" ADD ")?;
+    let statements = columns.split(" NULL, ").map(|column| {
+        let (name, _) = column.split_once(' ')?;
+        Some(format!("IF COL_LENGTH(N'{table}', N'{name}') IS NULL ALTER TABLE {table} ADD {column} NULL;"))
+    });
+    statements.collect::<Option<Vec<_>>>().filter(|statements| statements.len() > 1).map(|all| all.join("\n"))
+}
+
+/// Renders the text of a migration as the server gets it.
+fn rendered(templates: &Templates, sql: &str) -> String {
+    let lines = sql.split('\n').map(|line| adding_single_columns(line).unwrap_or_else(|| line.to_owned()));
+    templates.render(&accepting_leftovers(&lines.collect::<Vec<_>>().join("\n")))
+}
+
 fn printed(templates: &Templates, sql: &str) -> String {
-    templates.render(&accepting_leftovers(sql)).trim_end_matches(';').trim().to_owned()
+    rendered(templates, sql).trim_end_matches(';').trim().to_owned()
 }
 
 /// A statement of a printed script for tables in use. It steps back as a migrator does (1222 is the time-out, 1205 a deadlock).
@@ -184,7 +202,7 @@ impl SqlServerStore {
 
     /// Statements marked `outside` first, each by itself; the others in one transaction together with the record.
     async fn run(&self, file: &Migration) -> Result<(), Error> {
-        let rendered = self.templates.render(&accepting_leftovers(file.sql));
+        let rendered = rendered(&self.templates, file.sql);
         let mut inside = Vec::new();
         for (words, sql) in Migration::statements(&rendered) {
             match words.strip_prefix("outside") {
@@ -244,5 +262,21 @@ impl SqlServerStore {
         let done = done.await;
         conn.close();
         done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_statement_adds_one_column() {
+        let script = creation_statements(&Names::new(queuebox_sql::Quote::Bracket)).join("\n");
+        let table = "[dbo].[queuebox_endpoint]";
+        for column in ["first_message", "counted_until_us", "counted_us", "notice_stage", "last_failure"] {
+            let statement = format!("IF COL_LENGTH(N'{table}', N'{column}') IS NULL ALTER TABLE {table} ADD {column} ");
+            assert!(script.contains(&statement), "{column}: {script}");
+        }
+        assert!(!script.lines().any(|line| line.contains(" ADD ") && line.contains(" NULL, ")), "{script}");
     }
 }
