@@ -66,7 +66,6 @@ impl SqlServerStore {
                 missing.extend(self.creation(&format!("{{{table}}}")));
             }
         }
-        missing.extend((!look.has("worker")).then(|| "ALTER TABLE {worker} ADD health NVARCHAR(MAX) NULL".to_owned()));
         Ok(missing)
     }
 
@@ -144,5 +143,12 @@ mod tests {
             "ALTER TABLE {outbox} ADD {o.headers} NVARCHAR(MAX) NOT NULL DEFAULT N'{}'"
         );
         assert_eq!(store.creation("{outbox}").len(), 16);
+    }
+
+    #[tokio::test]
+    async fn a_missing_worker_table_gets_each_column_once() {
+        let store = SqlServerStore::open(crate::SqlServerConfig::from_url("sqlserver://u@h/d").unwrap()).unwrap();
+        let script = store.script(&store.missing(&Look::default()).unwrap());
+        assert_eq!(script.matches(" health ").count(), 1, "{script}");
     }
 }
