@@ -52,6 +52,9 @@ impl errors::Driver for SqlServer {
     }
 
     fn classify(error: &Driver) -> (Class, &'static str) {
+        if babelfish_says(error, "invalid input syntax for type") || babelfish_says(error, "is out of range for type") {
+            return (Class::Refused, "value");
+        }
         error.code().map_or_else(|| by_driver(error), by_number)
     }
 
@@ -62,13 +65,14 @@ impl errors::Driver for SqlServer {
     }
 
     fn is_conflict(error: &Driver) -> bool {
-        match error {
-            // Babelfish has one number for most errors.
-            Driver::Server(answer) if answer.code() == BABELFISH => answer.message().contains("lock timeout"),
-            // 601: a read without locks met a row that was being moved.
-            _ => matches!(error.code(), Some(601 | 1205 | 1222)),
-        }
+        // 601: a read without locks met a row that was being moved.
+        matches!(error.code(), Some(601 | 1205 | 1222)) || babelfish_says(error, "lock timeout")
     }
+}
+
+/// Babelfish has one number for most errors, so only their text tells them apart.
+fn babelfish_says(error: &Driver, words: &str) -> bool {
+    matches!(error, Driver::Server(answer) if answer.code() == BABELFISH && answer.message().contains(words))
 }
 
 /// A server that is starting, failing over or not there yet: the next try to connect may succeed within seconds.
