@@ -91,13 +91,15 @@ impl SqlServerDialect {
     /// The statement with `N` in front of each text. Without it a text loses what the code page of the database lacks.
     pub fn with_unicode_texts(sql: &str) -> String {
         let mut all = String::with_capacity(sql.len() + 16);
-        let (mut in_text, mut before) = (false, ' ');
+        let (mut in_text, mut in_comment, mut before) = (false, false, ' ');
         for c in sql.chars() {
+            in_comment = if in_comment { c != '\n' } else { !in_text && (before, c) == ('-', '-') };
+            let is_quote = c == '\'' && !in_comment;
             // A doubled quote ends a text and begins the next one without a gap.
-            if c == '\'' && !in_text && before != '\'' && before != 'N' {
+            if is_quote && !in_text && before != '\'' && before != 'N' {
                 all.push('N');
             }
-            in_text ^= c == '\'';
+            in_text ^= is_quote;
             all.push(c);
             before = c;
         }
