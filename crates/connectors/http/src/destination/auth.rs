@@ -16,11 +16,11 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::Full;
 use parking_lot::{Mutex, MutexGuard};
-use queuebox_core::{Fault, redact::redact_with, settings::ClientAuthentication};
+use queuebox_core::{Fault, settings::ClientAuthentication};
 use tokio::{sync::OwnedMutexGuard, time::Instant};
 use url::{Url, form_urlencoded};
 
-use super::{ConfigError, answer, classify, secret_fault, status_name, values};
+use super::{ConfigError, answer, classify, secret_fault, token_response, values};
 use crate::{
     Secret,
     client::{
@@ -33,12 +33,8 @@ use crate::{
 const TRANSIT_MAX: Duration = Duration::from_secs(5);
 /// The longest wait for a renewal, and the longest pause before the next try.
 const RENEWAL_MAX: Duration = Duration::from_secs(30);
-/// Lifetime of a token whose response names none.
-const LIFE_DEFAULT: Duration = Duration::from_secs(3600);
 /// Minimum time before a token that replaced a refused one is dropped again.
 const DROP_AGAIN_AFTER: Duration = Duration::from_secs(30);
-/// Maximum size of a token endpoint's response.
-const TOKEN_BYTES_MAX: usize = 64 * 1024;
 
 /// `Destination.spec.http.auth`.
 #[derive(Debug, Clone)]
@@ -309,21 +305,6 @@ pub(super) struct Grant {
     slot: Arc<Slot>,
 }
 
-#[derive(serde::Deserialize)]
-struct TokenAnswer {
-    access_token: String,
-    expires_in: Option<serde_json::Value>,
-}
-
-#[derive(serde::Deserialize)]
-struct TokenRefusal {
-    error: String,
-    #[serde(default)]
-    error_description: serde_json::Value,
-    /// The numbers by which Microsoft's help is ordered.
-    error_codes: Option<serde_json::Value>,
-}
-
 impl Grant {
     async fn current(self: &Arc<Self>, progress: &Progress) -> Result<HeaderValue, Fault> {
         if let Some(header) = self.slot.usable() {
@@ -346,7 +327,8 @@ impl Grant {
             Ok(Err(fault)) => fault.detail,
             Err(_) => "the token endpoint did not respond".to_owned(),
         };
-        tracing::warn!("cannot renew the access token, using the old one until it ends: {reason}");
+        let (client, host) = (&self.config.client_id, self.config.token_url.host_str());
+        tracing::warn!(client, host, "cannot renew the access token, using the old one until it ends: {reason}");
     }
 
     async fn fetch(&self) -> Result<HeaderValue, Fault> {
@@ -354,24 +336,21 @@ impl Grant {
         // message was sent.
         let progress = Progress::new();
         let secret = self.config.client_secret.current().map_err(|error| secret_fault(&error))?;
+        let request = self.request(&secret)?;
+        let login = request.headers().get(header::AUTHORIZATION).cloned();
         let mut answer =
-            self.client.send(self.request(&secret)?, || self.request(&secret).ok(), &progress).await.map_err(
-                |error| Fault::not_connected("token", format!("OAuth2 sign-in failed, {}", classify(&error).detail)),
-            )?;
-        let body = answer::read(&mut answer.body, TOKEN_BYTES_MAX).await;
+            self.client.send(request, || self.request(&secret).ok(), &progress).await.map_err(|error| {
+                Fault::not_connected("token", format!("OAuth2 sign-in failed, {}", classify(&error).detail))
+            })?;
+        let body = answer::read(&mut answer.body, token_response::BYTES_MAX).await;
         let status = answer.head.status;
-        let (text, is_whole) = (body.text(), body.is_whole);
-        if is_whole {
+        if body.is_whole {
             self.client.keep(answer);
         }
-        if !status.is_success() {
-            return Err(refusal(status, &text, &secret));
-        }
-        let token: TokenAnswer = serde_json::from_str(&text).map_err(|_| {
-            let detail = "OAuth2 sign-in failed, the response of the token endpoint is not JSON with an access_token";
-            Fault::not_connected("token", detail)
-        })?;
-        self.slot.store(&token.access_token, life(token.expires_in.as_ref()))
+        let login = login.as_ref().and_then(|it| it.to_str().ok()?.strip_prefix("Basic "));
+        let sent: Vec<&str> = [&*secret].into_iter().chain(login).collect();
+        let (token, life) = token_response::parse(status, &body, &sent)?;
+        self.slot.store(&token, life)
     }
 
     fn request(&self, secret: &str) -> Result<Request<Full<Bytes>>, Fault> {
@@ -412,35 +391,5 @@ impl Grant {
         headers.insert(header::ACCEPT, HeaderValue::from_static("application/json"));
         headers.extend(login.map(|login| (header::AUTHORIZATION, login)));
         Ok(request)
-    }
-}
-
-/// Repeats the provider's reason (RFC 6749 5.2), without the `secret` that was sent.
-fn refusal(status: StatusCode, text: &str, secret: &str) -> Fault {
-    let mut detail = format!("OAuth2 sign-in failed, the token endpoint responded {}", status_name(status));
-    if let Ok(refusal) = serde_json::from_str::<TokenRefusal>(text) {
-        let codes = refusal.error_codes.map(|codes| format!(" {codes}")).unwrap_or_default();
-        detail += &format!(" ({}{codes})", refusal.error);
-        if let Some(description) = refusal.error_description.as_str() {
-            // After the colon, the redaction would take the rest of the sentence for a secret.
-            detail += &format!(": {}", description.replace("redentials: ", "redentials; "));
-        }
-    }
-    // A provider may quote only the signature of an assertion.
-    let known: Vec<&str> = [secret].into_iter().chain(secret.split('.').nth(2)).collect();
-    Fault::not_connected("token", redact_with(&detail, &known).split_whitespace().collect::<Vec<_>>().join(" "))
-}
-
-/// `expires_in` in seconds. Some servers send the number as a string.
-fn life(expires_in: Option<&serde_json::Value>) -> Duration {
-    let seconds = expires_in.and_then(|value| match value {
-        serde_json::Value::String(text) => text.trim().parse::<f64>().ok(),
-        other => other.as_f64(),
-    });
-    match seconds {
-        Some(seconds) if seconds > 0.0 => {
-            Duration::try_from_secs_f64(seconds.min(31_536_000.0)).unwrap_or(LIFE_DEFAULT)
-        }
-        _ => LIFE_DEFAULT,
     }
 }

@@ -16,6 +16,7 @@ mod endpoint;
 mod headers;
 mod signing;
 mod success;
+mod token_response;
 
 use std::{sync::Arc, time::Duration};
 

@@ -319,6 +319,39 @@ async fn oauth2_failing_endpoint_costs_no_attempt() {
     assert!(receiver.seen().is_empty(), "without a token nothing is sent");
 }
 
+#[tokio::test]
+async fn oauth2_refusal_has_the_reason_and_no_part_of_the_secret() {
+    let receiver = Receiver::start(vec![answer(200, &[], "")]).await;
+    let large = format!(r#"{{"access_token":"{}"}}"#, "a".repeat(70_000));
+    let responses = [
+        (
+            401,
+            r#"{"error":"e","error_description":"got Y2xpZW50K29uZTpjYW5hcnktNzczMSUyNg== here"}"#,
+            "got [REDACTED] here",
+        ),
+        (401, r#"{"error":"e","error_description":"Bad credentials: canary-77... ended"}"#, "; [REDACTED] ended"),
+        (401, r#"{"error":"Bad credentials: expired"}"#, "(Bad credentials; expired)"),
+        (401, r#"{"error":"e","error_description":"Invalid client secret: expired"}"#, "secret; expired"),
+        (401, r#"{"message":"unknown client"}"#, ": unknown client"),
+        (401, r#"{"error":{"message":"unknown client"}}"#, ": unknown client"),
+        (400, r#"{"errorSummary":"unknown client"}"#, ": unknown client"),
+        (200, r#"{"error":"e","error_description":"unknown client"}"#, "(e): unknown client"),
+        (200, r#"{"access_token":""}"#, "not JSON with an access_token"),
+        (200, &large, "larger than 64 KiB"),
+    ];
+    let mut wrong = Vec::new();
+    for (status, body, ending) in responses {
+        let endpoint = Receiver::start(vec![answer(status, &[], body)]).await;
+        let grant = OAuth2 { client_authentication: ClientAuthentication::Basic, ..oauth2(&endpoint) };
+        let destination = destination(&receiver.url(), |config| config.auth = Some(OutboundAuth::OAuth2(grant)));
+        let fault = publish(&destination).await.err();
+        if !fault.as_ref().is_some_and(|it| it.class == Class::NotConnected && it.detail.ends_with(ending)) {
+            wrong.push((ending, fault));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:?}");
+}
+
 /// conformance 109
 #[tokio::test]
 async fn private_ca_and_client_certificate() {
