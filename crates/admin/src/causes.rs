@@ -484,7 +484,7 @@ fn dead_letters(state: &WorkerState) -> Vec<Cause> {
             _ => format!("{dead} dead letters"),
         };
         let why = format!(
-            "`queuebox dead-letters list{option}` says why, `queuebox dead-letters replay{option}` sends them again"
+            "`queuebox dead-letters list{option}` says why, `queuebox dead-letters replay{option} --code CODE` sends them again"
         );
         (dead > 0).then(|| Cause::new(CauseKind::DeadLetters, format!("{letters} in the {table}"), why).counted())
     };

@@ -192,7 +192,7 @@ async fn messages(store: &dyn Store) -> Result<Vec<Finding>, Fault> {
         let detail = format!("{} in the outbox, {dead} in the inbox", outbox.dead);
         let table = if outbox.dead == 0 { " --table inbox" } else { "" };
         let fix = format!(
-            "see the reasons with `queuebox dead-letters list{table}`, resend with `queuebox dead-letters replay{table}`"
+            "see the reasons with `queuebox dead-letters list{table}`, resend with `queuebox dead-letters replay{table} --code CODE`"
         );
         finding("dead letters", "warning", &detail, Some(&fix))
     } else {
