@@ -1,6 +1,6 @@
 //! Arranges the help: commands by task, and examples for each.
 
-use clap::Command;
+use clap::{Arg, Command};
 
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Get started", &["demo", "run", "send"]),
@@ -10,6 +10,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Manage messages", &["dead-letters", "pause", "resume", "cancel", "erase"]),
     ("Measure", &["bench", "lab"]),
 ];
+
+/// The options of `run` that are meant for pods.
+const POD_OPTIONS: [&str; 6] =
+    ["cluster", "cluster_name", "config_version", "other_workers", "force_rollout", "other_tables"];
 
 /// A command shows the first two lines that call it.
 const EXAMPLES: &str = include_str!("examples.txt");
@@ -37,7 +41,12 @@ pub fn arrange(program: Command) -> Command {
         ))
         .after_help("`queuebox help COMMAND` shows the options of a command, and examples.")
         .mut_subcommands(|it| if it.get_name() == "cancel" { hide(hide(it, "code"), "reason") } else { it })
+        .mut_subcommands(|it| if it.get_name() == "run" { it.mut_args(with_heading) } else { it })
         .mut_subcommands(|it| with_examples(it, "queuebox"))
+}
+
+fn with_heading(option: Arg) -> Arg {
+    if POD_OPTIONS.contains(&option.get_id().as_str()) { option.help_heading("Kubernetes") } else { option }
 }
 
 fn with_examples(command: Command, parent: &str) -> Command {
