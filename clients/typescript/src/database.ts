@@ -14,7 +14,7 @@ export interface InboxDatabase<Tx> {
   claim(parameters: Parameters, timeoutMs: number): Promise<Record<string, unknown>[]>;
   /**
    * Runs another statement in a transaction of its own and returns the number of changed rows. With the option
-   * `waitForDeadLetters`, it also gets the statement `block`.
+   * `waitForDeadLetters`, it also gets the statement `block`: declare `statement` as a `string` to handle that.
    */
   execute(statement: Statement, parameters: Parameters, timeoutMs: number): Promise<number>;
   /**

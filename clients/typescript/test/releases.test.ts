@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 
-import { type InboxDatabase, InboxWorker } from "@alternayte/queuebox-inbox";
+import { DeadLetterError, type InboxDatabase, InboxWorker } from "@alternayte/queuebox-inbox";
 
 import { databases, receive } from "./databases.ts";
 
@@ -51,4 +51,23 @@ test("an InboxDatabase with its own table of statements, which has no block, com
   };
   await receive(database, "a", "a");
   assert.equal(await new InboxWorker(own, { source: "orders" }).handleDue(() => {}), 2);
+});
+
+test("an InboxDatabase that runs the published files by name holds an aggregate behind its dead letter", async (t) => {
+  const database = await databases.sqlite();
+  const sqlite = new DatabaseSync(database.address);
+  t.after(() => sqlite.close());
+  const file = (name: string) => sqlite.prepare(read(`sql/sqlite/${name}.sql`));
+  const own: InboxDatabase<DatabaseSync> = {
+    maxConcurrency: 1,
+    claim: async (parameters) => file("claim").all(parameters),
+    execute: async (statement: string, parameters) => Number(file(statement).run(parameters).changes),
+    transaction: (work) => work(sqlite, (parameters) => own.execute("complete", parameters, 0)),
+  };
+  await receive(database, "a", "a");
+  const worker = new InboxWorker(own, { source: "orders", waitForDeadLetters: true });
+  const refuse = () => Promise.reject(new DeadLetterError("no stock"));
+  await assert.rejects(worker.handleDue(refuse), /no stock/);
+  const states = (await database.sql("SELECT state FROM inbox ORDER BY state")).map((row) => row.state);
+  assert.deepEqual(states, ["dead", "pending"]);
 });
