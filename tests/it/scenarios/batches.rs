@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use queuebox_testkit::Answer;
 use serde_json::{Value, json};
 
-use crate::support::{Kind, OutboxRow, PATIENCE, World, on_every_database};
+use crate::support::{Kind, OutboxRow, PATIENCE, World, on_every_database, on_sqlserver};
 
 async fn with_backlog(world: World, settings: Value, rows: impl IntoIterator<Item = OutboxRow>) -> World {
     let world = world.destination("receiver", settings);
@@ -43,6 +43,7 @@ async fn batches_keep_the_order_through_a_kill_and_a_bad_message(kind: Kind) {
 }
 
 on_every_database!(batches_keep_the_order_through_a_kill_and_a_bad_message);
+on_sqlserver!(batches_keep_the_order_through_a_kill_and_a_bad_message);
 
 #[tokio::test]
 async fn bodies_have_the_chosen_format_on_sqlite() {

@@ -40,6 +40,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("as_read", settle::AS_READ),
     ("bytes", "CONVERT(VARBINARY(MAX), {payload_bytes {1}})"),
     ("commit", COMMIT),
+    ("elements", settle::ELEMENTS),
     ("found", read::FOUND),
     ("has_key", read::HAS_KEY),
     ("has_pattern", read::HAS_PATTERN),

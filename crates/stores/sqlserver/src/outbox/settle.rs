@@ -26,9 +26,11 @@ use crate::{
 /// Rows that one statement writes. From 5,000 locks on the server may lock the whole table instead.
 const ROWS_MAX: usize = 2_000;
 
+/// The elements of a row as it was read, see [`row_as_read`].
+pub(crate) const ELEMENTS: &str = "id UNIQUEIDENTIFIER '$[0]', sequence BIGINT '$[1]', attempt INT '$[2]', scheduled_at DATETIME2 '$[3]', claimed BIT '$[4]'";
+
 /// The list `?3` of rows as they were read, `s`, and those of the table, `o`; further elements of each are the caller's.
-pub(crate) const AS_READ: &str = "OPENJSON(?3) WITH (id UNIQUEIDENTIFIER '$[0]', sequence BIGINT '$[1]', attempt INT '$[2]', scheduled_at DATETIME2 '$[3]',
-                         claimed BIT '$[4]'{1}) s
+pub(crate) const AS_READ: &str = "OPENJSON(?3) WITH ({elements}{1}) s
   JOIN {outbox} o WITH (FORCESEEK, ROWLOCK) ON o.{o.id} = s.id AND o.{o.sequence} = s.sequence";
 
 /// Whether they still are; `?2` is our token.
@@ -36,14 +38,15 @@ pub(crate) const UNCHANGED: &str = "o.{o.attempt} = s.attempt AND {due_at o} = s
    AND (s.claimed = 0 AND o.{o.state} = N'pending' OR s.claimed = 1 AND o.{o.state} = N'processing' AND o.{o.claim_token} = ?2)";
 
 /// Begins a transaction and locks the rows of the list that are still as they were read. They are in `@found` from here on.
+/// With `JOIN` and `OUTPUT`, Babelfish would leave out the rows for whose locks it has waited.
 pub(crate) const LOCK_AS_READ: &str = "
 DECLARE @now DATETIME2 = SYSUTCDATETIME();
 DECLARE @found TABLE (id UNIQUEIDENTIFIER NOT NULL PRIMARY KEY, parent_id UNIQUEIDENTIFIER);
 BEGIN TRANSACTION;
 UPDATE o SET {o.attempt} = o.{o.attempt}
 OUTPUT inserted.{o.id}, inserted.{o.parent_id} INTO @found (id, parent_id)
-  FROM {as_read}
- WHERE {unchanged}{planned};";
+  FROM OPENJSON(?3) WITH ({elements}) s, {outbox} o WITH (FORCESEEK, ROWLOCK)
+ WHERE o.{o.id} = s.id AND o.{o.sequence} = s.sequence AND {unchanged}{planned};";
 
 /// The server looks rows up one by one, in the order of the list, however old its statistics are. It stays free to compile
 /// the statement again when the table has grown.

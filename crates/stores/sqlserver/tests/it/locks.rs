@@ -1,7 +1,7 @@
 //! Order on a database without `READ_COMMITTED_SNAPSHOT`, where reads skip locked rows.
 
 use queuebox_conformance::store::{Insert, StoreHarness, World, ids};
-use queuebox_core::ports::{Fence, blocker::Waiter};
+use queuebox_core::ports::{Fence, blocker::Waiter, outbox::Outcome};
 use queuebox_testkit::eventually;
 
 use crate::harness::{LockingHarness, received};
@@ -54,4 +54,20 @@ async fn a_lock_on_the_outbox_is_found() {
     eventually("the lock is found", soon, || w.store.blocker(Waiter::Worker)).await;
     open.commit().await;
     assert_eq!(w.store.blocker(Waiter::Worker).await, None);
+}
+
+/// A renewal of the lease writes the claimed rows, as the open transaction does here.
+#[tokio::test]
+#[ignore = "needs QUEUEBOX_TEST_SQLSERVER_URL"]
+async fn an_outcome_that_waits_for_a_renewal_is_written() {
+    let w = World::<LockingHarness>::start().await;
+    let fence = w.owner().await;
+    let sent = [w.claim(&fence, w.insert(Insert::key("k")).await, Outcome::Sent).await];
+    let mut open = w.h.begin().await;
+    open.execute("UPDATE outbox SET updated_at = SYSUTCDATETIME()").await;
+    let mut settling = std::pin::pin!(w.settle(&fence, &sent));
+    tokio::time::timeout(std::time::Duration::from_secs(1), &mut settling).await.expect_err("the row is locked");
+    open.commit().await;
+    assert!(settling.await.is_empty());
+    assert_eq!(w.h.server.sql(&w.h.database, "SELECT state FROM outbox").await, "sent");
 }
