@@ -104,6 +104,11 @@ impl SqlServerStore {
     /// Finds out what statements must be written for.
     pub(super) async fn prepare(&self) -> Result<Server, Error> {
         let server = self.server().await?;
+        if server.is_babelfish && !self.templates.features().is_babelfish {
+            tracing::warn!(
+                "this server is Babelfish, which cuts received messages at 4,000 characters; use it only for tests"
+            );
+        }
         self.templates.tables.amend(|features| {
             features.has_versions = server.has_versions;
             features.is_babelfish = server.is_babelfish;
