@@ -39,7 +39,7 @@ EXEC @answer = sp_getapplock @Resource = @resource, @LockMode = 'Exclusive', @Lo
 SELECT @answer";
 
 const HISTORY_TABLE: &str = "CREATE TABLE {history} (
-    version    INT           NOT NULL PRIMARY KEY,
+    [version]  INT           NOT NULL PRIMARY KEY,
     name       NVARCHAR(255) NOT NULL,
     checksum   NVARCHAR(64)  NOT NULL,
     applied_at DATETIME2     NOT NULL DEFAULT SYSUTCDATETIME(),
