@@ -74,7 +74,7 @@ impl Filter {
         let same = |wanted: &Option<String>, found: &Option<String>| wanted.is_none() || wanted == found;
         (self.status.is_empty() || self.status.contains(&outcome.status))
             && same(&self.destination, &outcome.destination)
-            && same(&self.endpoint, &outcome.endpoint)
+            && crate::endpoint_id::matches(self.endpoint.as_deref(), outcome.endpoint.as_deref())
             && same(&self.key, &outcome.key)
             && self.topic.as_ref().is_none_or(|pattern| outcome.topic.as_ref().is_some_and(|it| pattern.matches(it)))
     }

@@ -70,6 +70,25 @@ on_every_database!(
 );
 on_sqlserver!(a_disabled_endpoint_keeps_its_messages_for_a_week, retries_become_due_on_request_and_after_a_success);
 
+/// SQL Server prints a UUID in upper case, and applications write it in lower case.
+#[tokio::test]
+async fn commands_find_an_endpoint_by_its_uuid_in_either_case_on_sqlite() {
+    let id = "0f8fad5b-d9cb-469f-a165-70867728950e";
+    let world = with_printed_table(World::on(Kind::Sqlite).await).await;
+    let settings =
+        json!({ "backoff": { "initial": "1h", "max": "1h" }, "http": { "endpointsFrom": { "maxAttempts": 2 } } });
+    let world = world.destination("customers", settings);
+    add(&world, &id.to_uppercase(), "a").await;
+    world.receiver.answer_always(Answer::status(500));
+    world.db.insert(message("a", 0)).await;
+    world.start().await;
+    wait_count(&world, "outbox WHERE attempt = 1", 1).await;
+    assert!(world.printed(&["dead-letters", "try-now", "--endpoint", id]).await.starts_with("1 message due now"));
+    wait_count(&world, "outbox WHERE state = 'dead'", 1).await;
+    assert!(world.printed(&["dead-letters", "replay", "--endpoint", id]).await.starts_with("1 message moved"));
+    world.finish().await;
+}
+
 #[tokio::test]
 async fn a_dead_letter_that_holds_the_key_of_an_endpoint_is_named_on_sqlite() {
     let settings = json!({ "onDeadLetter": "HoldKey", "http": { "endpointsFrom": { "maxAttempts": 1 } } });

@@ -136,7 +136,7 @@ impl Matcher<'_> {
         let same = |wanted: &Option<String>, found: &Option<String>| wanted.is_none() || wanted == found;
         filter.topic.as_ref().is_none_or(topic)
             && (filter.topics.is_empty() || filter.topics.iter().any(topic))
-            && filter.endpoint.as_deref().is_none_or(|id| row.endpoint() == Some(id))
+            && crate::endpoint_id::matches(filter.endpoint.as_deref(), row.endpoint())
             && same(&filter.key, &row.key)
             && same(&filter.source, &row.source)
             && (filter.sources.is_empty() || row.source.as_ref().is_some_and(|source| filter.sources.contains(source)))

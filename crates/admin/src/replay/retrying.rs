@@ -104,8 +104,10 @@ pub async fn try_endpoint_now(
     }
     let mut changed = 0;
     for destination in destinations {
-        changed +=
-            history.endpoints()?.retry_now(&Recipient::new(&destination.name, Some(endpoint)).column(), None).await?;
+        for id in crate::endpoint_id::spellings(endpoint) {
+            changed +=
+                history.endpoints()?.retry_now(&Recipient::new(&destination.name, Some(&id)).column(), None).await?;
+        }
     }
     tracing::info!(caller = redact(&caller.0), endpoint, rows = changed, "retries of the endpoint made due");
     Ok(Decided { changed })
