@@ -100,7 +100,7 @@ enum Command {
     Lab(lab::Lab),
     /// Watch QueueBox survive a crash: a demonstration with SQLite and a small receiver.
     Demo(demo::Options),
-    /// Measure the speed of QueueBox on this machine.
+    /// Measure the speed of QueueBox on this machine. The image and the programs of a release start no servers, so name yours.
     #[cfg(feature = "brokers")]
     Bench(bench::Options),
     /// Print generated files, such as the CRDs or the table of endpoints.
