@@ -49,6 +49,21 @@ async fn a_missing_subscriber_is_recorded_next_to_another_destination(kind: Kind
     world.finish().await;
 }
 
+async fn a_copy_without_a_subscriber_holds_its_key_when_it_is_pending_again(kind: Kind) {
+    let world = with_fan_out(kind).await;
+    world.db.insert_all([message("a", 0), message("b", 1)]).await;
+    world.start().await;
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+
+    add(&world, "1", "a").await;
+    // Without a new `scheduled_at` the copy is found late, so the worker finds the next message first.
+    world.db.execute("UPDATE outbox SET state = 'pending' WHERE destination = 'customers'").await;
+    world.db.insert(message("a", 7)).await;
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+    assert_eq!(numbers_at(&world, "1"), [0, 7]);
+    world.finish().await;
+}
+
 async fn a_missing_subscriber_leaves_no_row_where_sent_rows_are_deleted(kind: Kind) {
     let world = with_fan_out(kind).await.relay(json!({ "outbox": { "onSent": "Delete" } }));
     world.db.insert(message("a", 0)).await;
@@ -153,6 +168,7 @@ async fn a_message_is_never_older_than_its_row(kind: Kind) {
 on_every_database!(
     dropped_messages_are_named_counted_and_replayed,
     a_missing_subscriber_is_recorded_next_to_another_destination,
+    a_copy_without_a_subscriber_holds_its_key_when_it_is_pending_again,
     a_missing_subscriber_leaves_no_row_where_sent_rows_are_deleted,
     a_replay_to_one_destination_calls_no_other_copy_delivered,
     a_message_is_never_older_than_its_row
@@ -160,6 +176,7 @@ on_every_database!(
 on_sqlserver!(
     dropped_messages_are_named_counted_and_replayed,
     a_missing_subscriber_is_recorded_next_to_another_destination,
+    a_copy_without_a_subscriber_holds_its_key_when_it_is_pending_again,
     a_missing_subscriber_leaves_no_row_where_sent_rows_are_deleted,
     a_replay_to_one_destination_calls_no_other_copy_delivered,
     a_message_is_never_older_than_its_row

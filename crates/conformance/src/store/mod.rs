@@ -225,6 +225,7 @@ macro_rules! store_tests {
             a_queue_reaches_the_sequence_that_was_asked_for
             only_scheduled_rows_are_not_in_their_queue
             a_destination_has_a_queue_of_its_own
+            a_row_that_names_no_endpoint_is_in_the_queue_of_each
             a_queue_begins_at_its_front
             settled_rows_have_left_their_queue
             single_rows_are_loaded

@@ -110,6 +110,25 @@ pub async fn a_destination_has_a_queue_of_its_own<H: StoreHarness>() {
     assert_eq!(found, [vec![all[0], all[2], all[3]], vec![all[1], all[2]], all.clone(), vec![all[2]]]);
 }
 
+/// A replay makes such a row pending. Later copies for an endpoint must not pass it before it has its own.
+pub async fn a_row_that_names_no_endpoint_is_in_the_queue_of_each<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let to = |destination: &str| Insert::key("k").with("destination", literal(destination));
+    let rows = [to("a"), to("a/1"), to("b"), to("a/1/2"), Insert::key("k"), to("a"), to("a/1"), to("A"), to("a")];
+    let all = w.insert_all(rows).await;
+    let expected: [(&str, &[usize]); 4] =
+        [("a/1", &[0, 1, 4, 5, 6, 8]), ("a/1/2", &[0, 3, 4, 5, 8]), ("a", &[0, 4, 5, 8]), ("ab/1", &[4])];
+    let asked = expected.map(|(name, _)| KeyQueue { key: "k".into(), destination: Some(name.into()) });
+    for queue_limit in [1, 2, 4, 100] {
+        let read = Read { queues: asked.to_vec(), queue_limit, ..queues([]) };
+        let polled = w.store.poll(&fence, &[], Some(&read)).await.unwrap();
+        let front = |places: &[usize]| Vec::from_iter(places.iter().take(queue_limit as usize).map(|at| all[*at]));
+        let found: Vec<_> = polled.queues.iter().map(|queue| ids(queue)).collect();
+        assert_eq!(found, expected.map(|(_, places)| front(places)), "at most {queue_limit}");
+    }
+}
+
 /// A lower sequence that commits late, or is replayed, is the front of its queue from then on.
 pub async fn a_queue_begins_at_its_front<H: StoreHarness>() {
     let w = World::<H>::start().await;

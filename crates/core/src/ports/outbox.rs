@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use uuid::Uuid;
 
-use super::lanes::Fence;
+use super::{endpoints::Recipient, lanes::Fence};
 use crate::{
     Fault, Lane, LaneSet,
     message::{OutboxRow, Position, RowVersion},
@@ -81,6 +81,15 @@ pub struct KeyQueue {
     /// With fan-out each destination has its own order: only rows for this destination, and rows that are not routed yet (those
     /// without a destination). `None` = all rows of the key.
     pub destination: Option<Arc<str>>,
+}
+
+impl KeyQueue {
+    /// For the queue of an endpoint, the name of its Destination. A row that has only this name is in the queue too, because it
+    /// may still get a copy for the endpoint.
+    pub fn destination_of_endpoint(&self) -> Option<&str> {
+        let recipient = Recipient::parse(self.destination.as_deref()?);
+        recipient.endpoint.map(|_| recipient.name)
+    }
 }
 
 /// A step through the pending rows in the order of `(sequence, id)`.

@@ -144,7 +144,8 @@ fn is_in_queue(row: &Row, queue: &KeyQueue, now: i64) -> bool {
         && (row.scheduled_at <= now.max(row.created_at) || row.attempt > 0 || row.crashes > 0)
         && (queue.destination.is_none()
             || row.destination.is_none()
-            || row.destination.as_deref() == queue.destination.as_deref())
+            || row.destination.as_deref() == queue.destination.as_deref()
+            || row.destination.as_deref() == queue.destination_of_endpoint())
 }
 
 impl Database {

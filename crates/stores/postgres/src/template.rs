@@ -20,6 +20,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("found", read::FOUND),
     ("outbox_rows", inbox::OUTBOX_ROWS),
     ("pending", read::PENDING),
+    ("queue", read::QUEUE),
     ("received", inbox::RECEIVED),
     ("size", read::SIZE),
     ("store", inbox::STORE),

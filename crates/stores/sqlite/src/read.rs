@@ -21,9 +21,9 @@ pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, o.{o.topic}, o.{o.key}
 /// Pending rows without those that the same call has written; `?1` is a list of ids.
 pub(crate) const PENDING: &str = "o.{o.state} = 'pending' AND o.{o.id} NOT IN (SELECT value FROM json_each(?1))";
 
-/// Key queues (`?2`, a list of `[key, destination]`, at most `?3` rows of each) and behind them single rows (`?4`, a list of ids). Each
-/// queue is sought through `(key, sequence, destination)` where pending and stops at its limit, so that a hot key costs
-/// what it returns. Rows of other destinations are skipped in the index.
+/// Key queues (`?2`, a list of `[key, destination, destination of the endpoint]`, at most `?3` rows of each) and behind them
+/// single rows (`?4`, a list of ids). Each queue is sought through `(key, sequence, destination)` where pending and stops at its
+/// limit, so that a hot key costs what it returns. Rows of other destinations are skipped in the index.
 ///
 /// The rows are picked first, by an index and a limit, and only then numbered and summed. `octet_length` of a plain column is read from
 /// the record's head, so that a large payload is not touched before it is known to fit. `?5` now, `?6` `payload_max`, `?7` `bytes_max`,
@@ -35,7 +35,8 @@ pub(crate) const LOADED: &str = "WITH picked AS (
         SELECT o.rowid FROM {outbox} AS o
          WHERE {pending} AND o.{o.key} = k.value ->> 0 AND o.{o.sequence} <= ?8
            AND (o.{o.attempt} > 0 OR o.{o.crashes} > 0 OR {due_at o} <= MAX(o.{o.created_at}, ?5))
-           AND (k.value ->> 1 IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = k.value ->> 1)
+           AND (k.value ->> 1 IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = k.value ->> 1
+                OR o.{o.destination} = k.value ->> 2)
          ORDER BY o.{o.sequence}, o.{o.id} LIMIT ?3)
     UNION ALL
     SELECT json_array_length(?2) + i.key, o.rowid, o.{o.sequence}, o.{o.id}, coalesce(octet_length({payload_bytes o}), octet_length({payload_text o})),
@@ -201,7 +202,10 @@ impl SqliteStore {
         polled: &mut Polled,
         unreadable: &mut Vec<Unreadable>,
     ) -> Result<(), Fault> {
-        let queues = read.queues.iter().map(|queue| json!([&*queue.key, queue.destination.as_deref()]));
+        let queues = read
+            .queues
+            .iter()
+            .map(|queue| json!([&*queue.key, queue.destination.as_deref(), queue.destination_of_endpoint()]));
         let query = sqlx::query(self.sql(LOADED))
             .bind(written.to_owned())
             .bind(Value::from_iter(queues).to_string())

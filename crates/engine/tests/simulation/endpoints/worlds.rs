@@ -25,7 +25,7 @@ fn has_second_destination(seed: u64) -> bool {
 /// Worlds from this seed on have `ordered: false`.
 const UNORDERED: u64 = 1_000_000;
 
-fn start(customers: &Arc<Customers>, seed: u64, rng: &mut StdRng) -> Worker {
+pub(super) fn start(customers: &Arc<Customers>, seed: u64, rng: &mut StdRng) -> Worker {
     let (lists_writers, old_snapshot) = (seed % 4 < 2, seed % 4 == 1);
     let weather =
         Weather { lost_request: 0.02, lost_reply: 0.02, doubled: 0.02, lists_writers, old_snapshot, ..Weather::CALM };

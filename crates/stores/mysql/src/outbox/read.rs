@@ -64,13 +64,14 @@ SELECT TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), o.later_at)
  ORDER BY o.later_at LIMIT 1";
 
 /// Unfinished rows of a key. One that is merely scheduled for later is not in its queue yet. MySQL sorts the whole queue unless the order
-/// begins with the first columns of the index, and MariaDB sorts it if it does. Arguments: key and destination.
+/// begins with the first columns of the index, and MariaDB sorts it if it does. Arguments: key, destination, and
+/// [`KeyQueue::destination_of_endpoint`].
 pub(crate) const QUEUE: &str = " FROM {outbox} o
        FORCE INDEX (idx_outbox_key) --if indexes
  WHERE o.{o.key} = {as_key {1}} AND o.{o.state} = 'pending'
    AND CAST(CONVERT(o.{o.key} USING utf8mb4) AS BINARY) = CAST({1} AS BINARY) --if loose_key
    AND (o.later_at IS NULL OR o.later_at <= UTC_TIMESTAMP(6) OR o.{o.attempt} > 0 OR o.{o.crashes} > 0)
-   AND ({2} IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = {2})
+   AND ({2} IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = {2} OR o.{o.destination} = {3})
  ORDER BY
        o.{o.key}, o.{o.state}, --unless mariadb
        o.{o.sequence}, o.{o.id} LIMIT ";
@@ -78,17 +79,18 @@ pub(crate) const QUEUE: &str = " FROM {outbox} o
 /// The first rows of many queues, a column for each place in them. MariaDB has no LATERAL, and a UNION of one SELECT for each key costs ten
 /// times as much (MariaDB 10.11).
 const FRONT: &str = "(SELECT CONCAT(o.{o.sequence}, ' ', o.{o.id})
-{queue k.name | k.destination}1 OFFSET {place})";
+{queue k.name | k.destination | k.of_endpoint}1 OFFSET {place})";
 const KEYS: &str = "
   FROM JSON_TABLE(?, '$[*]' COLUMNS (place FOR ORDINALITY, name VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[0]',
-                                     destination VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[1]')) k";
+                                     destination VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[1]',
+                                     of_endpoint VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[2]')) k";
 /// Characters of a key that [`KEYS`] carries.
 const KEY_MAX: usize = 255;
 /// More rows of each queue are read queue by queue.
 const FRONT_MAX: u32 = 12;
 
 const LONG_QUEUE: &str = "SELECT CONCAT(o.{o.sequence}, ' ', o.{o.id})
-{queue ? | ?}?";
+{queue ? | ? | ?}?";
 
 const BY_POSITION: &str = "SELECT s.place, {whole}
   FROM JSON_TABLE(?, '$[*]' COLUMNS (place FOR ORDINALITY, sequence BIGINT PATH '$[0]', id CHAR(36) CHARACTER SET ascii PATH '$[1]')) s
@@ -245,7 +247,10 @@ impl MysqlStore {
         broken: &mut Vec<Broken>,
     ) -> Result<Vec<(usize, Position)>, Error> {
         let sql = self.fronts_statement(limit);
-        let keys: Vec<Value> = queues.iter().map(|queue| json!([&*queue.key, queue.destination.as_deref()])).collect();
+        let keys: Vec<Value> = queues
+            .iter()
+            .map(|queue| json!([&*queue.key, queue.destination.as_deref(), queue.destination_of_endpoint()]))
+            .collect();
         let mut fronts = Vec::with_capacity(queues.len());
         for row in &self.db.rows(&sql, Args::new().bind(json(&keys)?)).await? {
             let mut cells = RowReader::of(row);
@@ -270,7 +275,8 @@ impl MysqlStore {
             let destination = queue.destination.as_deref();
             let args = Args::new().bind(&*queue.key);
             let args = if self.tables.get().layout.has_loose_key { args.bind(&*queue.key) } else { args };
-            let args = args.bind(destination).bind(destination).bind(u64::from(limit));
+            let args =
+                args.bind(destination).bind(destination).bind(queue.destination_of_endpoint()).bind(u64::from(limit));
             for row in &self.db.rows(&self.sql(LONG_QUEUE), args).await? {
                 fronts.extend(position(RowReader::of(row).bytes()?, broken).map(|position| (place, position)));
             }

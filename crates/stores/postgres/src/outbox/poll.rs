@@ -84,8 +84,10 @@ impl Shape {
     }
 
     fn bits(self) -> u32 {
-        let Parts { queues, rows, scan, due } = self.read;
-        [self.sent, self.failed, queues, rows, scan, due].iter().fold(1, |bits, part| bits << 1 | u32::from(*part))
+        let Parts { queues, endpoints, rows, scan, due } = self.read;
+        [self.sent, self.failed, queues, endpoints, rows, scan, due]
+            .iter()
+            .fold(1, |bits, part| bits << 1 | u32::from(*part))
     }
 
     fn words(self, deletes: bool) -> Vec<&'static str> {

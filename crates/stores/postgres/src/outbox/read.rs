@@ -37,20 +37,39 @@ pub(crate) const PENDING: &str = "o.{o.state} = 'pending' AND EXISTS (SELECT FRO
 ///
 /// An index cannot search for "this destination or none". So it has a range of hashes for each row, which is one number
 /// or all of them. The rows of a paused destination are then skipped without being fetched.
-const QUEUES: &str = "
-    SELECT 1 AS part, q.ord, r.*
-      FROM unnest($16::text[], $17::text[], $30::bigint[]) WITH ORDINALITY AS q(key, destination, floor, ord)
-     CROSS JOIN LATERAL (
+///
+/// The arguments are the destination, the highest sequence number, and a further condition.
+pub(crate) const QUEUE: &str = "
         SELECT {found}, {whole}
           FROM {outbox} o
          WHERE {pending $3}
            AND o.{o.key}::text COLLATE \"C\" >= q.key AND o.{o.key}::text COLLATE \"C\" <= q.key
-           AND o.{o.sequence} >= coalesce(q.floor, -9223372036854775808) AND o.{o.sequence} <= $29
+           AND o.{o.sequence} >= coalesce(q.floor, -9223372036854775808) AND o.{o.sequence} <= {2}
            AND (o.{o.attempt} > 0 OR o.{o.crashes} > 0 OR {due_at o} <= greatest(o.{o.created_at}, (SELECT now FROM clock)))
-           AND coalesce(hashtext(o.{o.destination}), -2147483648) <= coalesce(hashtext(q.destination), 2147483647)
-           AND coalesce(hashtext(o.{o.destination}), 2147483647) >= coalesce(hashtext(q.destination), -2147483648)
-           AND (q.destination IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = q.destination)
-         ORDER BY o.{o.key}::text COLLATE \"C\", o.{o.sequence} LIMIT $18) r";
+           AND coalesce(hashtext(o.{o.destination}), -2147483648) <= coalesce(hashtext({1}), 2147483647)
+           AND coalesce(hashtext(o.{o.destination}), 2147483647) >= coalesce(hashtext({1}), -2147483648)
+           AND ({1} IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = {1}) AND {3}
+         ORDER BY o.{o.key}::text COLLATE \"C\", o.{o.sequence} LIMIT $18";
+
+const QUEUES: &str = "
+    SELECT 1 AS part, q.ord, r.*
+      FROM unnest($16::text[], $17::text[], $30::bigint[]) WITH ORDINALITY AS q(key, destination, floor, ord)
+     CROSS JOIN LATERAL ({queue q.destination | $29 | TRUE}) r";
+
+/// The queue of an endpoint also has the rows that name only its Destination, which need a second search. Usually there are
+/// none, so that search ends where the first has ended, instead of passing the whole backlog of the key. The CASE keeps the
+/// planner from taking an index on the destination.
+const QUEUES_WITH_ENDPOINTS: &str = "
+    SELECT 1 AS part, q.ord, r.*
+      FROM unnest($16::text[], $17::text[], $30::bigint[]) WITH ORDINALITY AS q(key, destination, floor, ord)
+     CROSS JOIN LATERAL (
+        WITH queue_front AS MATERIALIZED ({queue q.destination | $29 | TRUE})
+        SELECT * FROM queue_front
+        UNION ALL
+        ({queue split_part(q.destination, '/', 1)
+              | (SELECT CASE WHEN count(*) < $18 THEN $29 ELSE max(f.sequence) END FROM queue_front f)
+              | strpos(q.destination, '/') > 0 AND CASE WHEN o.{o.destination} IS NOT NULL THEN TRUE END})
+        ORDER BY sequence LIMIT $18) r";
 
 /// Through the primary key. The CASE hides the state from the planner: where its statistics show no pending rows, it would walk the index
 /// of all of them for each read.
@@ -117,6 +136,8 @@ const NEXT_DUE: &str = "(SELECT o.{o.scheduled_at}
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Parts {
     pub queues: bool,
+    /// One of the queues is that of an endpoint.
+    pub endpoints: bool,
     pub rows: bool,
     pub scan: bool,
     pub due: bool,
@@ -126,6 +147,7 @@ impl Parts {
     pub fn of(read: &Read) -> Self {
         Self {
             queues: !read.queues.is_empty() && read.queue_limit > 0,
+            endpoints: read.queues.iter().any(|queue| queue.destination_of_endpoint().is_some()),
             rows: !read.rows.is_empty(),
             scan: read.scan.is_some(),
             due: read.due.is_some(),
@@ -135,7 +157,8 @@ impl Parts {
     /// The rows behind the head row.
     pub fn rows(self) -> String {
         let mut sql = String::new();
-        let parts: Vec<&str> = [(self.queues, QUEUES), (self.rows, SINGLE)]
+        let queues = if self.endpoints { QUEUES_WITH_ENDPOINTS } else { QUEUES };
+        let parts: Vec<&str> = [(self.queues, queues), (self.rows, SINGLE)]
             .into_iter()
             .filter_map(|(on, sql)| on.then_some(sql))
             .collect();

@@ -88,13 +88,14 @@ SELECT TOP (1) o.{o.scheduled_at}
 /// Arguments: the columns, the hints, and the condition on the key.
 pub(crate) const QUEUES: &str = "
 SELECT k.place, {1}
-  FROM OPENJSON(?2) WITH (place INT '$[0]', name NVARCHAR(4000) '$[1]', destination NVARCHAR(255) '$[2]') k
+  FROM OPENJSON(?2) WITH (place INT '$[0]', name NVARCHAR(4000) '$[1]', destination NVARCHAR(255) '$[2]', of_endpoint NVARCHAR(255) '$[3]') k
  CROSS APPLY (SELECT TOP (?3) o.*
                 FROM {outbox} o {2}
                WHERE {3} AND o.{o.state} = N'pending'
                  AND ({due_at o} <= o.{o.created_at} OR o.{o.scheduled_at} <= @now OR o.{o.attempt} > 0 OR o.{o.crashes} > 0)
                  AND (k.destination IS NULL OR o.{o.destination} IS NULL
-                      OR CONVERT(VARBINARY(510), CONVERT(NVARCHAR(255), o.{o.destination})) = CONVERT(VARBINARY(510), {text k.destination}))
+                      OR CONVERT(VARBINARY(510), CONVERT(NVARCHAR(255), o.{o.destination})) = CONVERT(VARBINARY(510), {text k.destination})
+                      OR CONVERT(VARBINARY(510), CONVERT(NVARCHAR(255), o.{o.destination})) = CONVERT(VARBINARY(510), {text k.of_endpoint}))
                ORDER BY o.{o.sequence}) o{planned}";
 
 /// A way to find queues: the statement that reads their rows, and the one that shows what it has missed.
@@ -277,9 +278,14 @@ fn lookups(read: &Read, features: &Features) -> Result<Vec<(Lookup, String)>, Er
     for (place, queue) in read.queues.iter().enumerate().filter(|_| read.queue_limit > 0) {
         if queue.key.contains(char::REPLACEMENT_CHARACTER) && !features.is_babelfish {
             let pattern = queue.key.replace('[', "[[]").replace('%', "[%]").replace('_', "[_]");
-            patterns.push((place, Cow::Owned(pattern), queue.destination.as_deref()));
+            patterns.push((place, Cow::Owned(pattern), queue.destination.as_deref(), queue.destination_of_endpoint()));
         } else {
-            keys.push((place, Cow::Borrowed(&*queue.key), queue.destination.as_deref()));
+            keys.push((
+                place,
+                Cow::Borrowed(&*queue.key),
+                queue.destination.as_deref(),
+                queue.destination_of_endpoint(),
+            ));
         }
     }
     let lists = [(BY_KEY, keys), (BY_PATTERN, patterns)].into_iter().filter(|(_, list)| !list.is_empty());
