@@ -6,14 +6,17 @@ use serde_json::json;
 
 use crate::{
     brokers::{BrokerKind, Cluster},
-    support::{Kind, OutboxRow, Worker, World, number},
+    support::{Kind, OutboxRow, PATIENCE, Worker, World},
 };
 
 /// Waits until all messages that exist now are in the inbox, and some later ones.
-async fn flows(world: &World, when: &str) {
+async fn flows(cluster: &Cluster, world: &World, when: &str) {
     eprintln!("{} waiting for messages {when}", jiff::Timestamp::now());
     let wanted = world.db.count("SELECT count(*) AS n FROM outbox").await + 3;
-    world.db.wait_row("SELECT count(*) AS n FROM inbox", |row| number(row, "n") >= wanted).await;
+    // RabbitMQ's reader needs 25 seconds to leave a frozen node, and then waits 80 for the messages that were there.
+    let patience = if cluster.line.broker.kind() == BrokerKind::RabbitMq { Duration::from_secs(130) } else { PATIENCE };
+    let has_all = async || (world.db.count("SELECT count(*) AS n FROM inbox").await >= wanted).then_some(());
+    queuebox_testkit::eventually(&format!("messages flow {when}"), patience, has_all).await;
 }
 
 async fn lose_single_nodes(cluster: &Cluster, world: &World) {
@@ -22,16 +25,16 @@ async fn lose_single_nodes(cluster: &Cluster, world: &World) {
         node.stop().await;
         node.start().await;
     }
-    flows(world, "after a rolling restart").await;
+    flows(cluster, world, "after a rolling restart").await;
 
     let leader = &cluster.nodes[cluster.leader().await];
     leader.kill9().await;
-    flows(world, "without the leader").await;
+    flows(cluster, world, "without the leader").await;
     leader.start().await;
 
     let leader = &cluster.nodes[cluster.leader().await];
     leader.pause().await;
-    flows(world, "while the leader is frozen").await;
+    flows(cluster, world, "while the leader is frozen").await;
     leader.cont().await;
 }
 
@@ -50,7 +53,7 @@ async fn lose_the_quorum(cluster: &Cluster, world: &World, workers: &[Arc<Worker
         assert_eq!(workers[index].get("/health/ready").await.status, 503);
     }
     tokio::join!(first.start(), second.start());
-    flows(world, "with a quorum again").await;
+    flows(cluster, world, "with a quorum again").await;
 }
 
 async fn nothing_is_lost_dead_or_out_of_order(kind: BrokerKind, name: &str) {
@@ -75,7 +78,7 @@ async fn nothing_is_lost_dead_or_out_of_order(kind: BrokerKind, name: &str) {
         }
     };
     let disturb = async {
-        flows(&world, "at the start").await;
+        flows(&cluster, &world, "at the start").await;
         lose_single_nodes(&cluster, &world).await;
         lose_the_quorum(&cluster, &world, &workers).await;
         is_over.set(true);
@@ -101,6 +104,7 @@ mod on_request {
     mod kafka_batches;
 
     use super::*;
+    use crate::scenarios::source_order::{numbered, reading, stored_in_order};
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn kafka_on_postgres() {
@@ -110,5 +114,27 @@ mod on_request {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn rabbitmq_on_postgres() {
         nothing_is_lost_dead_or_out_of_order(BrokerKind::RabbitMq, "rabbitmq").await;
+    }
+
+    /// The queue sends messages to the reader's node until the other nodes give it up, long after the reader has.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn rabbitmq_keeps_its_order_when_the_node_of_the_reader_freezes() {
+        let cluster = Cluster::start(BrokerKind::RabbitMq).await;
+        let leader = cluster.leader().await;
+        let (leader, follower) = (&cluster.nodes[leader], &cluster.nodes[(leader + 1) % 3]);
+        let mut line = cluster.line.clone();
+        line.broker.address = format!("amqp://{},{}?heartbeat=3", follower.address, leader.address);
+        let world = reading(&line, Kind::Sqlite).await;
+        let worker = world.start().await;
+        line.broker = leader.clone();
+        line.publish(&numbered(0..10)).await;
+        stored_in_order(&world, 10).await;
+
+        follower.pause().await;
+        line.publish(&numbered(10..200)).await;
+        worker.process.wait_output("waiting for the other consumers", PATIENCE).await;
+        stored_in_order(&world, 200).await;
+        follower.cont().await;
+        world.finish().await;
     }
 }

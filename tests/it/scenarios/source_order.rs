@@ -13,11 +13,11 @@ use crate::{
 const READS: &str = "took the lease of the source";
 const WAITS: &str = "waiting for the lease of the source";
 
-fn numbered(numbers: Range<i64>) -> Vec<Message> {
+pub(super) fn numbered(numbers: Range<i64>) -> Vec<Message> {
     numbers.map(|id| Message::new(json!({ "id": id, "order": id % 3 }).to_string())).collect()
 }
 
-async fn reading(line: &Line, kind: Kind) -> World {
+pub(super) async fn reading(line: &Line, kind: Kind) -> World {
     let world = World::on(kind).await.source("events", line.as_source());
     world.source("events", json!({ "consumption": "pull", "aggregateIdPath": "$.order" }))
 }

@@ -21,7 +21,9 @@ use crate::{
 const RESUME_WAIT: Duration = Duration::from_secs(5);
 
 /// How long the only reader waits for other consumers to leave. The broker drops a silent one within three heartbeats.
-const OTHERS_WAIT: Duration = Duration::from_secs(40);
+/// If the node of that consumer is silent too, the other nodes need up to 75 seconds, with the default `net_ticktime`.
+/// A quorum queue then takes its messages back but still counts it, so only this time tells that they are back.
+const OTHERS_WAIT: Duration = Duration::from_secs(80);
 
 impl RabbitSource {
     pub(super) async fn subscribe(&self, link: &Link, intake: &dyn Intake) -> Result<Subscription, String> {
