@@ -353,10 +353,16 @@ fn short(text: &str, max: usize) -> String {
     format!("{}{}", crate::output::printable(&line), if line.len() < text.len() { "…" } else { "" })
 }
 
+/// An id does not tell its table, so an error about a missing message says how to look in the other one.
+fn other_table(table: TableName) -> String {
+    let other = if table == TableName::Inbox { "outbox" } else { "inbox" };
+    format!("For a message of the {other}, use --table {other}.")
+}
+
 async fn print_row(one: &Show) -> anyhow::Result<()> {
     let (relay, store) = open(&one.given).await?;
     let Some(entry) = show(store.as_ref(), one.table.scope(), one.id).await? else {
-        bail!("message {} not found in the {:?} table", one.id, one.table);
+        bail!("message {} not found in the {:?} table. {}", one.id, one.table, other_table(one.table));
     };
     let entry = entry.with_max_attempts(&relay);
     let has_failed = one.table == TableName::Outbox && entry.entry.row.attempt > 0;

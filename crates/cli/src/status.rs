@@ -13,7 +13,7 @@ use std::{fmt::Write as _, time::Duration};
 use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
-use queuebox_api::status::{Backlog, DestinationState, WorkerStatus};
+use queuebox_api::status::{Backlog, DestinationState, PullBacklog, WorkerStatus};
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -99,7 +99,11 @@ pub async fn explain(options: &Options) -> anyhow::Result<()> {
     let (status, _) = read_with_errors(&base, loaded.as_ref()).await?;
     match options.output {
         Output::Json => print_json(&causes(&status).collect::<Vec<_>>())?,
-        Output::Text => out!("{}{}", explanation(&status), handlers(&status)),
+        Output::Text => {
+            // With manifests, the errors of handlers are read from the database and printed next.
+            let hidden = if loaded.is_some() { "see below" } else { PullBacklog::HIDDEN };
+            out!("{}{}", explanation(&status).replace(PullBacklog::HIDDEN, hidden), handlers(&status));
+        }
     }
     if let (Output::Text, Some(loaded)) = (options.output, &loaded) {
         match Box::pin(handler_errors::lines(&status, loaded)).await {

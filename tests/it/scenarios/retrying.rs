@@ -60,6 +60,33 @@ async fn handlers_are_visible(kind: Kind) {
     world.finish().await;
 }
 
+#[tokio::test]
+async fn explain_calls_no_error_hidden_that_it_reads_from_the_database() {
+    let world = pulling(Kind::Sqlite).await.relay(json!({ "admin": null }));
+    receive(&world.db, "tasks", &[Some("a")]).await;
+    settle(&world.db, "hold", &claim(&world.db, "tasks", 1).await[0]).await;
+    let worker = world.start().await;
+    said(&world, &worker, "explain", &["not shown without a login"]).await;
+    let manifests = world.write_manifests(worker.http, worker.management);
+    let (_, out, log) = world.program(&["explain", "-f", manifests.to_str().unwrap()]).run(PATIENCE).await;
+    assert!(out.contains("no <b>stock") && !out.contains("not shown"), "{out}{log}");
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn a_command_for_the_wrong_table_names_the_right_one() {
+    let world = pulling(Kind::Sqlite).await;
+    receive(&world.db, "tasks", &[Some("a")]).await;
+    let received = world.db.row("SELECT id FROM inbox").await;
+    let published = world.db.insert(OutboxRow::new("order", 1)).await;
+    for (id, wrong, right) in [(text(&received, "id"), "outbox", "inbox"), (published.as_str(), "inbox", "outbox")] {
+        for verb in [&["show"][..], &["try-now"], &["give-up"], &["correct", "--payload", "1"]] {
+            let (is_ok, _, log) = world.command(&[&["dead-letters"], verb, &[id, "--table", wrong]].concat()).await;
+            assert!(!is_ok && log.contains(&format!("--table {right}")), "{verb:?}: {log}");
+        }
+    }
+}
+
 async fn a_pulled_message_keeps_its_place_until_it_is_given_up(kind: Kind) {
     let world = pulling(kind).await.env("USER", "ada");
     let (db, worker) = (&world.db, world.start().await);

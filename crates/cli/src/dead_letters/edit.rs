@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args};
 use queuebox_admin::replay::{self, Correction, Decided, Decision, RequestError};
 use queuebox_core::Uuid;
 
-use super::{TableName, count, open};
+use super::{TableName, count, open, other_table};
 use crate::{
     caller::caller,
     manifests::{Given, WrongUsage},
@@ -104,15 +104,24 @@ pub(super) async fn try_now(options: &TryNow) -> anyhow::Result<()> {
     let (relay, store) = open(&options.given).await?;
     let done = match (&options.endpoint, options.id.unwrap_or_default()) {
         (Some(endpoint), _) => replay::try_endpoint_now(store.as_ref(), &relay, endpoint, &caller()).await?,
-        (None, id) => replay::decide(store.as_ref(), options.table.scope(), id, Decision::TryNow, &caller()).await?,
+        (None, id) => replay::decide(store.as_ref(), options.table.scope(), id, Decision::TryNow, &caller())
+            .await
+            .map_err(|error| with_other_table(error, options.table))?,
     };
     print_decided(done, "due now", options.output)
 }
 
 pub(super) async fn give_up(options: &Retrying) -> anyhow::Result<()> {
     let (_, store) = open(&options.given).await?;
-    let done = replay::decide(store.as_ref(), options.table.scope(), options.id, Decision::GiveUp, &caller()).await?;
+    let done = replay::decide(store.as_ref(), options.table.scope(), options.id, Decision::GiveUp, &caller())
+        .await
+        .map_err(|error| with_other_table(error, options.table))?;
     print_decided(done, "given up", options.output)
+}
+
+fn with_other_table(error: RequestError, table: TableName) -> RequestError {
+    let RequestError::NotFound(text) = error else { return error };
+    RequestError::NotFound(format!("{text} {}", other_table(table)))
 }
 
 fn print_decided(done: Decided, what: &str, output: Output) -> anyhow::Result<()> {
@@ -134,7 +143,7 @@ pub(super) async fn correct(options: &Correct) -> anyhow::Result<()> {
     let done =
         match replay::correct(store.as_ref(), &relay, options.table.scope(), options.id, &correction, &caller).await {
             Err(RequestError::Invalid(why)) => return Err(WrongUsage(why).into()),
-            done => done?,
+            done => done.map_err(|error| with_other_table(error, options.table))?,
         };
     if options.output == Output::Json {
         return print_json(&done);
