@@ -86,8 +86,8 @@ async fn a_key_with_half_a_surrogate_pair_is_looked_up_by_a_pattern() {
     let (mock, queues) = read(&["[5%_\u{FFFD}", "b", "\u{FFFD}\u{FFFD}"], results).await;
     assert_eq!(sequences(&queues), [vec![1], vec![2], vec![]], "a whole emoji is another key");
     let parameters = &mock.requests(" LIKE ")[0].parameters;
-    let patterns = "[[0,\"[[]5[%][_]\u{FFFD}\",null],[2,\"\u{FFFD}\u{FFFD}\",null]]";
-    assert_eq!((parameters[3].as_str(), parameters[9].as_str()), (r#"[[1,"b",null]]"#, patterns));
+    let patterns = "[[0,\"[[]5[%][_]\u{FFFD}\",null,null],[2,\"\u{FFFD}\u{FFFD}\",null,null]]";
+    assert_eq!((parameters[3].as_str(), parameters[9].as_str()), (r#"[[1,"b",null,null]]"#, patterns));
 }
 
 #[tokio::test]
