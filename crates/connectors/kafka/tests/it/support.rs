@@ -9,12 +9,15 @@ use queuebox_core::{
     template::{Address, Template, Vocabulary},
 };
 use queuebox_kafka::{Cluster, Compression, DestinationConfig, OffsetReset, Sasl, Secret, SourceConfig, TlsFiles};
-use queuebox_testkit::{Authority, Kafka, KafkaProxy, OAUTHBEARER_LOGIN, free_port, kafka, private_kafka_with, unique};
+use queuebox_testkit::{
+    Authority, Kafka, KafkaProxy, OAUTHBEARER_LOGIN, eventually_ok, free_port, kafka, private_kafka_with, unique,
+};
 use rdkafka::{
     ClientConfig, Offset, TopicPartitionList,
     admin::{AdminClient, AdminOptions, NewPartitions, NewTopic, TopicReplication},
     client::DefaultClientContext,
     consumer::{BaseConsumer, Consumer},
+    error::KafkaResult,
     message::{Header, Headers, Message, OwnedHeaders},
     producer::{FutureProducer, FutureRecord},
 };
@@ -326,6 +329,11 @@ impl Direct {
 
     /// What a group has committed, by partition; `None` = nothing.
     pub async fn committed(&self, group: &str, topic: &str) -> Vec<Option<i64>> {
+        // A new broker refuses the question until it has loaded the partition with the offsets of this group.
+        eventually_ok("the offsets of the group", Duration::from_secs(30), || self.try_committed(group, topic)).await
+    }
+
+    async fn try_committed(&self, group: &str, topic: &str) -> KafkaResult<Vec<Option<i64>>> {
         let (client, group, topic) = (self.clone(), group.to_owned(), topic.to_owned());
         blocking(move || {
             let consumer: BaseConsumer = client.config().set("group.id", &group).create().unwrap();
@@ -334,9 +342,9 @@ impl Direct {
             for partition in metadata.topics()[0].partitions() {
                 asked.add_partition(&topic, partition.id());
             }
-            let found = consumer.committed_offsets(asked, Duration::from_secs(10)).unwrap();
+            let found = consumer.committed_offsets(asked, Duration::from_secs(10))?;
             let offset = |offset| if let Offset::Offset(offset) = offset { Some(offset) } else { None };
-            found.elements().iter().map(|element| offset(element.offset())).collect()
+            Ok(found.elements().iter().map(|element| offset(element.offset())).collect())
         })
         .await
     }
