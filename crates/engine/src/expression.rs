@@ -172,6 +172,17 @@ impl Expression {
         })
     }
 
+    /// The same expression for an input that is missing. It fails with `error` if its evaluation reads the input.
+    #[must_use]
+    pub fn without_input(&self, error: &str) -> Self {
+        let mut ast = self.program.ast.clone();
+        if !input::forbid_reads(&mut ast, error) {
+            return self.clone();
+        }
+        let program = Program { ast, checked: self.program.checked.clone(), reads_input: true, comparison: None };
+        Self { program: Arc::new(program), ..self.clone() }
+    }
+
     /// As written.
     pub fn as_str(&self) -> &str {
         &self.source

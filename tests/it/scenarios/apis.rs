@@ -26,7 +26,7 @@ async fn the_manifest_defines_success_on_sqlite() {
         (ok(r#"{"ok":false}"#), r#"HTTP 200 OK, but successWhen is false: {"ok":false}"#),
         (Answer::status(409), ""),
         (Answer::status(409).body("Conflict"), ""),
-        (ok("<html>"), "successWhen is false: <html>"),
+        (ok("<html>"), "the body is not JSON): <html>"),
         (long(2_000_000), "more than 1 MiB"),
         (Answer::status(400).body(r#"{"ok":true}"#), "HTTP 400"),
     ] {

@@ -214,7 +214,7 @@ fn operands(mut node: AstNode) -> Vec<AstNode> {
     operands
 }
 
-fn push_children<'a>(node: &'a mut AstNode, open: &mut Vec<&'a mut AstNode>) {
+pub(super) fn push_children<'a>(node: &'a mut AstNode, open: &mut Vec<&'a mut AstNode>) {
     match node {
         AstNode::Path { steps } => {
             for step in steps {

@@ -35,10 +35,11 @@ impl Condition {
         is_repeatable(self.source())
     }
 
-    /// Tests it as `successWhen`, on the response of a receiver. A body that is not JSON is undefined.
+    /// Tests it as `successWhen`, on the response of a receiver.
     ///
     /// # Errors
-    /// It failed or gave no boolean.
+    /// It failed, gave no boolean, or read a field of a body that is not JSON. Otherwise an error page would pass every
+    /// test for the absence of an error.
     pub async fn holds_for_response(
         &self,
         status: u16,
@@ -51,7 +52,8 @@ impl Condition {
         }
         let bounds = Bounds { timeout: TIMEOUT, ..Bounds::default() };
         let input = serde_json::from_slice::<&RawValue>(body).is_ok().then(|| Bytes::copy_from_slice(body));
-        let found = first_true(&[&self.0], Ok(input), variables, bounds).await;
+        let without_input = input.is_none().then(|| self.0.without_input("the body is not JSON"));
+        let found = first_true(&[without_input.as_ref().unwrap_or(&self.0)], Ok(input), variables, bounds).await;
         found.map(|place| place.is_some()).map_err(|(_, error)| error.to_string())
     }
 
@@ -206,6 +208,43 @@ mod tests {
         }
         for when in ["$exists(total)", "$key = id", "$.a = 1", "$$.a = 1", "$string() = ''", "$headers[$$.a = 1] = 1"] {
             assert!(route(when, "binary").await.is_err(), "{when}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_response_that_is_not_json_is_judged_only_without_its_fields() {
+        let judge = async |when, body: &str| {
+            Condition::compile(when).unwrap().holds_for_response(200, &[], body.as_bytes()).await
+        };
+        for when in [
+            "$not($exists(errors))",
+            "$count(errors) = 0",
+            "$not($exists($.data.errors[0]))",
+            "$not($exists($lookup($, 'errors')))",
+            "$count(**.error) = 0",
+            "$status = 409 or $not($exists(errors))",
+            "$status = 200 and $not($exists($$.errors))",
+            "error ? false : true",
+            "(error ?? 'none') = 'none'",
+            "($found := errors; $not($exists($found)))",
+            "errors ~> $exists() ~> $not()",
+        ] {
+            assert_eq!(judge(when, "{}").await, Ok(true), "{when}");
+            for body in ["<h1>Down</h1>", ""] {
+                let judged = judge(when, body).await;
+                assert!(judged.as_ref().is_err_and(|it| it.contains("the body is not JSON")), "{when}: {judged:?}");
+            }
+        }
+        for when in [
+            "$status = 200 or ok",
+            "ok or $status = 200",
+            "$status = 409 or ok or $body = 'OK'",
+            "$status = 200 ? true : ok",
+            "$match($body, /O./)[0].match = 'OK'",
+            "($body ~> $lowercase()) = 'ok'",
+            "$not($exists($)) or ok",
+        ] {
+            assert_eq!(judge(when, "OK").await, Ok(true), "{when}");
         }
     }
 
