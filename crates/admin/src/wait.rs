@@ -197,7 +197,7 @@ pub async fn wait(
     let (status, message) = match (dead.is_empty(), open.is_empty()) {
         (true, true) => {
             let dropped = if can_drop { dropped } else { Some(0) };
-            (Status::Delivered, reasons::delivered(waiter.skipped, dropped, waiter.may_have_cancelled().await))
+            (Status::Delivered, reasons::delivered(waiter.skipped, dropped, &waiter.kept_codes().await))
         }
         (true, false) => (Status::Timeout, reasons::timed_out(history, pauses, relay, request.timeout, &open).await),
         (false, _) => (Status::DeadLetter, reasons::dead_letters(history, &dead).await),
@@ -265,10 +265,21 @@ impl Waiter<'_> {
         Some(groups.iter().filter(|it| self.request.selects(self.relay, Scope::Outbox, it)).map(|it| it.rows).sum())
     }
 
-    /// Whether a selected message may have been cancelled. The database checks only its key and age.
-    async fn may_have_cancelled(&self) -> bool {
+    /// The codes of selected dead letters that count as finished.
+    async fn kept_codes(&self) -> Vec<DeadCode> {
+        let mut codes = Vec::new();
+        for &code in DeadCode::BLOCKING_NOTHING {
+            if self.may_have(code).await {
+                codes.push(code);
+            }
+        }
+        codes
+    }
+
+    /// Whether a selected message may be a dead letter with `code`. The database checks only its key and age.
+    async fn may_have(&self, code: DeadCode) -> bool {
         let UndeliveredFilter { key, created_after_us, .. } = self.filter();
-        let (states, code) = (vec![State::Dead], Some(DeadCode::Cancelled.as_str().to_owned()));
+        let (states, code) = (vec![State::Dead], Some(code.as_str().to_owned()));
         let filter = HistoryFilter { states, code, key, created_after_us, ..HistoryFilter::default() };
         for table in [Scope::Outbox, Scope::Inbox] {
             let first = self.history.page(table, &filter, Direction::NewestFirst, None, 1);

@@ -150,6 +150,15 @@ impl DeadCode {
         Self::TooManyEndpoints,
     ];
 
+    /// Dead letters with these codes are kept only so that a user can still send them. They hold no key, and `queuebox wait`
+    /// counts them as finished.
+    pub const BLOCKING_NOTHING: &[Self] = &[Self::Cancelled, Self::EndpointDisabled];
+
+    /// Whether the code is one of [`Self::BLOCKING_NOTHING`].
+    pub fn blocks_nothing(self) -> bool {
+        Self::BLOCKING_NOTHING.contains(&self)
+    }
+
     /// The code as it stands in `last_error`.
     pub fn as_str(self) -> &'static str {
         match self {

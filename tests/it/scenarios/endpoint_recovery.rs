@@ -27,6 +27,24 @@ async fn a_disabled_endpoint_keeps_its_messages_for_a_week(kind: Kind) {
     world.finish().await;
 }
 
+async fn a_missed_copy_holds_no_key_and_fails_no_wait(kind: Kind) {
+    let world = with_printed_table(World::on(kind).await).await;
+    let world = world.destination("customers", json!({ "onDeadLetter": "HoldKey" }));
+    add(&world, "1", "a").await;
+    world.db.execute(&format!("UPDATE hooks SET disabled_at = {}", world.db.in_seconds(-60))).await;
+    world.db.insert(message("a", 0)).await;
+    let worker = world.start().await;
+    assert!(world.printed(&["wait"]).await.contains("delivered or kept as endpoint_disabled"));
+    // A running worker may take two seconds to notice the change.
+    worker.process.terminate(PATIENCE).await;
+    world.db.execute("UPDATE hooks SET disabled_at = NULL").await;
+    world.db.insert(message("a", 7)).await;
+    world.start().await;
+    world.printed(&["wait"]).await;
+    assert_eq!(numbers_at(&world, "1"), [7]);
+    world.finish().await;
+}
+
 async fn retries_become_due_on_request_and_after_a_success(kind: Kind) {
     let world = with_printed_table(World::on(kind).await).await;
     let world = world.destination("customers", json!({ "backoff": { "initial": "1h", "max": "1h" } }));
@@ -64,6 +82,7 @@ async fn an_endpoint_is_disabled_without_the_columns_of_migration_19(kind: Kind)
 }
 
 on_every_database!(
+    a_missed_copy_holds_no_key_and_fails_no_wait,
     a_disabled_endpoint_keeps_its_messages_for_a_week,
     retries_become_due_on_request_and_after_a_success,
     an_endpoint_is_disabled_without_the_columns_of_migration_19,

@@ -26,13 +26,17 @@ fn messages(count: u64) -> String {
     format!("{count} message{}", if count == 1 { "" } else { "s" })
 }
 
-/// `dropped` is `None` if those messages could not be counted.
-pub(super) fn delivered(skipped: u64, dropped: Option<u64>, may_have_cancelled: bool) -> String {
+/// `dropped` is `None` if those messages could not be counted. `kept` has the codes of dead letters that count as finished.
+pub(super) fn delivered(skipped: u64, dropped: Option<u64>, kept: &[DeadCode]) -> String {
     let except =
         if skipped == 0 { String::new() } else { format!(", except for {} scheduled for later", messages(skipped)) };
+    let ending = |code: &DeadCode| match code {
+        DeadCode::Cancelled => " or cancelled".to_owned(),
+        _ => format!(" or kept as {}", code.as_str()),
+    };
+    let other_endings: String = kept.iter().map(ending).collect();
     let dropped = match dropped {
-        Some(0) if may_have_cancelled => return format!("All messages are delivered or cancelled{except}."),
-        Some(0) => return format!("All messages are delivered{except}."),
+        Some(0) => return format!("All messages are delivered{other_endings}{except}."),
         Some(count) => messages(count),
         None => "not counted".to_owned(),
     };
@@ -102,8 +106,8 @@ async fn reason(
     let filter = HistoryFilter { states: vec![State::Dead], key: Some(key), ..HistoryFilter::default() };
     let dead = history.page(Scope::Outbox, &filter, Direction::OldestFirst, None, 100).await.ok()?;
     let holds = |dead: &&HistoryRow| dead.sequence < row.sequence && dead.destination.as_ref().is_none_or(goes_to);
-    let is_cancelled = |dead: &HistoryRow| dead.last_error.as_deref().is_some_and(|it| DeadCode::Cancelled.begins(it));
-    Some(format!("dead letter {} blocks its key", dead.iter().filter(|dead| !is_cancelled(dead)).find(holds)?.id))
+    let may_hold = |dead: &&HistoryRow| !dead.code().is_some_and(DeadCode::blocks_nothing);
+    Some(format!("dead letter {} blocks its key", dead.iter().filter(may_hold).find(holds)?.id))
 }
 
 fn largest(groups: &[Group]) -> Vec<&Group> {

@@ -457,7 +457,8 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// aggregate waits for. At most 1,000 ids a call. Without any, it only shows whether deleting works at all.
     async fn delete_finished(&self, table: Scope, state: State, ids: &[Uuid]) -> Result<Deleted, Fault>;
 
-    /// Counts the committed rows that are `pending`, `processing` or `dead` and not cancelled, in one statement that skips no locked row.
+    /// Counts the committed rows that are `pending`, `processing` or `dead`, in one statement that skips no locked row.
+    /// Dead letters that [block nothing](crate::message::DeadCode::BLOCKING_NOTHING) are left out.
     async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault>;
 
     /// One step of deleting rows in the finished state `state` under `rule`, at most `batch` of them. Age is by `updated_at` in the

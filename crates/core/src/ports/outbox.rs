@@ -416,7 +416,7 @@ pub trait Outbox: Send + Sync + 'static {
 
     /// Of the dead letters of `keys`, the first of those that differ only in their position, in any order. A dead letter that
     /// another transaction has locked is never skipped. Keys that the database takes for equal may come as well.
-    /// Cancelled messages are left out, because they hold no key.
+    /// Dead letters that [block nothing](crate::message::DeadCode::BLOCKING_NOTHING) are left out.
     async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault>;
 
     /// Microseconds since each of these rows was created, first due or last replayed, whichever is latest. Rows that are gone

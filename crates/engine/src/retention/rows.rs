@@ -126,7 +126,7 @@ impl<'a> RowPass<'a> {
     fn holds_key(&mut self, row: &HistoryRow) -> bool {
         let (Some(routes), topic) = (&mut self.routes, row.topic.as_deref().unwrap_or_default()) else { return false };
         row.key.as_ref().is_some_and(|key| !key.is_empty())
-            && !row.last_error.as_deref().is_some_and(|error| DeadCode::Cancelled.begins(error))
+            && !row.code().is_some_and(DeadCode::blocks_nothing)
             && routes.holding(topic, row.destination.as_deref(), row.parent_id.is_some()).next().is_some()
     }
 }

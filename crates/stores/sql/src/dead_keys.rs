@@ -1,8 +1,12 @@
 //! The statement of [`Outbox::first_dead_letters`](queuebox_core::ports::Outbox::first_dead_letters).
 
-use queuebox_core::{message::Position, ports::outbox::DeadOfKey};
+use queuebox_core::{
+    message::{DeadCode, Position},
+    ports::outbox::DeadOfKey,
+};
 
 use crate::{
+    finished::has_other_code,
     rows::Cells,
     template::{expand, fragment},
 };
@@ -16,7 +20,7 @@ SELECT d.dead_id, d.dead_sequence, d.dead_key, d.dead_topic, d.dead_destination,
                ROW_NUMBER() OVER (PARTITION BY {exact o.{o.key}}, {exact o.{o.topic}}, o.{o.destination},
                                                CASE WHEN o.{o.parent_id} IS NULL THEN 0 ELSE 1 END ORDER BY o.{o.sequence}) AS nth
           FROM {dead_rows}
-         WHERE COALESCE(o.{o.last_error}, '') NOT LIKE 'cancelled:%') d
+         WHERE {may_hold}) d
  WHERE d.nth = 1";
 
 /// What differs between databases, as templates.
@@ -32,7 +36,13 @@ pub struct Dialect {
 impl Dialect {
     /// The template of the statement.
     pub fn template(&self) -> String {
-        let fragments = [("dead_rows", self.dead_rows), ("readable", self.readable), ("exact", self.exact)];
+        let may_hold = has_other_code("o.{o.last_error}", DeadCode::BLOCKING_NOTHING);
+        let fragments = [
+            ("dead_rows", self.dead_rows),
+            ("readable", self.readable),
+            ("exact", self.exact),
+            ("may_hold", &may_hold),
+        ];
         expand(FIRST_DEAD_LETTERS, &|name, argument| fragment(&fragments, name, argument))
     }
 }

@@ -2,7 +2,7 @@
 
 use queuebox_core::{
     Fault, Uuid,
-    message::State,
+    message::{DeadCode, State},
     ports::{Scope, history::Deleted},
 };
 
@@ -37,6 +37,12 @@ const HAS_NO_OPEN_CHILD: &str = "(SELECT COUNT(*) FROM {outbox} c WHERE c.{o.par
 const HOLDS_NO_AGGREGATE: &str = "(t.{i.lease_expires_at} IS NULL OR t.{i.lease_expires_at} < '9998-01-01')";
 
 const DELETE: &str = "DELETE FROM {table} WHERE CASE WHEN {{t}.state} = {word {state}} THEN 1 END = 1 AND {{t}.id}";
+
+/// The condition that the error in `column` has none of `codes`.
+pub(crate) fn has_other_code(column: &str, codes: &[DeadCode]) -> String {
+    let conditions = codes.iter().map(|code| format!("COALESCE({column}, '') NOT LIKE '{}:%'", code.as_str()));
+    conditions.collect::<Vec<_>>().join(" AND ")
+}
 
 /// Fills in what differs between the tables. `{{t}.NAME}` is a column of the table.
 pub(crate) fn for_table(template: &str, table: Scope) -> String {

@@ -2,7 +2,7 @@
 
 use queuebox_core::{
     Fault,
-    message::State,
+    message::{DeadCode, State},
     ports::{
         Scope,
         undelivered::{Undelivered, UndeliveredFilter},
@@ -10,6 +10,7 @@ use queuebox_core::{
 };
 
 use crate::{
+    finished::has_other_code,
     portable::{Decoder, Portable, Statement, Value},
     rows::Cells,
     template::fill,
@@ -80,7 +81,7 @@ pub async fn count<P: Portable>(
         }
         if state == State::Dead {
             let error = crate::history::column(table, "last_error");
-            statement.push::<P>(&format!(" AND COALESCE({error}, '') NOT LIKE 'cancelled:%'"), []);
+            statement.push::<P>(&format!(" AND {}", has_other_code(&error, DeadCode::BLOCKING_NOTHING)), []);
         }
         for (condition, value) in conditions.iter().filter(|(_, value)| value.is_some()) {
             statement.push::<P>(condition, value.clone());
