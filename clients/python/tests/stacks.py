@@ -5,6 +5,9 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 SOCKET = os.environ.get("QUEUEBOX_TEST_MYSQL_SOCKET")
+CONNECTIONS = 20
+# Further arguments for the connections of psycopg's pools.
+PSYCOPG: dict[str, Any] = {}
 
 
 class Stack(NamedTuple):
@@ -60,9 +63,9 @@ async def connect(stack: str, kind: str, address: str, alias: str = "default") -
     from queuebox import psycopg as ours
 
     if stack == "psycopg":
-        pool = ConnectionPool(f"dbname={address}", min_size=1, max_size=20, open=True)
+        pool = ConnectionPool(f"dbname={address}", kwargs=PSYCOPG, min_size=1, max_size=CONNECTIONS, open=True)
         return Stack(ours.from_pool(pool), lambda tx, sql: tx.execute(sql), ours.publish, pool.close)
-    other = AsyncConnectionPool(f"dbname={address}", min_size=1, max_size=20, open=False)
+    other = AsyncConnectionPool(f"dbname={address}", kwargs=PSYCOPG, min_size=1, max_size=CONNECTIONS, open=False)
     await other.open()
     return Stack(ours.from_async_pool(other), lambda tx, sql: tx.execute(sql), ours.publish_async, other.close)
 
@@ -78,7 +81,7 @@ def connect_sqlalchemy(stack: str, address: str) -> Stack:
         return session.execute(text(sql))
 
     if stack == "sqlalchemy":
-        engine = create_engine(address, pool_pre_ping=True)
+        engine = create_engine(address, pool_size=CONNECTIONS, max_overflow=0, pool_pre_ping=True)
         return Stack(ours.from_sessionmaker(sessionmaker(engine)), execute, ours.publish, engine.dispose)
-    other = create_async_engine(address, pool_pre_ping=True)
+    other = create_async_engine(address, pool_size=CONNECTIONS, max_overflow=0, pool_pre_ping=True)
     return Stack(ours.from_async_sessionmaker(async_sessionmaker(other)), execute, ours.publish_async, other.dispose)

@@ -14,7 +14,7 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any
@@ -27,6 +27,7 @@ kind, address, given = sys.argv[1], sys.argv[2], json.loads(sys.argv[3])
 name = os.environ.get("QUEUEBOX_TEST_PYTHON_STACK") or {"postgresql": "async-psycopg"}.get(kind, "django")
 is_async = name.startswith("async")
 go = threading.Event()
+late_tasks: list[asyncio.Task[None]] = []
 trace: ContextVar[str | None] = ContextVar("trace")
 
 
@@ -71,6 +72,21 @@ async def done(result: Any) -> None:
         await result
 
 
+async def call_late(tx: Any, sql: str) -> None:
+    await done(asyncio.to_thread(go.wait) if is_async else go.wait())
+    failed = 2
+    for call, argument in (stack.execute, sql), (stack.publish, OutboxMessage("late", 1)):
+        with suppress(Exception):
+            await done(call(tx, argument))
+            failed -= 1
+    log(f"late calls failed: {failed}")
+
+
+def run_blocking(work: Coroutine[Any, Any, None]) -> None:
+    with suppress(StopIteration):
+        work.send(None)
+
+
 async def handle(message: Message, tx: Any) -> None:
     sleep = asyncio.sleep if is_async else time.sleep
     report("begin", message)
@@ -96,6 +112,10 @@ async def handle(message: Message, tx: Any) -> None:
             case "publish":
                 more = {"key": message.idempotency_key, "headers": message.headers, "schema": options.schema}
                 await done(stack.publish(tx, OutboxMessage(text, {"order": 7}, **more)))
+            case "late" if is_async:
+                late_tasks.append(asyncio.create_task(call_late(tx, text)))
+            case "late":
+                threading.Thread(target=run_blocking, args=[call_late(tx, text)]).start()
             case "hang":
                 while not go.is_set():
                     with suppress(asyncio.CancelledError):
@@ -111,18 +131,22 @@ async def handle(message: Message, tx: Any) -> None:
 
 
 def handle_blocking(message: Message, tx: Any) -> None:
-    with suppress(StopIteration):
-        handle(message, tx).send(None)
+    run_blocking(handle(message, tx))
 
 
 def read_commands() -> None:
     for line in sys.stdin:
-        (go.set if line == "go\n" else worker.stop)()
+        if line == "health\n":
+            log(f"health: {worker.problem() or 'ok'}")
+        else:
+            (go.set if line == "go\n" else worker.stop)()
     worker.stop()
 
 
 logging.getLogger("queuebox").addHandler(OneLine())
 only_due, traces = given.pop("handleDue", False), given.pop("trace", False)
+if given.pop("pooled", False):
+    stacks.PSYCOPG["prepare_threshold"] = None
 options = Options(
     "orders",
     tracer=tracer if traces else None,

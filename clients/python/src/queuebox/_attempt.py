@@ -3,20 +3,22 @@
 import asyncio
 import random
 import threading
-import time
 from collections.abc import Awaitable, Callable
 from contextlib import nullcontext, suppress
 from logging import ERROR, WARNING
 from typing import Any
 
-from ._database import Row, Transaction
-from ._errors import AttemptError, DeadLetterError, LostError, StoppedError, causes
+from ._database import Row, Transaction, result_of
+from ._errors import AttemptError, DeadLetterError, LostError, StoppedError
 from ._inbox import Inbox
-from ._mark import EndedError, mysql_code, set_mark, was_ended
+from ._lease import Lease
+from ._mark import EndedError, set_mark, was_ended
 from ._message import Message, decode
+from ._sessions import application_name, cut_socket, freeze_sqlite
 
 Handler = Callable[[Message, Any], Awaitable[object]]
-UNKNOWN_THREAD = 1094
+# The outcome of a cancelled attempt waits this number of seconds for a database that does not end its session.
+PATIENCE = 5
 ENDED = "ended the worker's transaction, so its writes may be saved; check them before you replay the message"
 
 
@@ -29,54 +31,66 @@ class Attempt:
     """With a blocking driver, `_trace` and what it calls run in a thread. Everything else runs in the event loop."""
 
     def __init__(self, inbox: Inbox, row: Row, claimed: float, handler: Handler) -> None:
-        self._inbox, self._options, self._row, self._claimed = inbox, inbox.options, row, claimed
+        self._inbox, self._options, self.row, self.claimed = inbox, inbox.options, row, claimed
         self._loop = asyncio.get_running_loop()
         self._cancelled = threading.Event()
-        self._cause: AttemptError | None = None
-        self._is_completing = False
         self._tx: Transaction[Any] | None = None
-        self._watchers: list[asyncio.Task[None] | asyncio.TimerHandle] = []
-        # The handler's connection. The lock keeps it out of the pool while its query is being cancelled.
-        self._driver: Any = None
-        self._driver_lock = threading.Lock()
-        self._work = inbox.start(self._trace(handler))
+        self._mysql_session = 0
+        self._time_limit: asyncio.TimerHandle | None = None
+        self._is_in_handler = False
+        # The lock decides whether the attempt is cancelled or ends by itself.
+        self._lock = threading.Lock()
+        self._cause: AttemptError | None = None
+        self._is_ending = False
+        self._is_decided = asyncio.Event()
+        self._ending: asyncio.Task[None] | None = None
+        # After a cancellation, the handler's connection is kept until it has left the pool.
+        self._is_discarded = threading.Event() if inbox.threads else asyncio.Event()
+        self.lease = None if inbox.dialect == "sqlite" else Lease(inbox, row, claimed, self.cancel)
+        self.work = inbox.start(self._trace(handler))
+        self.work.add_done_callback(lambda _: self._is_decided.set())
 
     async def finish(self) -> BaseException | None:
-        """Waits for the handler, writes the outcome, and returns the failure, if there is one."""
-        if self._inbox.dialect != "sqlite":
-            self._watch(self._claimed + self._options.lease / 3 - time.monotonic(), self._renew)
+        """Waits for the handler or a cancellation, writes the outcome, and returns the failure, if there is one."""
         try:
-            failure = await self._work
+            await self._is_decided.wait()
         except asyncio.CancelledError:
-            self._cause = failure = self._cause or StoppedError("the worker stops")
-        for watcher in self._watchers:
-            watcher.cancel()
-        if self._cause and self._tx and self._inbox.dialect == "mysql" and not self._inbox.threads:
-            await self._end_abandoned_query(self._tx.driver)
+            self.cancel(StoppedError("the worker stops"))
+        if self._ending:
+            await asyncio.wait([self._ending], timeout=PATIENCE)
+        failure = self._cause or (StoppedError("the worker stops") if self.work.cancelled() else await self.work)
+        if self.lease:
+            self.lease.end()
+        if self._time_limit:
+            self._time_limit.cancel()
         if failure is not None and self._tx and self._tx.is_committed:
-            self._inbox.report(ERROR, "message is processed, but a hook failed after the commit", self._row, failure)
+            self._inbox.report(ERROR, "message is processed, but a hook failed after the commit", self.row, failure)
         elif isinstance(failure, LostError):
-            self._inbox.report(WARNING, str(failure), self._row)
+            self._inbox.report(WARNING, str(failure), self.row)
+            await self._inbox.forfeit(self.row)
         elif isinstance(failure, StoppedError):
-            await self._inbox.settle("release", self._row)
+            await self._inbox.settle("release", self.row)
         elif failure is not None:
             await self._fail(failure)
         return failure
 
     def cancel(self, cause: AttemptError) -> None:
-        if self._cause or self._is_completing or self._work.done():
-            return
-        self._cause = cause
+        with self._lock:
+            if self._cause or self._is_ending or self.work.done():
+                return
+            self._cause = cause
+            tx = self._tx
         self._cancelled.set()
-        if self._inbox.threads:
-            self._watch(0, self._cancel_queries)
-        else:
-            self._work.cancel()
+        if tx:
+            self._ending = asyncio.create_task(self._end_transaction(tx))
+        elif not self._inbox.threads:
+            self.work.cancel()
+        self._is_decided.set()
 
     async def _trace(self, handler: Handler) -> BaseException | None:
         failure: BaseException | None = None
         try:
-            message = decode(self._row, self._cancelled)
+            message = decode(self.row, self._cancelled)
             with self._options.tracer(message) if self._options.tracer else nullcontext():
                 try:
                     await self._transact(handler, message)
@@ -92,40 +106,53 @@ class Attempt:
     async def _transact(self, handler: Handler, message: Message) -> None:
         inbox = self._inbox
         async with inbox.adapter.begin() as tx:
-            self._tx = tx
-            await inbox.isolate(tx)
-            if inbox.dialect == "sqlite":
-                # A write in front keeps every other writer out, so no other worker can take over the message.
-                await inbox.change(tx, "renew", self._row)
-            await set_mark(inbox.dialect, tx)
-            failure = self._cause or await self._call(handler, message, tx)
-            if self._cause:
-                raise self._cause from None if failure is self._cause else failure
-            if await was_ended(inbox.dialect, tx, failure):
-                raise EndedError(ENDED if failure is None else f"{ENDED}: {inbox.describe(failure)}") from failure
-            if failure is not None:
-                raise failure
+            with self._lock:
+                if self._cause:
+                    raise self._cause
+                self._tx = tx
+                if inbox.dialect == "mysql":
+                    self._mysql_session = tx.driver.thread_id()
+            try:
+                await self._call_in(tx, handler, message)
+            finally:
+                with self._lock:
+                    self._is_ending = True
+                if self._cause:
+                    await result_of(self._is_discarded.wait())
+                    raise self._cause
             # From here on the transaction itself holds the row.
-            self._is_completing = True
-            await inbox.change(tx, "complete", self._row)
+            await inbox.change(tx, "complete", self.row)
         tx.is_committed = True
 
+    async def _call_in(self, tx: Transaction[Any], handler: Handler, message: Message) -> None:
+        """Calls the handler, and fails if it has failed or has ended the transaction."""
+        inbox = self._inbox
+        await inbox.prepare(tx, str(self.row["claim_token"]))
+        if inbox.dialect == "sqlite":
+            # A write in front keeps every other writer out, so no other worker can take over the message.
+            await inbox.change(tx, "renew", self.row)
+        await set_mark(inbox.dialect, tx, self.row)
+        failure = self._cause or await self._call(handler, message, tx)
+        if not self._cause and await was_ended(inbox.dialect, tx, failure):
+            raise EndedError(ENDED if failure is None else f"{ENDED}: {inbox.describe(failure)}") from failure
+        if failure is not None:
+            raise failure
+
     async def _call(self, handler: Handler, message: Message, tx: Transaction[Any]) -> Exception | None:
-        self._driver = tx.driver
+        self._is_in_handler = True
         if limit := self._options.handler_timeout:
-            self._loop.call_soon_threadsafe(self._watch, limit, self._time_out)
+            self._loop.call_soon_threadsafe(self._limit_time, limit)
         try:
             async with tx.for_handler() as given:
                 await handler(message, given)
         except Exception as error:  # noqa: BLE001 - It is returned.
             return error
         finally:
-            with self._driver_lock:
-                self._driver = None
+            self._is_in_handler = False
         return None
 
     async def _fail(self, failure: BaseException) -> None:
-        inbox, row = self._inbox, self._row
+        inbox, row = self._inbox, self.row
         reason = f"handler: {inbox.describe(failure)}"
         if isinstance(failure, DeadLetterError) or row["attempt"] + 1 >= self._options.max_attempts:
             inbox.report(ERROR, "message failed, it is a dead letter now", row, failure)
@@ -137,66 +164,45 @@ class Attempt:
             name = "hold" if keeps_order and row["aggregate_id"] is not None else "retry"
             await inbox.settle(name, row, error=reason, delay_ms=round(delay * 1000))
 
-    def _watch(self, delay: float, watcher: Callable[[], Awaitable[None]]) -> None:
-        """Runs a watcher after a delay, until the attempt ends. Most attempts end before it needs a task."""
-        if not self._work.done():
-            timer = self._loop.call_later(delay, lambda: self._watchers.append(asyncio.ensure_future(watcher())))
-            self._watchers.append(timer)
+    def _limit_time(self, limit: float) -> None:
+        def time_out() -> None:
+            if self._is_in_handler and not self._cause:
+                self._inbox.report(WARNING, "cancelling a handler at its time limit", self.row)
+                self.cancel(AttemptError(f"exceeded its time limit of {limit * 1000:.0f}ms"))
 
-    async def _time_out(self) -> None:
-        if self._driver is not None and (limit := self._options.handler_timeout):
-            self._inbox.report(WARNING, "cancelling a handler at its time limit", self._row)
-            self.cancel(AttemptError(f"exceeded its time limit of {limit * 1000:.0f}ms"))
+        if self._is_in_handler:
+            self._time_limit = self._loop.call_later(limit, time_out)
 
-    async def _renew(self) -> None:
-        inbox, lease = self._inbox, self._options.lease
+    async def _end_transaction(self, tx: Transaction[Any]) -> None:
+        """Python cannot end a handler, but it can take its connection away."""
+        inbox = self._inbox
         try:
-            async with asyncio.timeout(self._claimed + lease - time.monotonic()) as expiry:
-                # After the time limit the lease runs out, so that a handler cannot keep its message by ignoring that.
-                while not self._is_completing and isinstance(self._cause, StoppedError | None):
-                    begun = self._loop.time()
-                    try:
-                        await inbox.renew(self._row)
-                        expiry.reschedule(begun + lease)
-                    except LostError as lost:
-                        self.cancel(lost)
-                    except Exception as error:  # noqa: BLE001 - Each driver has errors of its own.
-                        inbox.report(WARNING, "cannot renew the lease of a message", self._row, error)
-                    await asyncio.sleep(begun + lease / 3 - self._loop.time())
-        except TimeoutError:
-            self.cancel(
-                LostError(
-                    "the lease of the message was not renewed in time; nothing of this attempt was saved: "
-                    "check that the database responds, and that the pool has more connections than max_concurrency"
-                )
-            )
-
-    async def _end_abandoned_query(self, driver: Any) -> None:
-        """An async driver for MySQL only closes its socket, which a query that waits for a lock doesn't notice."""
-        if getattr(driver, "closed", False):
             try:
-                await self._inbox.transact(lambda tx: tx.execute(f"KILL {driver.thread_id():d}"))
-            except Exception as error:  # noqa: BLE001 - Each driver has errors of its own.
-                if not any(mysql_code(cause) == UNKNOWN_THREAD for cause in causes(error)):
-                    self._inbox.report(WARNING, "cannot cancel the query of a handler", self._row, error)
-
-    async def _cancel_queries(self) -> None:
-        """Python cannot end a thread, but the database can end each query that the thread waits for."""
-
-        async def cancel_query(other: Transaction[Any] | None = None) -> None:
-            with self._driver_lock:
-                if (driver := self._driver) is None:
-                    return
-                if other:
-                    await other.execute(f"KILL QUERY {driver.thread_id():d}")
-                elif self._inbox.dialect == "sqlite":
-                    driver.interrupt()
+                if inbox.dialect == "sqlite":
+                    await self._roll_back_sqlite(tx.driver)
+                if inbox.threads:
+                    await inbox.start(tx.discard())
                 else:
-                    getattr(driver, "cancel_safe", driver.cancel)()
+                    # SQLAlchemy reacts to a cancellation by changing its pool, so `discard` must begin first.
+                    self._loop.call_soon(self.work.cancel)
+                    await tx.discard()
+                cut_socket(tx.driver)
+            finally:
+                self._is_discarded.set()
+            # A query that waits for a lock does not notice a closed socket.
+            if inbox.dialect == "mysql":
+                await inbox.end_session(f"KILL {self._mysql_session:d}")
+            elif inbox.dialect == "postgresql":
+                named = application_name(self.row)
+                await inbox.end_session(f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {named}")
+        except Exception as error:  # noqa: BLE001 - Each driver has errors of its own.
+            inbox.report(WARNING, "cannot cancel the query of a handler", self.row, error)
 
-        while True:
-            # If this fails, the handler ends with its query, as one that ignores the cancellation does.
+    async def _roll_back_sqlite(self, driver: Any) -> None:
+        """Interrupts the handler's queries until the rollback gets its turn. An interruption can hit that too."""
+        for _ in range(3):
             with suppress(Exception):
-                inbox = self._inbox
-                await (inbox.transact(cancel_query) if inbox.dialect == "mysql" else inbox.start(cancel_query()))
-            await asyncio.sleep(1)
+                freezing = self._inbox.start(freeze_sqlite(driver))
+                while (await asyncio.wait([freezing], timeout=0.1))[1]:
+                    await result_of(driver.interrupt())
+                return freezing.result()

@@ -28,6 +28,10 @@ class Transaction(ABC, Generic[Tx]):
     """The connection of the driver itself."""
     is_committed = False
     """An adapter whose framework runs hooks after the commit sets it before them."""
+    begins_lazily = False
+    """The driver knows of the transaction only after the first call of `execute`."""
+    last_statement: tuple[str, Row] | None = None
+    """The adapter runs it after the commit or rollback, and closes the connection if that fails."""
 
     @abstractmethod
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
@@ -36,6 +40,10 @@ class Transaction(ABC, Generic[Tx]):
     @abstractmethod
     def for_handler(self) -> AbstractAsyncContextManager[Tx]:
         """Gives what a handler writes with. At its end, an ORM has written everything that it has collected."""
+
+    @abstractmethod
+    async def discard(self) -> None:
+        """Gives the pool its place back, and keeps the connection from any later use. The handler may still run."""
 
 
 class Adapter(ABC, Generic[Tx]):

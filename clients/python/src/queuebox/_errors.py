@@ -4,6 +4,7 @@ import logging
 import re
 import traceback
 from collections.abc import Callable, Iterator
+from typing import NoReturn
 
 from ._constraints import database_details
 
@@ -24,6 +25,10 @@ class LostError(AttemptError):
 
 class StoppedError(AttemptError):
     """The grace period of a stop is over."""
+
+
+def refuse_late_call(*_: object, **__: object) -> NoReturn:
+    raise AttemptError("tx: the attempt has ended: wait for everything that uses it before your handler returns")
 
 
 def causes(error: BaseException | None) -> Iterator[BaseException]:

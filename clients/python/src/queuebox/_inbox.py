@@ -3,17 +3,19 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Coroutine
-from logging import ERROR
+from logging import ERROR, WARNING
 from typing import Any, TypeVar
 
 from ._database import Adapter, Result, Row, Transaction
-from ._errors import LostError, describe, log
+from ._errors import LostError, causes, describe, log
+from ._mark import mysql_code
 from ._options import Options
-from ._sql import statements
+from ._sql import LIMIT_IDLE_TIME, statements
 from ._threads import Threads
 from ._tracing import untraced
 
 T = TypeVar("T")
+UNKNOWN_THREAD = 1094
 
 
 class Inbox:
@@ -22,15 +24,28 @@ class Inbox:
         self.dialect = adapter.dialect
         # Claims and renewals take turns, so they need only one connection.
         self._spare_connection = asyncio.Lock()
+        self._has_warned_of_name = False
+        self._common = {"source": options.source, "lease_ms": round(options.lease * 1000)}
 
     def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
         """Starts something that uses the database, in a thread if the driver blocks."""
         return self.threads.run(work) if self.threads else asyncio.create_task(work)
 
-    async def isolate(self, tx: Transaction[Any]) -> None:
-        if self.dialect == "mysql":
-            # With a snapshot, claims wait for each other, and MariaDB refuses to change a row after a renewal.
-            await tx.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
+    async def prepare(self, tx: Transaction[Any], token: str = "") -> None:
+        """Gives a transaction of MySQL its isolation level, and the name by which other workers can end it."""
+        if self.dialect != "mysql":
+            return
+        [unname] = statements(self.dialect, self.options.schema, "unname")
+        tx.last_statement = (unname, {"source": self.options.source, "token": token})
+        try:
+            await self.execute(tx, "name", token=token)
+        except Exception as error:  # noqa: BLE001 - A cluster such as Galera refuses it.
+            tx.last_statement = None
+            if not self._has_warned_of_name:
+                self.report(WARNING, "cannot name a session, so its locks would outlast a lost node", None, error)
+            self._has_warned_of_name = True
+        # With a snapshot, claims wait for each other, and MariaDB refuses to change a row after a renewal.
+        await tx.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
 
     async def transact(self, work: Callable[[Transaction[Any]], Awaitable[T]]) -> T:
         """Runs work in a transaction of its own, and waits for it no longer than a lease."""
@@ -39,7 +54,7 @@ class Inbox:
 
         async def run() -> T:
             async with self.adapter.begin() as tx:
-                await self.isolate(tx)
+                await self.prepare(tx)
                 result = await work(tx)
                 if time.monotonic() > deadline:
                     raise TimeoutError(late)
@@ -48,7 +63,10 @@ class Inbox:
         with untraced():
             running = self.start(run())
         try:
-            await asyncio.wait([running], timeout=self.options.lease)
+            # It waits in two halves, so that a process that was blocked first reads what has arrived.
+            await asyncio.wait([running], timeout=self.options.lease / 2)
+            if not running.done():
+                await asyncio.wait([running], timeout=self.options.lease / 2)
             if not running.done():
                 raise TimeoutError(late)
             return running.result()
@@ -56,14 +74,19 @@ class Inbox:
             running.cancel()
 
     async def execute(self, tx: Transaction[Any], name: str, **parameters: object) -> Result:
-        parameters |= {"source": self.options.source, "lease_ms": round(self.options.lease * 1000)}
+        parameters |= self._common
         for sql in statements(self.dialect, self.options.schema, name):
             result = await tx.execute(sql, parameters)
         return result
 
     async def change(self, tx: Transaction[Any], name: str, row: Row, **parameters: object) -> None:
-        result = await self.execute(tx, name, id=str(row["id"]), token=str(row["claim_token"]), **parameters)
-        if result.changed == 0:
+        """Runs a statement for a claimed message, also after the end of its lease if no other claim is in the way."""
+        parameters |= {"id": str(row["id"]), "token": str(row["claim_token"])}
+        changed = (await self.execute(tx, name, **parameters)).changed
+        may_be_late = not changed and self.dialect != "sqlite" and name != "forfeit"
+        if may_be_late and (await self.execute(tx, "regain", **parameters)).changed:
+            changed = (await self.execute(tx, name, **parameters)).changed
+        if not changed:
             raise LostError("another worker has taken over the message; nothing of this attempt was saved")
 
     async def claim(self, count: int) -> list[Row]:
@@ -73,7 +96,7 @@ class Inbox:
 
     async def renew(self, row: Row) -> None:
         async with self._spare_connection:
-            await self.transact(lambda tx: self.change(tx, "renew", row))
+            await self._change_alone("renew", row)
 
     async def dead_letter(self, row: Row, reason: str) -> None:
         await self.settle("block" if self.options.wait_for_dead_letters else "dead", row, error=reason)
@@ -81,11 +104,46 @@ class Inbox:
     async def settle(self, name: str, row: Row, **parameters: object) -> None:
         """Writes an outcome. A processed message stays as it is, so this is right after a lost commit response."""
         try:
-            await self.transact(lambda tx: self.change(tx, name, row, **parameters))
+            await self._change_alone(name, row, **parameters)
         except LostError:
-            pass
+            if name != "forfeit":
+                await self.forfeit(row)
         except Exception as error:  # noqa: BLE001 - Each driver has errors of its own.
             self.report(ERROR, "cannot write the state of a message, it is free again when its lease ends", row, error)
+
+    async def forfeit(self, row: Row) -> None:
+        """Reports that the loss of a message was no crash."""
+        await self.settle("forfeit", row, crashes=row["crashes"])
+
+    async def evict(self) -> None:
+        """Ends the sessions of lost workers."""
+
+        async def find() -> set[int]:
+            return {int(row["session"]) for row in (await self.transact(lambda tx: self.execute(tx, "evict"))).rows}
+
+        async with self._spare_connection:
+            lost = await find()
+            if lost and self.dialect == "mysql":
+                lost &= await find()
+                for session in lost:
+                    await self.end_session(f"KILL {session}")
+        for session in lost:
+            self.report(WARNING, f"ended the session of a lost worker ({session})", None)
+
+    async def end_session(self, sql: str) -> None:
+        try:
+            await self.transact(lambda tx: tx.execute(sql))
+        except Exception as error:
+            if not any(mysql_code(cause) == UNKNOWN_THREAD for cause in causes(error)):
+                raise
+
+    async def _change_alone(self, name: str, row: Row, **parameters: object) -> None:
+        async def change(tx: Transaction[Any]) -> None:
+            if self.dialect == "postgresql":
+                await tx.execute(f"SELECT {LIMIT_IDLE_TIME}", self._common)
+            await self.change(tx, name, row, **parameters)
+
+        await self.transact(change)
 
     def describe(self, error: BaseException) -> str:
         return describe(error, self.options.describe_error)

@@ -6,8 +6,9 @@ worker leaves a mark that only lives as long as the transaction, and looks for i
 
 from typing import Any
 
-from ._database import Transaction
+from ._database import Row, Transaction
 from ._errors import AttemptError, DeadLetterError, causes
+from ._sessions import application_name, run_unprepared
 
 # MySQL may roll back after a deadlock, a lock that was not granted in time, and a row that changed since it was read.
 CONFLICTS = (1213, 1205, 1020)
@@ -17,9 +18,15 @@ class EndedError(AttemptError, DeadLetterError):
     """The handler has committed or rolled back."""
 
 
-async def set_mark(dialect: str, tx: Transaction[Any]) -> None:
+async def set_mark(dialect: str, tx: Transaction[Any], row: Row) -> None:
     # After a savepoint, a handler on PostgreSQL could not choose its isolation level.
-    await tx.execute("SET LOCAL queuebox.handler = 'on'" if dialect == "postgresql" else "SAVEPOINT queuebox_handler")
+    if dialect != "postgresql":
+        await tx.execute("SAVEPOINT queuebox_handler")
+        return
+    mark, name = "SET LOCAL queuebox.handler = 'on'", f"SET LOCAL {application_name(row)}"
+    if tx.begins_lazily:
+        await tx.execute(mark)
+    await run_unprepared(tx.driver, name if tx.begins_lazily else f"{mark}; {name}")
 
 
 async def was_ended(dialect: str, tx: Transaction[Any], failure: BaseException | None) -> bool:

@@ -5,6 +5,9 @@ from functools import lru_cache
 from importlib.resources import files
 from pathlib import Path
 
+# The worker's own transactions lock messages too. With this setting, PostgreSQL ends those of a lost node.
+LIMIT_IDLE_TIME = "set_config('idle_in_transaction_session_timeout', CAST(CAST(:lease_ms AS bigint) AS text), true)"
+
 
 def dialect_of(name: str) -> str:
     if name not in ("postgresql", "mysql", "mariadb", "sqlite"):
@@ -40,6 +43,8 @@ def statements(dialect: str, schema: str | None, name: str) -> list[str]:
         # A driver that parses JSON rounds its numbers, and fails a whole claim for one payload that is nested too deep.
         as_text = "CAST(i.payload AS text) AS payload, CAST(i.headers AS text) AS headers"
         text = text.replace("i.payload, i.headers", as_text)
+        if name == "claim":
+            text += f", {LIMIT_IDLE_TIME} AS idle_limit"
     return re.sub(r"\binbox\b", table(dialect, schema, "inbox"), text).split(";\n")
 
 

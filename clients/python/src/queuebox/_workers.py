@@ -30,7 +30,7 @@ class InboxWorker(Generic[Tx]):
         self._runner = Runner(database._adapter, options)
 
     def run(self, handler: Callable[[Message, Tx], object]) -> None:
-        """Handles messages until `stop` is called and the running handlers have ended."""
+        """Handles messages until `stop` is called and the running attempts have ended."""
         self._run(handler, only_due=False)
 
     def handle_due(self, handler: Callable[[Message, Tx], object]) -> int:
@@ -42,7 +42,7 @@ class InboxWorker(Generic[Tx]):
         self._runner.stop()
 
     def problem(self) -> str | None:
-        """Says why the worker gets no messages, for a health check: it is not running, or cannot read the inbox."""
+        """Says why the worker gets no messages, for a health check. It is `None` while all is well."""
         return self._runner.problem()
 
     def _run(self, handler: Callable[[Message, Tx], object], *, only_due: bool) -> int:
@@ -69,7 +69,7 @@ class AsyncInboxWorker(Generic[Tx]):
         self._runner = Runner(database._adapter, options)
 
     async def run(self, handler: Callable[[Message, Tx], Awaitable[object]]) -> None:
-        """Handles messages until `stop` is called or the task is cancelled, and the running handlers have ended."""
+        """Handles messages until `stop` is called or the task is cancelled, and the running attempts have ended."""
         await self._runner.run(handler, None, only_due=False)
 
     async def handle_due(self, handler: Callable[[Message, Tx], Awaitable[object]]) -> int:
@@ -81,7 +81,7 @@ class AsyncInboxWorker(Generic[Tx]):
         self._runner.stop()
 
     def problem(self) -> str | None:
-        """Says why the worker gets no messages, for a health check: it is not running, or cannot read the inbox."""
+        """Says why the worker gets no messages, for a health check. It is `None` while all is well."""
         return self._runner.problem()
 
 
@@ -124,7 +124,7 @@ class Runner:
             self._wake, self._dispatcher, self._is_stopped = None, None, False
 
     def problem(self) -> str | None:
-        return dispatcher.problem if (dispatcher := self._dispatcher) else "the worker is not running"
+        return dispatcher.problem() if (dispatcher := self._dispatcher) else "the worker is not running"
 
     def stop(self) -> None:
         self._is_stopped = True

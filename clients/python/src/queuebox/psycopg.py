@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
@@ -14,7 +15,9 @@ from psycopg.rows import dict_row
 from ._database import Adapter, AsyncDatabase, Database, Result, Row, Transaction, result_of
 from ._errors import AttemptError
 from ._outbox import OutboxMessage, insert
+from ._sessions import close_psycopg, cut_socket
 from ._sql import pyformat
+from ._stand_in import stand_in
 from ._trace_column import TraceColumn
 
 if TYPE_CHECKING:
@@ -42,7 +45,8 @@ def publish(tx: Connection[Any], message: OutboxMessage) -> UUID:
     if not isinstance(tx, Connection):
         raise TypeError("tx: must be a Connection; for an AsyncConnection, await publish_async")
     _require_transaction(tx)
-    trace = TraceColumn(tx, "postgresql", message.schema)
+    # A connection and its stand-ins have the same adapters.
+    trace = TraceColumn(tx.adapters, "postgresql", message.schema)
     if check := trace.check():
         trace.record(Cursor(tx, row_factory=dict_row).execute(check).fetchone())
     message_id, sql, values = insert("postgresql", message, message.schema, trace.value())
@@ -53,7 +57,7 @@ def publish(tx: Connection[Any], message: OutboxMessage) -> UUID:
 async def publish_async(tx: AsyncConnection[Any], message: OutboxMessage) -> UUID:
     """Writes a message to the outbox in your transaction, and returns its id."""
     _require_transaction(tx)
-    trace = TraceColumn(tx, "postgresql", message.schema)
+    trace = TraceColumn(tx.adapters, "postgresql", message.schema)
     if check := trace.check():
         trace.record(await (await AsyncCursor(tx, row_factory=dict_row).execute(check)).fetchone())
     message_id, sql, values = insert("postgresql", message, message.schema, trace.value())
@@ -67,27 +71,42 @@ def _require_transaction(tx: Connection[Any] | AsyncConnection[Any]) -> None:
 
 
 class _Transaction(Transaction[Connection[Any]]):
-    def __init__(self, connection: Connection[Any]) -> None:
+    def __init__(self, connection: Connection[Any], borrowed: ExitStack) -> None:
+        self._borrowed = borrowed
         self.driver, self._cursor = connection, Cursor(connection, row_factory=dict_row)
 
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
         cursor = self._cursor.execute(pyformat(sql), parameters or {})
         return Result([] if cursor.rownumber is None else list(cursor.fetchall()), cursor.rowcount)
 
-    def for_handler(self) -> nullcontext[Connection[Any]]:
-        return nullcontext(self.driver)
+    def for_handler(self) -> AbstractAsyncContextManager[Connection[Any]]:
+        return stand_in(self.driver)
+
+    async def discard(self) -> None:
+        close_psycopg(self.driver)
+        self._borrowed.close()
 
 
 class _AsyncTransaction(Transaction[AsyncConnection[Any]]):
-    def __init__(self, connection: AsyncConnection[Any]) -> None:
+    def __init__(self, connection: AsyncConnection[Any], borrowed: AsyncExitStack) -> None:
+        self._borrowed = borrowed
         self.driver, self._cursor = connection, AsyncCursor(connection, row_factory=dict_row)
 
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
         cursor = await self._cursor.execute(pyformat(sql), parameters or {})
         return Result([] if cursor.rownumber is None else list(await cursor.fetchall()), cursor.rowcount)
 
-    def for_handler(self) -> nullcontext[AsyncConnection[Any]]:
-        return nullcontext(self.driver)
+    def for_handler(self) -> AbstractAsyncContextManager[AsyncConnection[Any]]:
+        return stand_in(self.driver)
+
+    async def discard(self) -> None:
+        cut_socket(self.driver)
+        # A query must take its socket out of the event loop before that is closed.
+        with suppress(TimeoutError):
+            async with asyncio.timeout(1), self.driver.lock:
+                pass
+        self.driver.pgconn.finish()
+        await self._borrowed.aclose()
 
 
 class _Adapter(Adapter[Connection[Any]]):
@@ -96,9 +115,11 @@ class _Adapter(Adapter[Connection[Any]]):
 
     @asynccontextmanager
     async def begin(self) -> AsyncIterator[_Transaction]:
-        with self._pool.connection() as connection, connection.transaction():
-            yield _Transaction(connection)
-            return
+        with ExitStack() as borrowed:
+            connection = borrowed.enter_context(self._pool.connection())
+            with connection.transaction():
+                yield _Transaction(connection, borrowed)
+                return
         raise AttemptError("raised psycopg.Rollback")
 
     @asynccontextmanager
@@ -113,9 +134,11 @@ class _AsyncAdapter(Adapter[AsyncConnection[Any]]):
 
     @asynccontextmanager
     async def begin(self) -> AsyncIterator[_AsyncTransaction]:
-        async with self._pool.connection() as connection, connection.transaction():
-            yield _AsyncTransaction(connection)
-            return
+        async with AsyncExitStack() as borrowed:
+            connection = await borrowed.enter_async_context(self._pool.connection())
+            async with connection.transaction():
+                yield _AsyncTransaction(connection, borrowed)
+                return
         raise AttemptError("raised psycopg.Rollback")
 
     @asynccontextmanager

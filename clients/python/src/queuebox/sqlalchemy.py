@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, TypeVar
 from uuid import UUID
@@ -12,7 +12,7 @@ from sqlalchemy import Connection, Engine, QueuePool, text
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from ._database import Adapter, AsyncDatabase, Database, Result, Row, Transaction
-from ._errors import AttemptError
+from ._errors import AttemptError, refuse_late_call
 from ._outbox import OutboxMessage, insert
 from ._sql import dialect_of
 from ._trace_column import TraceColumn
@@ -92,7 +92,8 @@ def _execute(connection: Connection, sql: str, parameters: Row | None) -> Result
     return Result([row._asdict() for row in result], 0) if result.returns_rows else Result([], result.rowcount)
 
 
-def _pin(session: Session, connection: Connection) -> None:
+@contextmanager
+def _pin(session: Session, connection: Connection) -> Iterator[None]:
     """Keeps a session class with its own `get_bind`, as for read replicas, in the worker's transaction."""
     choose = session.get_bind
 
@@ -103,6 +104,25 @@ def _pin(session: Session, connection: Connection) -> None:
 
     if type(session).get_bind is not Session.get_bind:
         vars(session)["get_bind"] = get_bind
+    try:
+        yield
+    finally:
+        # Each query and each flush asks for its connection.
+        vars(session)["get_bind"] = refuse_late_call
+
+
+def _finish(connection: Connection, tx: _Transaction) -> None:
+    """Runs the last statement of a transaction, after its end."""
+    if not tx.last_statement or connection.invalidated:
+        return
+    sql, parameters = tx.last_statement
+    try:
+        connection.rollback()
+        _execute(connection, sql, parameters)
+    except BaseException as error:
+        connection.invalidate()
+        if not isinstance(error, Exception):
+            raise
 
 
 class _Transaction(Transaction[Any]):
@@ -110,6 +130,7 @@ class _Transaction(Transaction[Any]):
 
     def __init__(self, sessions: Any, connection: Any, driver: Any, afterwards: AsyncExitStack) -> None:
         self._sessions, self._connection, self.driver, self._afterwards = sessions, connection, driver, afterwards
+        self.begins_lazily = connection.dialect.driver == "asyncpg"
 
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
         return _execute(self._connection, sql, parameters)
@@ -117,9 +138,15 @@ class _Transaction(Transaction[Any]):
     @asynccontextmanager
     async def for_handler(self) -> AsyncIterator[Any]:
         session = self._sessions(bind=self._connection, join_transaction_mode="create_savepoint")
-        _pin(session, self._connection)
-        yield self._afterwards.enter_context(session)
-        session.commit()
+        with _pin(session, self._connection):
+            yield self._afterwards.enter_context(session)
+            session.commit()
+
+    async def discard(self) -> None:
+        self.last_statement = None
+        connection = getattr(self._connection, "sync_connection", self._connection)
+        if not connection.invalidated:
+            connection.detach()
 
 
 class _AsyncTransaction(_Transaction):
@@ -130,9 +157,9 @@ class _AsyncTransaction(_Transaction):
     @asynccontextmanager
     async def for_handler(self) -> AsyncIterator[Any]:
         session = self._sessions(bind=self._connection, join_transaction_mode="create_savepoint")
-        _pin(session.sync_session, self._connection.sync_connection)
-        yield await self._afterwards.enter_async_context(session)
-        await session.commit()
+        with _pin(session.sync_session, self._connection.sync_connection):
+            yield await self._afterwards.enter_async_context(session)
+            await session.commit()
 
 
 class _Adapter(Adapter[Any]):
@@ -151,8 +178,12 @@ class _Adapter(Adapter[Any]):
     async def begin(self) -> AsyncIterator[_Transaction]:
         async with AsyncExitStack() as afterwards:
             with self._sessions.kw["bind"].connect() as connection:
-                yield _Transaction(self._sessions, connection, _begin(connection), afterwards)
-                connection.commit()
+                tx = _Transaction(self._sessions, connection, _begin(connection), afterwards)
+                try:
+                    yield tx
+                    connection.commit()
+                finally:
+                    _finish(connection, tx)
 
     @asynccontextmanager
     async def connect_outside_pool(self) -> AsyncIterator[Any]:
@@ -164,8 +195,13 @@ class _AsyncAdapter(_Adapter):
     @asynccontextmanager
     async def begin(self) -> AsyncIterator[_Transaction]:
         async with AsyncExitStack() as afterwards, self._sessions.kw["bind"].connect() as connection:
-            yield _AsyncTransaction(self._sessions, connection, await connection.run_sync(_begin), afterwards)
-            await connection.commit()
+            tx = _AsyncTransaction(self._sessions, connection, await connection.run_sync(_begin), afterwards)
+            try:
+                yield tx
+                await connection.commit()
+            finally:
+                if tx.last_statement:
+                    await connection.run_sync(_finish, tx)
 
     @asynccontextmanager
     async def connect_outside_pool(self) -> AsyncIterator[Any]:

@@ -16,6 +16,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from .._database import Adapter, Database, Result, Row, Transaction
 from .._errors import AttemptError
 from .._outbox import OutboxMessage, insert
+from .._sessions import close_psycopg
 from .._sql import dialect_of, pyformat
 from .._trace_column import TraceColumn
 from ._async import handler_connection, to_blocking, watch_new_connections
@@ -59,6 +60,7 @@ def _default_schema() -> str | None:
 class _Transaction(Transaction[BaseDatabaseWrapper]):
     def __init__(self, connection: BaseDatabaseWrapper) -> None:
         self._connection, self.driver = connection, connection.connection
+        self._is_discarded = False
 
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
         # Django's own cursor refuses statements after a model has failed to save.
@@ -70,7 +72,7 @@ class _Transaction(Transaction[BaseDatabaseWrapper]):
 
     @asynccontextmanager
     async def for_handler(self) -> AsyncIterator[BaseDatabaseWrapper]:
-        self._connection.on_commit(lambda: setattr(self, "is_committed", True))
+        self._connection.on_commit(self._after_commit)
         token = handler_connection.set(self._connection)
         try:
             yield self._connection
@@ -78,6 +80,35 @@ class _Transaction(Transaction[BaseDatabaseWrapper]):
             handler_connection.reset(token)
         if self._connection.get_rollback():
             raise AttemptError("left the transaction marked for rollback: catch database errors around an atomic()")
+
+    async def discard(self) -> None:
+        self._is_discarded = True
+        self.last_statement = None
+        if pool := getattr(self._connection, "pool", None):
+            close_psycopg(self.driver)
+            pool.putconn(self.driver)
+
+    def finish(self) -> None:
+        """Leaves the connection as its next user expects it, after the end of the transaction."""
+        statement, self.last_statement = self.last_statement, None
+        if self._connection.connection is not self.driver:
+            return
+        if self._is_discarded and self._connection.vendor == "sqlite":
+            # Django never closes a database that is in memory.
+            self.driver.execute("PRAGMA query_only = OFF")
+        elif self._is_discarded:
+            self._connection.close()
+        elif statement:
+            try:
+                with closing(self.driver.cursor()) as cursor:
+                    cursor.execute(pyformat(statement[0]), statement[1])
+            except Exception:  # noqa: BLE001 - Each driver has errors of its own.
+                self._connection.close()
+
+    def _after_commit(self) -> None:
+        """Runs before the hooks of the handler, which are other work of the session."""
+        self.is_committed = True
+        self.finish()
 
 
 class _Adapter(Adapter[BaseDatabaseWrapper]):
@@ -105,10 +136,14 @@ class _Adapter(Adapter[BaseDatabaseWrapper]):
         connection = connections[self._using]
         if connection.connection and (was_idle or connection.errors_occurred) and not connection.is_usable():
             connection.close()
+        tx = None
         try:
             with transaction.atomic(self._using):
-                yield _Transaction(connection)
+                tx = _Transaction(connection)
+                yield tx
         finally:
+            if tx:
+                tx.finish()
             self._thread.last_used = time.monotonic()
             if self._pool:
                 connection.close()
