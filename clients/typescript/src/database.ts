@@ -2,6 +2,14 @@
 export type Statement = "claim" | "renew" | "complete" | "retry" | "hold" | "dead" | "release";
 export type Parameters = Record<string, string | number>;
 
+/** The message for which a transaction runs. */
+export interface Claim {
+  source: string;
+  id: string;
+  token: string;
+  warn(text: string, error: unknown): void;
+}
+
 /** A database with an inbox. `fromPg` and the other `from…` functions make one. */
 export interface InboxDatabase<Tx> {
   /** How many transactions it can run at a time. */
@@ -18,6 +26,11 @@ export interface InboxDatabase<Tx> {
    */
   execute(statement: Statement, parameters: Parameters, timeoutMs: number): Promise<number>;
   /**
+   * Ends the sessions of lost workers with `evict`, and returns their ids. If a database has this method, its `execute` also gets the
+   * statements `forfeit` and `postpone`.
+   */
+  evict?(parameters: Parameters, timeoutMs: number): Promise<number[]>;
+  /**
    * Runs `work` in a transaction, which is rolled back when `work` fails or `signal` is aborted. `complete` runs in that same
    * transaction and returns the number of changed rows.
    */
@@ -25,5 +38,6 @@ export interface InboxDatabase<Tx> {
     work: (tx: Tx, complete: (parameters: Parameters) => Promise<number>) => Promise<void>,
     signal: AbortSignal,
     timeoutMs: number,
+    claim?: Claim,
   ): Promise<void>;
 }

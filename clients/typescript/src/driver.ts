@@ -1,10 +1,17 @@
 // The inbox through a package that begins and ends transactions itself.
-import { cancellingQueries } from "./cancel.js";
+import { untilEnded } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
+import type { Gate } from "./gate.js";
 import { guard } from "./guard.js";
 import type { Listen } from "./listen.js";
+import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
+import { QueryCanceller } from "./queries.js";
 import type { Dialect, Row, Session } from "./session.js";
-import { bind, statementsFor } from "./statements.js";
+import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
+import { deadline, inTime } from "./timeout.js";
+
+/** Commits when `work` succeeds, and rolls back when it fails. On MySQL the isolation level is READ COMMITTED. */
+export type Transactions<Tx> = (work: (tx: Tx) => Promise<void>, timeoutMs: number) => Promise<unknown>;
 
 export interface Driver<Tx> {
   /** The size of the pool. */
@@ -14,15 +21,36 @@ export interface Driver<Tx> {
   /** Is used only on PostgreSQL. */
   listen?: Listen;
   session(tx: Tx): Session;
-  /** Commits when `work` succeeds, and rolls back when it fails. On MySQL the isolation level is READ COMMITTED. */
-  transaction(work: (tx: Tx) => Promise<void>, timeoutMs: number): Promise<unknown>;
+  transaction: Transactions<Tx>;
+  /** Keeps one connection during `work`, which runs one transaction on it. Is used only on MySQL. */
+  reserve?(work: (session: Session, transaction: Transactions<Tx>) => Promise<void>, timeoutMs: number): Promise<unknown>;
+  /** What a handler gets, if the package's own transaction would work on after its end. */
+  gate?(tx: Tx, gate: Gate): Tx;
 }
 
 export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDatabase<Tx> {
   const { dialect } = driver.pool;
   const statements = statementsFor(dialect, schema);
+  const names = new MysqlNames(statements);
+  const queries = new QueryCanceller(driver.pool);
+  const execute = (session: Session, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
+    change((name, given) => session.execute(...bind(statements[name], given)), statement, parameters, timeoutMs);
+
+  const namedTransaction = (owner: Owner | undefined, work: (tx: Tx) => Promise<void>, timeoutMs: number): Promise<unknown> => {
+    if (dialect !== "mysql" || !owner || !driver.reserve) return driver.transaction(work, timeoutMs);
+    return driver.reserve(async (session, transaction) => {
+      const isNamed = await names.add(session, owner);
+      try {
+        if (!isNamed) await queries.remember(session, owner);
+        await transaction(work, timeoutMs);
+      } finally {
+        await (isNamed ? names.remove(session, owner) : queries.forget(owner));
+      }
+    }, timeoutMs);
+  };
 
   const claim = async (parameters: Parameters, timeoutMs: number): Promise<Row[]> => {
+    const checkTime = deadline(timeoutMs);
     const steps = dialect === "mysql" ? statements.claim.split(";\n") : [statements.claim];
     const [last, values] = bind(steps.pop() ?? "", parameters);
     const read = (session: Session): Promise<Row[]> => session.query(asText(dialect, last), values);
@@ -30,11 +58,13 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
     if (steps.length === 0) {
       rows = await read(driver.pool);
     } else {
-      await driver.transaction(async (tx) => {
+      const inSteps = async (tx: Tx): Promise<void> => {
         const session = driver.session(tx);
         for (const step of steps) await session.execute(...bind(step, parameters));
         rows = await read(session);
-      }, timeoutMs);
+        checkTime();
+      };
+      await namedTransaction(claimOwner(parameters), inSteps, timeoutMs);
     }
     // By position, since an application may have its driver rename columns.
     return rows.map((row) => Object.fromEntries(Object.values(row).map((value, index) => [COLUMNS[index], value])));
@@ -45,28 +75,36 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
     maxConcurrency: driver.connections - 1,
     inSchema: (other) => fromDriver(driver, other),
     ...(dialect === "postgresql" && driver.listen && { listen: driver.listen }),
-    claim: (parameters, timeoutMs) => inTime(claim(parameters, timeoutMs), timeoutMs),
-    execute: (statement, parameters, timeoutMs) => inTime(driver.pool.execute(...bind(statements[statement], parameters)), timeoutMs),
+    claim(parameters, timeoutMs) {
+      const claiming = claim(parameters, timeoutMs);
+      const release = ({ id, claim_token }: Row): Promise<number> =>
+        execute(driver.pool, "release", { id: String(id), token: String(claim_token) }, timeoutMs);
+      return inTime(claiming, timeoutMs).catch((error: unknown) => {
+        // A claim that still waits for the pool cannot be withdrawn, and its messages would count as crashed.
+        claiming.then((rows) => Promise.all(rows.map(release))).catch(() => {});
+        throw error;
+      });
+    },
+    execute: (statement, parameters, timeoutMs) => inTime(execute(driver.pool, statement, parameters, timeoutMs), timeoutMs),
+    evict: (parameters, timeoutMs) => inTime(evict(driver.pool, statements, parameters), timeoutMs),
 
-    // An aborted handler keeps its transaction until it returns. Otherwise it could write to a connection that is back in the pool.
-    async transaction(work, signal, timeoutMs) {
+    transaction(work, signal, timeoutMs, claimed) {
       let working: Promise<void> | undefined;
-      const run = async (tx: Tx): Promise<void> => {
-        signal.throwIfAborted();
+      const run = (tx: Tx): Promise<void> => {
         const session = driver.session(tx);
-        const complete = (parameters: Parameters): Promise<number> => session.execute(...bind(statements.complete, parameters));
-        const runInPool = (sql: string): Promise<number> => inTime(driver.pool.execute(sql, []), timeoutMs);
-        await cancellingQueries(session, signal, runInPool, () => guard(session, signal, (checked) => work(tx, checked), complete));
+        const complete = (parameters: Parameters): Promise<number> => execute(session, "complete", parameters, timeoutMs);
+        working = guard(session, signal, claimed, (gate, checked) => work(driver.gate?.(tx, gate) ?? tx, checked), complete);
+        return working;
       };
-      try {
-        await driver.transaction((tx) => {
-          working = run(tx);
-          return working;
-        }, timeoutMs);
-      } finally {
-        // Knex returns as soon as a handler commits, and a failed rollback would hide the handler's error.
-        await working;
-      }
+      const transact = async (): Promise<void> => {
+        try {
+          await namedTransaction(claimed, run, timeoutMs);
+        } finally {
+          // Knex returns as soon as a handler commits, and a failed rollback would hide the handler's error.
+          await working;
+        }
+      };
+      return untilEnded(transact(), signal, claimed && (() => queries.cancel(claimed, timeoutMs)));
     },
   };
 }
@@ -103,16 +141,4 @@ function asText(dialect: Dialect, claim: string): string {
   const text = (column: string): string =>
     column === "id" || column === "claim_token" ? `LOWER(CONVERT(CHAR(36), i.${column}))` : `i.${column}`;
   return claim.replace(/^SELECT i\.id,.*?i\.claim_token$/ms, `SELECT ${list(time, text)}`);
-}
-
-async function inTime<Result>(work: Promise<Result>, timeoutMs: number): Promise<Result> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error("the database did not respond in time")), timeoutMs);
-  });
-  try {
-    return await Promise.race([work, timeout]);
-  } finally {
-    clearTimeout(timer);
-  }
 }

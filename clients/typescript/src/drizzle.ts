@@ -1,8 +1,10 @@
 import { watchPgPool } from "./connections.js";
 import type { InboxDatabase } from "./database.js";
 import { fromDriver } from "./driver.js";
+import { type Gate, gateConnection } from "./gate.js";
 import { listenBeside } from "./listen.js";
-import { dialectOf, numberParameters, property, rawSession, type Session } from "./session.js";
+import { begin, gatePostgres, type PostgresPool, type PostgresSql } from "./postgres.js";
+import { dialectOf, numberParameters, poolSize, property, rawSession, type Session } from "./session.js";
 
 /** What a database of Drizzle can do, in a transaction too. */
 export interface DrizzleDatabase {
@@ -14,6 +16,10 @@ interface DrizzlePool<Tx> extends DrizzleDatabase {
   transaction(work: (tx: Tx) => Promise<void>, config?: { isolationLevel: "read committed" }): Promise<unknown>;
 }
 
+interface MysqlPool {
+  getConnection(): Promise<{ release(): void }>;
+}
+
 /** The inbox in PostgreSQL, MySQL or MariaDB, through Drizzle on a pool of `pg`, postgres.js or `mysql2`. */
 export function fromDrizzle<Tx extends DrizzleDatabase>(database: DrizzlePool<Tx>): InboxDatabase<Tx> {
   const pool = drizzleSession(database);
@@ -21,22 +27,45 @@ export function fromDrizzle<Tx extends DrizzleDatabase>(database: DrizzlePool<Tx
   if (connections === undefined) throw new TypeError("Drizzle: the worker needs a pool of pg, postgres.js or mysql2");
   if (pool.dialect === "postgresql") watchPgPool(property(database, "$client"));
   const config = pool.dialect === "mysql" ? ({ isolationLevel: "read committed" } as const) : undefined;
+  const postgres = property(database, "$client") as PostgresPool<PostgresSql>;
+  const beginning = "unsafe" in postgres ? withClient(database, { begin: begin.bind(null, postgres) }) : database;
   return fromDriver<Tx>({
     connections,
     pool,
     listen: listenBeside(property(database, "$client")),
     session: (tx) => ({ ...drizzleSession(tx), hidesDeadlocks: pool.dialect === "mysql" }),
-    transaction: (work) => database.transaction(work, config),
+    transaction: (work) => beginning.transaction(work, config),
+    async reserve(work) {
+      const connection = await (property(database, "session", "client") as MysqlPool).getConnection();
+      try {
+        const reserved = withClient(database, connection);
+        await work(drizzleSession(reserved), (inside) => reserved.transaction(inside, config));
+      } finally {
+        connection.release();
+      }
+    },
+    gate: gateDrizzle,
   });
+}
+
+/** A copy of a database or transaction that sends its statements to another client. */
+function withClient<Database extends object>(database: Database, client: object): Database {
+  const copy = (of: unknown, changes: object) => Object.assign(Object.create(Object.getPrototypeOf(of)), of, changes);
+  return copy(database, { session: copy(property(database, "session"), { client }) });
+}
+
+/** Queries that are built early and nested transactions keep the session, so the gate is at the session's client. */
+function gateDrizzle<Tx extends object>(tx: Tx, gate: Gate): Tx {
+  const client = property(tx, "session", "client") as object;
+  const gated = withClient(tx, "unsafe" in client ? gatePostgres(client as PostgresSql, gate) : gateConnection(client, gate));
+  const session = property(gated, "session");
+  for (const relational of Object.values(property(tx, "query") ?? {})) Object.assign(relational as object, { session });
+  return gated;
 }
 
 /** Undefined for a transaction and for a single connection. */
 export function drizzlePoolSize(database: DrizzleDatabase): number | undefined {
-  const client = property(database, "$client");
-  const mysqlPool = property(client, "pool") ?? client;
-  const size = property(client, "options", "max") ?? property(mysqlPool, "config", "connectionLimit");
-  // For mysql2, 0 is no limit.
-  return typeof size === "number" ? size || Infinity : undefined;
+  return poolSize(property(database, "$client"));
 }
 
 /** The name of Drizzle's dialect, or undefined for anything else. */

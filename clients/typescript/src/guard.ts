@@ -1,7 +1,11 @@
 // Notices a handler that ends the worker's transaction. Its writes may then be saved without the mark that the message is done, so
 // another attempt could repeat them. The worker leaves a mark that only lives as long as the transaction, and looks for it afterwards.
 import { isConflict, watchConflicts } from "./conflicts.js";
-import { property, type Session } from "./session.js";
+import type { Claim } from "./database.js";
+import { Gate } from "./gate.js";
+import { applicationName } from "./names.js";
+import { causes, property, type Session } from "./session.js";
+import { untilAborted } from "./timeout.js";
 
 export class TransactionEndedError extends Error {
   constructor(cause?: unknown) {
@@ -11,14 +15,18 @@ export class TransactionEndedError extends Error {
 
 type Complete<Given> = (given: Given) => Promise<number>;
 
-/** Runs `work` in the open transaction of `session`. It fails with a `TransactionEndedError` when that has ended before `complete`. */
+/**
+ * Runs `work` in the open transaction of `session`, until `signal` is aborted. It fails with a `TransactionEndedError` when the
+ * transaction has ended before `complete`. The gate is closed when it returns.
+ */
 export async function guard<Given>(
   session: Session,
   signal: AbortSignal,
-  work: (complete: Complete<Given>) => Promise<void>,
+  claim: Claim | undefined,
+  work: (gate: Gate, complete: Complete<Given>) => Promise<void>,
   complete: Complete<Given>,
 ): Promise<void> {
-  const isOpen = await mark(session);
+  const isOpen = await mark(session, claim);
   const hadConflict = await watchConflicts(session);
   const hasEnded = async (): Promise<boolean> => {
     try {
@@ -29,12 +37,21 @@ export async function guard<Given>(
     }
   };
   let isChecked = false;
+  const checked: Complete<Given> = async (given) => {
+    isChecked = true;
+    if (await hasEnded()) throw new TransactionEndedError();
+    return complete(given);
+  };
+  const gate = new Gate();
+  // The worker's own statements must not outlast the transaction either.
+  const tracked: Complete<Given> = (given) => {
+    const completing = checked(given);
+    gate.track(completing);
+    return completing;
+  };
   try {
-    await work(async (given) => {
-      isChecked = true;
-      if (await hasEnded()) throw new TransactionEndedError();
-      return complete(given);
-    });
+    signal.throwIfAborted();
+    await untilAborted(work(gate, tracked), signal).finally(() => gate.close());
   } catch (error) {
     if (isChecked || signal.aborted || causes(error).some((cause) => rollsBack(session, cause))) throw error;
     if (await hadConflict().catch(() => false)) throw error;
@@ -43,11 +60,12 @@ export async function guard<Given>(
   }
 }
 
-async function mark(session: Session): Promise<() => Promise<boolean>> {
+async function mark(session: Session, claim?: Claim): Promise<() => Promise<boolean>> {
   const value = async (sql: string): Promise<unknown> => Object.values((await session.query(sql, []))[0] ?? {})[0];
   if (session.dialect === "postgresql") {
     // After a savepoint or a query, a handler could not choose its isolation level.
-    await session.execute("SET LOCAL queuebox.handler = 'on'", []);
+    const settings = ["SET LOCAL queuebox.handler = 'on'", ...(claim ? [`SET LOCAL ${applicationName(claim)}`] : [])];
+    for (const sql of session.alwaysPrepares ? settings : [settings.join("; ")]) await session.execute(sql, []);
     return async () => (await value("SELECT current_setting('queuebox.handler', true)")) === "on";
   }
   if (session.dialect === "sqlserver") {
@@ -64,12 +82,6 @@ async function mark(session: Session): Promise<() => Promise<boolean>> {
   }
   await session.execute("SAVEPOINT queuebox_handler", []);
   return () => session.execute("RELEASE SAVEPOINT queuebox_handler", []).then(() => true);
-}
-
-function causes(error: unknown): Error[] {
-  const all: Error[] = [];
-  for (let cause = error; cause instanceof Error && all.length < 10; cause = cause.cause) all.push(cause);
-  return all;
 }
 
 /** The savepoint is gone, or the driver knows that its transaction is over: Knex, postgres.js and mssql. */

@@ -3,6 +3,7 @@ export type { InboxDatabase } from "./database.js";
 export { fromDrizzle } from "./drizzle.js";
 export { JsonText } from "./json.js";
 export { fromKnex } from "./knex.js";
+export { fromKysely } from "./kysely.js";
 export { fromMssql } from "./mssql.js";
 export { fromMysql, type MysqlConnection } from "./mysql.js";
 export { type BinaryOutboxMessage, type OutboxMessage, type OutboxTombstone, type OutboxTransaction, publish } from "./outbox.js";

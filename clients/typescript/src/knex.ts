@@ -10,7 +10,16 @@ export interface KnexClient {
 }
 
 interface KnexPool<Tx> extends KnexClient {
-  transaction(work: (tx: Tx) => Promise<void>, config?: { isolationLevel?: "read committed" }): Promise<unknown>;
+  transaction(work: (tx: Tx) => Promise<void>, config?: { isolationLevel?: "read committed"; connection?: unknown }): Promise<unknown>;
+}
+
+interface KnexConnections {
+  acquireConnection(): Promise<unknown>;
+  releaseConnection(connection: unknown): Promise<unknown>;
+}
+
+interface KnexQuery extends PromiseLike<unknown> {
+  connection(connection: unknown): PromiseLike<unknown>;
 }
 
 /** The inbox in PostgreSQL, MySQL or MariaDB, through Knex. */
@@ -23,6 +32,16 @@ export function fromKnex<Tx extends KnexClient>(knex: KnexPool<Tx>): InboxDataba
     listen: listenBesideKnex(knex.client),
     session: knexSession,
     transaction: (work) => knex.transaction(work, config),
+    async reserve(work) {
+      const client = knex.client as KnexConnections;
+      const connection = await client.acquireConnection();
+      try {
+        const session = rawSession(pool.dialect, (sql, values) => (knex.raw(sql, values) as KnexQuery).connection(connection));
+        await work(session, (inside) => knex.transaction(inside, { ...config, connection }));
+      } finally {
+        await client.releaseConnection(connection);
+      }
+    },
   });
 }
 

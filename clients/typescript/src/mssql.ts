@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { ignoreErrorEvents } from "./connections.js";
 import type { InboxDatabase } from "./database.js";
 import { fromDriver } from "./driver.js";
@@ -34,13 +36,26 @@ export function fromMssql<Tx extends MssqlTransaction>(pool: MssqlPool<Tx>): Inb
       try {
         await work(tx);
       } catch (error) {
-        // It fails when the server has rolled back already.
-        await tx.rollback().catch(() => {});
+        await rollBack(tx);
         throw error;
       }
       await tx.commit();
     },
   });
+}
+
+/** The driver refuses a rollback while a request of the handler runs. Any other error means that the transaction has ended already. */
+async function rollBack(tx: MssqlTransaction): Promise<void> {
+  for (;;) {
+    try {
+      await tx.rollback();
+      return;
+    } catch (error) {
+      if (property(error, "code") !== "EREQINPROG") return;
+      (property(tx, "_activeRequest") as { cancel(): void } | undefined)?.cancel();
+      await sleep(100);
+    }
+  }
 }
 
 export function mssqlSession(parent: { request(): MssqlRequest }): Session {

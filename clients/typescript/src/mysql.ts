@@ -1,9 +1,11 @@
-import { endInServer } from "./cancel.js";
+import { endInServer, untilEnded } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
+import { gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
-import { rawSession } from "./session.js";
-import { statementsFor } from "./statements.js";
-import { untilTimeout } from "./timeout.js";
+import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
+import { type Row, rawSession, type Session } from "./session.js";
+import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
+import { deadline, inTime } from "./timeout.js";
 
 /** What a connection of `mysql2/promise` can do. */
 export interface MysqlConnection {
@@ -30,12 +32,27 @@ export function fromMysql<Connection extends MysqlPoolConnection>(pool: MysqlPoo
 
 function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connection>, schema?: string): InboxDatabase<Connection> {
   const statements = statementsFor("mysql", schema);
-  const change = async (connection: Connection, sql: string, parameters: Parameters, timeoutMs: number): Promise<number> =>
-    (await connection.query(query(sql, parameters, timeoutMs)))[0].affectedRows;
+  const names = new MysqlNames(statements);
+  const execute = (session: Session, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
+    change((name, given) => session.execute(...bind(statements[name], given)), statement, parameters, timeoutMs);
+
+  const inPool = async <Result>(work: (session: Session) => Promise<Result>, timeoutMs: number): Promise<Result> => {
+    const connection = await pool.getConnection();
+    try {
+      const result = await work(sessionOf(connection, timeoutMs));
+      connection.release();
+      return result;
+    } catch (error) {
+      // After a timeout it would still wait for the response.
+      connection.destroy();
+      throw error;
+    }
+  };
 
   const transaction = async <Result>(
-    work: (connection: Connection) => Promise<Result>,
+    work: (session: Session, connection: Connection) => Promise<Result>,
     timeoutMs: number,
+    owner?: Owner,
     signal?: AbortSignal,
   ): Promise<Result> => {
     const connection = await pool.getConnection();
@@ -47,22 +64,26 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
       else if (isOpen) connection.release();
       isOpen = false;
     };
-    // The handler can write nothing more.
     const cancel = () => close(true);
     signal?.addEventListener("abort", cancel);
-    const run = (sql: string) => connection.query({ sql, timeout: timeoutMs });
+    const session = sessionOf(connection, timeoutMs);
+    const run = (sql: string) => session.execute(sql, []);
+    const isNamed = owner && (await names.add(session, owner));
+    const end = async (sql: string): Promise<void> => {
+      await run(sql);
+      close(isNamed ? !(await names.remove(session, owner)) : false);
+    };
     try {
       signal?.throwIfAborted();
       // With its default isolation, MariaDB refuses to change a row whose lease was renewed after the transaction began.
       await run("SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
       await run("BEGIN");
-      const result = await work(connection);
-      await run("COMMIT");
-      close(false);
+      const result = await work(session, connection);
+      await end("COMMIT");
       return result;
     } catch (error) {
-      if (isOpen) await run("ROLLBACK").then(() => close(false), cancel);
-      else await endInServer(signal, () => transaction((other) => other.query({ sql: kill, timeout: timeoutMs }), timeoutMs));
+      if (isOpen) await end("ROLLBACK").catch(cancel);
+      else await endInServer(owner, () => inPool((other) => other.execute(kill, []), timeoutMs));
       throw error;
     } finally {
       signal?.removeEventListener("abort", cancel);
@@ -72,37 +93,26 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
     // The worker needs one connection more than its handlers.
     maxConcurrency: (pool.pool?.config?.connectionLimit ?? 10) - 1,
     inSchema: (other) => inbox(pool, other),
-    claim: (parameters, timeoutMs) =>
-      transaction(async (connection) => {
-        let rows: any;
-        for (const sql of statements.claim.split(";\n")) [rows] = await connection.query(query(sql, parameters, timeoutMs));
+    claim(parameters, timeoutMs) {
+      const checkTime = deadline(timeoutMs);
+      const claim = async (session: Session): Promise<Row[]> => {
+        let rows: Row[] = [];
+        for (const sql of statements.claim.split(";\n")) rows = await session.query(...bind(sql, parameters));
+        checkTime();
         // The column has no zone.
-        return rows.map((row: any) => ({ ...row, created_at: `${row.created_at.replace(" ", "T")}Z` }));
-      }, timeoutMs),
-    execute: async (statement, parameters, timeoutMs) => {
-      const connection = await pool.getConnection();
-      try {
-        const changed = await change(connection, statements[statement], parameters, timeoutMs);
-        connection.release();
-        return changed;
-      } catch (error) {
-        // After a timeout it would still wait for the response.
-        connection.destroy();
-        throw error;
-      }
+        return rows.map((row) => ({ ...row, created_at: `${String(row.created_at).replace(" ", "T")}Z` }));
+      };
+      return transaction(claim, timeoutMs, claimOwner(parameters));
     },
-    transaction: (work, signal, timeoutMs) =>
-      transaction(
-        (connection) =>
-          guard(
-            rawSession("mysql", (sql) => connection.query({ sql, timeout: timeoutMs })),
-            signal,
-            (checked) => untilTimeout(work(connection, checked), signal),
-            (parameters: Parameters) => change(connection, statements.complete, parameters, timeoutMs),
-          ),
-        timeoutMs,
-        signal,
-      ),
+    execute: (statement, parameters, timeoutMs) => inPool((session) => execute(session, statement, parameters, timeoutMs), timeoutMs),
+    evict: (parameters, timeoutMs) => inPool((session) => evict(session, statements, parameters), timeoutMs),
+    transaction(work, signal, timeoutMs, claim) {
+      const guarded = (session: Session, connection: Connection): Promise<void> => {
+        const complete = (parameters: Parameters): Promise<number> => execute(session, "complete", parameters, timeoutMs);
+        return guard(session, signal, claim, (gate, checked) => work(gateConnection(connection, gate), checked), complete);
+      };
+      return untilEnded(transaction(guarded, timeoutMs, claim, signal), signal);
+    },
   };
 }
 
@@ -110,11 +120,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
 const typeCast = (field: { type: string; string(encoding?: string): string | null }) =>
   field.type === "JSON" ? field.string("utf8") : field.string();
 
-function query(sql: string, parameters: Parameters, timeout: number) {
-  const values: (string | number)[] = [];
-  const text = sql.replace(/:([a-z_]+)/g, (_, name) => {
-    values.push(parameters[name]!);
-    return "?";
-  });
-  return { sql: text, values, typeCast, timeout };
+function sessionOf(connection: MysqlPoolConnection, timeoutMs: number): Session {
+  // The driver's own timer outlives a lost connection, and would keep the process from exiting.
+  return rawSession("mysql", (sql, values) => inTime(connection.query({ sql, values, typeCast }), timeoutMs));
 }

@@ -1,8 +1,10 @@
 import { randomUUID } from "node:crypto";
 
 import { type DrizzleDatabase, drizzleDialect, drizzlePoolSize, drizzleSession } from "./drizzle.js";
+import { original } from "./gate.js";
 import { toJson } from "./json.js";
 import { type KnexClient, knexSession } from "./knex.js";
+import { type KyselyDatabase, kyselySession } from "./kysely.js";
 import { type MssqlTransaction, mssqlSession } from "./mssql.js";
 import type { MysqlConnection } from "./mysql.js";
 import { storableTraceParent } from "./opentelemetry.js";
@@ -49,7 +51,7 @@ export interface OutboxTombstone extends Omit<OutboxMessage, "payload"> {
 type WithAnyKey<Message> = Omit<Message, "key"> & { key?: string | number | bigint };
 type AnyMessage = WithAnyKey<OutboxMessage> | WithAnyKey<BinaryOutboxMessage> | WithAnyKey<OutboxTombstone>;
 
-/** An open transaction of `pg`, postgres.js, `mysql2/promise`, `node:sqlite`, `mssql`, Prisma, Drizzle or Knex. */
+/** An open transaction of `pg`, postgres.js, `mysql2/promise`, `node:sqlite`, `mssql`, Prisma, Drizzle, Knex or Kysely. */
 export type OutboxTransaction =
   | PgClient
   | PostgresSql
@@ -58,7 +60,8 @@ export type OutboxTransaction =
   | MssqlTransaction
   | PrismaClient
   | DrizzleDatabase
-  | KnexClient;
+  | KnexClient
+  | KyselyDatabase;
 
 /** Writes a message to the outbox in your open transaction and returns its id. QueueBox delivers it after you have committed. */
 export async function publish(tx: OutboxTransaction, message: AnyMessage): Promise<string> {
@@ -66,7 +69,7 @@ export async function publish(tx: OutboxTransaction, message: AnyMessage): Promi
   const { dialect, execute, needsCasts } = writer;
   if (!message.topic) throw new TypeError("topic: required");
   const content = contentOf(message);
-  const pending = storableTraceParent(tx, writer, message.schema);
+  const pending = storableTraceParent(original(tx), writer, message.schema);
   const current = pending && (await pending);
   // An application may only insert, so it cannot ask the database for the id.
   const id = message.id ?? newId();
@@ -135,6 +138,7 @@ export function writerOf(tx: OutboxTransaction, { takesPool = false }: { takesPo
   if (has("$executeRawUnsafe")) return unless(has("$connect"), casting(prismaSession(tx as PrismaClient)));
   if (has("unsafe")) return unless(has("listen"), casting(postgresSession(tx as PostgresSql)));
   if (has("raw") && has("queryBuilder")) return unless(!property(tx, "isTransaction"), casting(knexSession(tx as KnexClient)));
+  if (has("selectFrom")) return unless(!property(tx, "isTransaction"), casting(kyselySession(tx as KyselyDatabase)));
   if (drizzleDialect(tx)) {
     const database = tx as DrizzleDatabase;
     return unless(drizzlePoolSize(database) !== undefined, casting(drizzleSession(database)));
@@ -146,7 +150,7 @@ export function writerOf(tx: OutboxTransaction, { takesPool = false }: { takesPo
     const execute = (sql: string, values: Value[]) => (tx as PgClient).query(numberParameters(dialect, sql), values);
     return unless("idleCount" in tx || "getConnection" in tx, { ...rawSession(dialect, execute), execute });
   }
-  throw new TypeError("tx: must be a transaction of pg, postgres.js, mysql2/promise, node:sqlite, mssql, Prisma, Drizzle or Knex");
+  throw new TypeError("tx: must be a transaction of pg, postgres.js, mysql2/promise, node:sqlite, mssql, Prisma, Drizzle, Knex or Kysely");
 }
 
 /** A UUID of version 7. It begins with the time, so that new messages are neighbours in the primary key. */

@@ -1,10 +1,12 @@
-import { endInServer, limitedHandlers, nameTransaction } from "./cancel.js";
+import { endInServer, untilEnded } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
+import { gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
 import { listenBeside } from "./listen.js";
-import { rawSession } from "./session.js";
-import { statementsFor } from "./statements.js";
-import { untilTimeout } from "./timeout.js";
+import { applicationName } from "./names.js";
+import { type Row, rawSession } from "./session.js";
+import { type AnyStatement, change, statementsFor } from "./statements.js";
+import { deadline, inTime, NO_TIMEOUT_MS } from "./timeout.js";
 
 /** What a client of the package `pg` can do. */
 export interface PgClient {
@@ -30,45 +32,67 @@ export function fromPg<Pool extends PgPool>(pool: Pool): InboxDatabase<ClientOf<
 
 function inbox<Tx>(pool: PgPool, schema?: string): InboxDatabase<Tx> {
   const statements = statementsFor("postgresql", schema);
+  const execute = (on: Pick<PgPool, "query">, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
+    change(async (name, given) => (await on.query(query(statements[name], given, timeoutMs))).rowCount, statement, parameters, timeoutMs);
+
+  const claim = async (parameters: Parameters, timeoutMs: number): Promise<Row[]> => {
+    const checkTime = deadline(timeoutMs);
+    const client = await pool.connect();
+    client.on("error", ignore);
+    try {
+      checkTime();
+      const { rows } = await inTime<{ rows: Row[] }>(client.query(query(statements.claim, parameters, NO_TIMEOUT_MS)), timeoutMs);
+      client.release();
+      return rows;
+    } catch (error) {
+      client.release(true);
+      throw error;
+    } finally {
+      client.off("error", ignore);
+    }
+  };
+
+  const transaction: InboxDatabase<Tx>["transaction"] = async (work, signal, timeoutMs, claimed) => {
+    const client = await pool.connect();
+    client.on("error", ignore);
+    let isOpen = true;
+    const close = (isBroken: boolean) => {
+      if (isOpen) client.release(isBroken);
+      isOpen = false;
+    };
+    const cancel = () => close(true);
+    signal.addEventListener("abort", cancel);
+    const run = (text: string) => client.query({ text, query_timeout: timeoutMs });
+    try {
+      signal.throwIfAborted();
+      await run("BEGIN");
+      const complete = (parameters: Parameters): Promise<number> => execute(client, "complete", parameters, timeoutMs);
+      await guard(rawSession("postgresql", run), signal, claimed, (gate, checked) => work(gateConnection(client, gate), checked), complete);
+      await run("COMMIT");
+      close(false);
+    } catch (error) {
+      if (isOpen) await run("ROLLBACK").then(() => close(false), cancel);
+      if (signal.aborted && claimed) {
+        const text = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${applicationName(claimed)}`;
+        await endInServer(claimed, () => pool.query({ text, query_timeout: timeoutMs }));
+      }
+      throw error;
+    } finally {
+      signal.removeEventListener("abort", cancel);
+      client.off("error", ignore);
+    }
+  };
+
   return {
     // The worker needs one connection more than its handlers.
     maxConcurrency: (pool.options?.max ?? 10) - 1,
     inSchema: (other) => inbox(pool, other),
     listen: listenBeside(pool),
-    claim: async (parameters, timeoutMs) => (await pool.query(query(statements.claim, parameters, timeoutMs))).rows,
-    execute: async (statement, parameters, timeoutMs) =>
-      (await pool.query(query(statements[statement], parameters, timeoutMs))).rowCount,
-
-    async transaction(work, signal, timeoutMs) {
-      const client = await pool.connect();
-      client.on("error", ignore);
-      let isOpen = true;
-      const close = (isBroken: boolean) => {
-        if (isOpen) client.release(isBroken);
-        isOpen = false;
-      };
-      // The handler can write nothing more.
-      const cancel = () => close(true);
-      signal.addEventListener("abort", cancel);
-      const run = (text: string) => client.query({ text, query_timeout: timeoutMs });
-      const name = limitedHandlers.has(signal) ? nameTransaction() : undefined;
-      try {
-        signal.throwIfAborted();
-        await run(name ? `BEGIN; ${name.set}` : "BEGIN");
-        const complete = async (parameters: Parameters): Promise<number> =>
-          (await client.query(query(statements.complete, parameters, timeoutMs))).rowCount;
-        await guard(rawSession("postgresql", run), signal, (checked) => untilTimeout(work(client, checked), signal), complete);
-        await run("COMMIT");
-        close(false);
-      } catch (error) {
-        if (isOpen) await run("ROLLBACK").then(() => close(false), cancel);
-        if (name) await endInServer(signal, () => pool.query({ text: name.terminate, query_timeout: timeoutMs }));
-        throw error;
-      } finally {
-        signal.removeEventListener("abort", cancel);
-        client.off("error", ignore);
-      }
-    },
+    claim,
+    execute: (statement, parameters, timeoutMs) => execute(pool, statement, parameters, timeoutMs),
+    evict: async (parameters, timeoutMs) =>
+      (await pool.query(query(statements.evict, parameters, timeoutMs))).rows.map((row: Row) => Number(row.session)),
+    transaction: (work, signal, timeoutMs, claimed) => untilEnded(transaction(work, signal, timeoutMs, claimed), signal),
   };
 }
 

@@ -1,6 +1,8 @@
 import type { InboxDatabase } from "./database.js";
-import { fromDriver } from "./driver.js";
+import { fromDriver, type Transactions } from "./driver.js";
+import { type Gate, refusal } from "./gate.js";
 import { dialectOf, numberParameters, property, type Row, type Session, type Value } from "./session.js";
+import { NO_TIMEOUT_MS } from "./timeout.js";
 
 /** What a client of Prisma can do, in a transaction too. */
 export interface PrismaClient {
@@ -15,9 +17,6 @@ interface PrismaPool<Tx> extends PrismaClient {
   ): Promise<unknown>;
 }
 
-/** The longest that a timer takes. Prisma would end a handler's transaction after 5 seconds. */
-const NO_TIMEOUT_MS = 2 ** 31 - 1;
-
 /**
  * The inbox in PostgreSQL, MySQL or MariaDB, through Prisma. Prisma does not tell the size of its pool: set `connections` if it is
  * not 10.
@@ -31,11 +30,50 @@ export function fromPrisma<Tx extends PrismaClient>(
   }
   const pool = prismaSession(prisma);
   const isolation = pool.dialect === "mysql" ? ({ isolationLevel: "ReadCommitted" } as const) : {};
+  // Prisma would end a handler's transaction after 5 seconds.
+  const transaction: Transactions<Tx> = (work, maxWait) => prisma.$transaction(work, { maxWait, timeout: NO_TIMEOUT_MS, ...isolation });
   return fromDriver<Tx>({
     connections,
     pool,
     session: prismaSession,
-    transaction: (work, maxWait) => prisma.$transaction(work, { maxWait, timeout: NO_TIMEOUT_MS, ...isolation }),
+    transaction,
+    // Prisma keeps a connection only for a transaction, so the commit comes early and leaves nothing to Prisma's own.
+    reserve: (work, maxWait) =>
+      transaction((tx) => {
+        const session = prismaSession(tx);
+        return work(session, (inside) => inside(tx).then(() => session.execute("COMMIT", [])));
+      }, maxWait),
+    gate: gatePrisma,
+  });
+}
+
+/**
+ * A stand-in for a transaction, its models and their operations. Prisma checks its transaction only when an operation begins, so the
+ * later statements of a nested write would run after the rollback.
+ */
+function gatePrisma<Part extends object>(part: Part, gate: Gate): Part {
+  const isOperation = (value: unknown): value is Promise<unknown> => property(value, Symbol.toStringTag) === "PrismaPromise";
+  return new Proxy(part, {
+    get(target, name, standIn) {
+      const value: unknown = Reflect.get(target, name);
+      if (typeof property(value, "findMany") === "function") return gatePrisma(value as object, gate);
+      if (typeof value !== "function" || name === "constructor") return value;
+      return (...given: unknown[]): unknown => {
+        if (isOperation(target) && (name === "then" || name === "catch" || name === "finally")) {
+          const running = gate.isOpen ? target.then((result) => result) : Promise.reject(refusal());
+          gate.track(running);
+          return Reflect.apply(running[name], running, given);
+        }
+        if (name === "$transaction") {
+          if (!gate.isOpen) return Promise.reject(refusal());
+          const [work] = given;
+          if (typeof work === "function") given[0] = (inner: object) => work(gatePrisma(inner, gate));
+        }
+        // The methods of extensions reach the models through `this`.
+        const result: unknown = value.apply(name === "$transaction" ? target : standIn, given);
+        return isOperation(result) ? gatePrisma(result, gate) : result;
+      };
+    },
   });
 }
 

@@ -47,6 +47,19 @@ export function dialectOf(orm: string, name: unknown): Dialect {
   throw new TypeError(`${orm}: unsupported database "${name}": must be PostgreSQL, MySQL or MariaDB`);
 }
 
+/** The size of a pool of `pg`, postgres.js or `mysql2`, or undefined for anything else. */
+export function poolSize(pool: unknown): number | undefined {
+  const size = property(pool, "options", "max") ?? property(property(pool, "pool") ?? pool, "config", "connectionLimit");
+  // For mysql2, 0 is no limit.
+  return typeof size === "number" ? size || Infinity : undefined;
+}
+
+export function causes(error: unknown): Error[] {
+  const all: Error[] = [];
+  for (let cause = error; cause instanceof Error && all.length < 10; cause = cause.cause) all.push(cause);
+  return all;
+}
+
 /** Reads a property that the types of a package don't have. */
 export function property(value: unknown, ...path: (string | symbol)[]): unknown {
   return path.reduce((parent, name) => (parent as Record<string | symbol, unknown> | undefined)?.[name], value);

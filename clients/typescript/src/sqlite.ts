@@ -1,4 +1,5 @@
 import type { InboxDatabase, Parameters } from "./database.js";
+import { gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
 import type { Row, Session } from "./session.js";
 import { statementsFor } from "./statements.js";
@@ -37,13 +38,15 @@ function inbox<Database extends SqliteDatabase>(database: Database, schema?: str
     inSchema: (other) => inbox(database, other),
     claim: async (parameters) => database.prepare(statements.claim).all(parameters) as Record<string, unknown>[],
     execute: async (statement, parameters) => run(statements[statement], parameters),
+    // A file has no sessions that could outlive their process.
+    evict: async () => [],
 
     async transaction(work, signal) {
       // Nobody else can write until it ends, so nobody can take over the message either.
       database.exec("BEGIN IMMEDIATE");
       try {
         const complete = async (parameters: Parameters): Promise<number> => run(statements.complete, parameters);
-        await guard(sqliteSession(database), signal, (checked) => work(database, checked), complete);
+        await guard(sqliteSession(database), signal, undefined, (gate, checked) => work(gateConnection(database, gate), checked), complete);
         signal.throwIfAborted();
         database.exec("COMMIT");
       } catch (error) {

@@ -5,9 +5,11 @@ import type { Dialect, Value } from "./session.js";
 import sqlite from "./sqlite.sql.js";
 import sqlserver from "./sqlserver.sql.js";
 
-export type Statements = Record<Statement | "block", string>;
+export type AnyStatement = Statement | "block" | "forfeit" | "postpone" | "regain";
+/** Only the databases that need them have `regain`, `evict`, `name` and `unname`. */
+export type Statements = Record<AnyStatement | "evict" | "name" | "unname", string>;
 
-const published: Record<Dialect, Statements> = { postgresql, mysql, sqlite, sqlserver };
+const published: Record<Dialect, Record<Statement, string>> = { postgresql, mysql, sqlite, sqlserver };
 
 /** The name of a table in SQL. */
 export function tableName(dialect: Dialect, schema: string | undefined, table: string): string {
@@ -24,6 +26,19 @@ export function statementsFor(dialect: Dialect, schema?: string): Statements {
   const table = tableName(dialect, schema, "inbox");
   const entries = Object.entries(published[dialect]).map(([name, sql]) => [name, sql.replace(/\binbox\b/g, table)]);
   return Object.fromEntries(entries);
+}
+
+/** Runs a statement for a claimed message. If only the end of the lease was in its way, it gets the lease back and runs it again. */
+export async function change(
+  run: (statement: AnyStatement, parameters: Parameters) => Promise<number>,
+  statement: AnyStatement,
+  parameters: Parameters,
+  leaseMs: number,
+): Promise<number> {
+  const changed = await run(statement, parameters);
+  if (changed > 0 || statement === "forfeit") return changed;
+  const { id = "", token = "" } = parameters;
+  return (await run("regain", { id, token, lease_ms: leaseMs })) > 0 ? run(statement, parameters) : 0;
 }
 
 /** Replaces each named parameter by `?`, and returns the values in that order. */

@@ -1,3 +1,6 @@
+/** The longest that a timer takes. */
+export const NO_TIMEOUT_MS = 2 ** 31 - 1;
+
 /** The reason of a handler's signal after `handlerTimeoutMs`. */
 export class TimeoutError extends Error {
   override name = "TimeoutError";
@@ -7,15 +10,37 @@ export class TimeoutError extends Error {
   }
 }
 
-/**
- * Stops waiting for a handler at its time limit. That is safe only where an aborted `signal` closes the connection, so that the
- * handler cannot write any more.
- */
-export function untilTimeout(work: Promise<void>, signal: AbortSignal): Promise<void> {
+/** Stops waiting for `work` when `signal` is aborted. */
+export function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
-    signal.addEventListener("abort", () => {
-      if (signal.reason instanceof TimeoutError) reject(signal.reason);
-    });
+    signal.addEventListener("abort", () => reject(signal.reason));
     work.then(resolve, reject);
+    signal.throwIfAborted();
   });
+}
+
+/** Waits for `work` for up to `limitMs`, and says whether it has ended, with or without an error. */
+export function endsWithin(work: Promise<unknown>, limitMs: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, limitMs, false);
+    const ended = (): void => {
+      clearTimeout(timer);
+      resolve(true);
+    };
+    work.then(ended, ended);
+  });
+}
+
+/** Waits for a response of the database. It does so in two halves, so that a process that was blocked first reads what has arrived. */
+export async function inTime<Result>(work: Promise<Result>, timeoutMs: number): Promise<Result> {
+  if ((await endsWithin(work, timeoutMs / 2)) || (await endsWithin(work, timeoutMs / 2))) return work;
+  throw new Error("the database did not respond in time");
+}
+
+/** Returns a check for a claim. One that goes on after the process was blocked would take over the worker's own messages. */
+export function deadline(timeoutMs: number): () => void {
+  const end = performance.now() + timeoutMs;
+  return () => {
+    if (performance.now() > end) throw new Error("the claim has taken longer than a lease");
+  };
 }

@@ -1,13 +1,16 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { limitedHandlers } from "./cancel.js";
-import type { InboxDatabase, Parameters, Statement } from "./database.js";
+import type { Claim, InboxDatabase, Parameters, Statement } from "./database.js";
 import { TransactionEndedError } from "./guard.js";
+import { Lease } from "./lease.js";
 import { keepListening } from "./listen.js";
 import { untraced } from "./opentelemetry.js";
 import { Pace } from "./pace.js";
+import { type Attempt, Places } from "./places.js";
 import { describeError, redact } from "./redact.js";
-import { TimeoutError } from "./timeout.js";
+import type { AnyStatement } from "./statements.js";
+import { isSuspect, POSTPONE_MS, QuietPeriod } from "./suspects.js";
+import { inTime, TimeoutError } from "./timeout.js";
 import { type InboxTracer, trace } from "./trace.js";
 
 /** A message that QueueBox received. `source` and `idempotencyKey` identify it. */
@@ -32,6 +35,7 @@ export interface InboxMessage<Payload = any> {
 /**
  * Handles one message. Write with `tx`: QueueBox commits it together with the mark that the message is done, and rolls it back
  * when the handler throws. `signal` is aborted when the worker stops or loses the message, and after `handlerTimeoutMs`.
+ * `tx` works only until the attempt ends.
  */
 export type InboxHandler<Tx, Payload = any> = (
   message: InboxMessage<Payload>,
@@ -78,6 +82,9 @@ export class DeadLetterError extends Error {
 /** Why the signal of a handler is aborted. */
 const LOST = new Error("another worker has taken over the message");
 const STOPPED = new Error("the worker stops");
+const NOT_RENEWED = new Error(
+  "the lease of the message was not renewed in time: check that the database responds, and that the pool has a free connection",
+);
 
 /** Timers take no longer ones. */
 const DAY_MS = 86_400_000;
@@ -102,6 +109,8 @@ interface Tally {
 export class InboxWorker<Tx> {
   readonly #database: InboxDatabase<Tx>;
   readonly #options: Resolved;
+  /** The health check of each call that is running. */
+  readonly #checks = new Set<() => string | undefined>();
 
   constructor(database: InboxDatabase<Tx>, options: InboxOptions) {
     const { schema } = options;
@@ -110,7 +119,7 @@ export class InboxWorker<Tx> {
     this.#options = resolve(options, database.maxConcurrency);
   }
 
-  /** Handles messages until `stop` is aborted and the running handlers have ended. */
+  /** Handles messages until `stop` is aborted and the running attempts have ended. */
   async run<Payload = any>(handler: InboxHandler<Tx, Payload>, stop?: AbortSignal): Promise<void> {
     await this.#work(handler, stop);
   }
@@ -127,10 +136,16 @@ export class InboxWorker<Tx> {
     return due.processed;
   }
 
+  /** Says why the worker takes no messages, for a health check. It is undefined while all is well. */
+  problem(): string | undefined {
+    return this.#checks.size === 0 ? "the worker is not running" : [...this.#checks].map((check) => check()).find(Boolean);
+  }
+
   /** With `due`, it ends as soon as nothing is due. */
   async #work<Payload>(handler: InboxHandler<Tx, Payload>, stop?: AbortSignal, due?: Tally): Promise<void> {
-    const { maxConcurrency, maxCrashes, pollIntervalMs, shutdownGraceMs } = this.#options;
-    const running = new Map<AbortController, Promise<void>>();
+    const { maxConcurrency, pollIntervalMs, shutdownGraceMs } = this.#options;
+    const quiet = new QuietPeriod({ canPostpone: this.#database.evict !== undefined });
+    let claimProblem: string | undefined;
     let limit = maxConcurrency;
     let failures = 0;
     const pace = new Pace();
@@ -138,6 +153,10 @@ export class InboxWorker<Tx> {
     let wake = new AbortController();
     const onStop = () => wake.abort();
     stop?.addEventListener("abort", onStop);
+    const places = new Places(() => wake.abort(), (text) => this.#log(text));
+    const check = (): string | undefined => claimProblem ?? places.problem(this.#options);
+    this.#checks.add(check);
+    const watching = this.#watch(places);
     const untilStop = stop ?? new AbortController().signal;
     const listen = () => this.#database.listen?.(this.#options.source, () => failures === 0 && wake.abort(), untilStop);
     const listening = this.#options.listen && !due && untraced(() => keepListening(listen, untilStop));
@@ -145,110 +164,171 @@ export class InboxWorker<Tx> {
     while (!stop?.aborted) {
       wake = new AbortController();
       let pause = pollIntervalMs * (0.9 + 0.2 * Math.random());
-      const busy = running.size;
+      if (quiet.remainingMs === 0) limit = maxConcurrency;
+      const busy = places.taken;
       const free = limit - busy;
       const claimedAt = performance.now();
       let rows: Row[] = [];
-      if (free > 0) {
+      if (due && places.hasTooManyAbandoned) break;
+      if (free > 0 && !places.hasOverdueLease && !places.hasTooManyAbandoned) {
         try {
           rows = await this.#claim(free);
           limit = maxConcurrency;
           failures = 0;
+          claimProblem = undefined;
           if (rows.length === 0 && due && busy === 0) break;
           if (rows.length === 0) pace.foundNothing(busy, pause);
         } catch (error) {
           due?.errors.push(error);
           if (due) break;
           pause = Math.min(pollIntervalMs * 2 ** failures++, MAX_PAUSE_MS);
+          claimProblem = `cannot read the inbox: ${describeError(error)}`;
           this.#log(`cannot read the inbox, next try in ${seconds(pause)}: ${describeError(error)}`);
         }
       }
-      for (const row of rows) {
-        if (row.crashes >= maxCrashes) {
-          const reason = `its worker ended without an outcome ${row.crashes} times in a row; see why, then replay it`;
-          await this.#settle("dead", row, { error: `crashes: ${reason}` });
-        } else if (stop?.aborted) {
-          await this.#settle("release", row);
-        } else if (row.crashes > 0 && (rows.length > 1 || running.size > 0)) {
-          // It may end this process too. Run it alone, so that no other message is hit.
-          await this.#settle("release", row);
-          limit = 1;
-        } else {
-          const cancel = new AbortController();
-          const ended = this.#handle(row, handler, cancel, claimedAt, due).finally(() => {
-            running.delete(cancel);
-            wake.abort();
-          });
-          running.set(cancel, ended);
-          if (row.crashes > 0) limit = 1;
-        }
+      const { starting, wantsQuiet } = await this.#admit(rows, places, quiet, stop);
+      if (wantsQuiet) limit = 1;
+      for (const row of starting) {
+        const attempt = this.#begin(row, claimedAt);
+        places.add(attempt, this.#handle(row, attempt, handler, due));
       }
       // With these messages in work, the next claim sees past the rest of their aggregates.
-      if (rows.length > 0 && running.size < limit) pause = pace.pauseMs(running.size);
+      if (rows.length > 0 && places.taken < limit) pause = pace.pauseMs(places.taken);
+      if (limit < maxConcurrency) pause = Math.min(pause, quiet.remainingMs);
       if (pause === 0) continue;
       await sleep(pause, undefined, { signal: wake.signal }).catch(() => {});
     }
 
     stop?.removeEventListener("abort", onStop);
-    const grace = setTimeout(() => running.forEach((_, cancel) => cancel.abort(STOPPED)), shutdownGraceMs);
-    await Promise.all(running.values());
-    clearTimeout(grace);
+    await places.drain(shutdownGraceMs, STOPPED);
+    clearInterval(watching);
+    this.#checks.delete(check);
     // The application may end its pool next, but a server that does not respond must not delay that for long.
     await Promise.race([listening, sleep(1000, undefined, { ref: false })]);
+  }
+
+  /** Ends the sessions of lost workers, and logs when this one has stopped taking messages. */
+  #watch(places: Places): NodeJS.Timeout {
+    const { source, leaseMs } = this.#options;
+    let logged: string | undefined;
+    let isEvicting = false;
+    const tick = async (): Promise<void> => {
+      const problem = places.problem(this.#options);
+      if (problem && !logged) this.#log(problem);
+      logged = problem;
+      if (isEvicting || places.hasOverdueLease) return;
+      isEvicting = true;
+      try {
+        const sessions = await untraced(() => this.#database.evict?.({ source, lease_ms: leaseMs }, leaseMs));
+        for (const session of sessions ?? []) this.#log(`ended the session of a lost worker: ${session}`);
+      } catch (error) {
+        this.#log(`cannot end the sessions of lost workers: ${describeError(error)}`);
+      }
+      isEvicting = false;
+    };
+    return setInterval(tick, leaseMs / 3).unref();
+  }
+
+  /** Settles the claimed messages that must not start. That comes first, because one of the others may end the process. */
+  async #admit(rows: Row[], places: Places, quiet: QuietPeriod, stop?: AbortSignal): Promise<{ starting: Row[]; wantsQuiet: boolean }> {
+    const { maxAttempts, maxCrashes } = this.#options;
+    const starting: Row[] = [];
+    let hasSuspect = places.hasSuspect;
+    let wantsQuiet = false;
+    for (const row of rows) {
+      if (row.crashes >= maxCrashes) {
+        const reason = `its worker ended without an outcome ${row.crashes} times in a row; see why, then replay it`;
+        await this.#settle("dead", row, { error: `crashes: ${reason}` });
+      } else if (row.crashes > 0 && row.attempt >= maxAttempts) {
+        await this.#settle("dead", row, { error: "handler: lost its lease in its last attempt" });
+      } else if (stop?.aborted) {
+        await this.#settle("release", row);
+      } else if (!isSuspect(row.crashes, maxCrashes)) {
+        starting.push(row);
+      } else if (hasSuspect) {
+        await this.#settle("postpone", row, { delay_ms: POSTPONE_MS });
+      } else {
+        quiet.request();
+        wantsQuiet = quiet.remainingMs > 0;
+        if (wantsQuiet && (rows.length > 1 || places.taken > 0)) {
+          await this.#settle("release", row);
+        } else {
+          hasSuspect = true;
+          starting.push(row);
+        }
+      }
+    }
+    return { starting, wantsQuiet };
   }
 
   async #claim(count: number): Promise<Row[]> {
     const { source, leaseMs } = this.#options;
     const candidates = Math.min(Math.max(3 * count, 50), 500);
     const parameters = { source, batch: count, lease_ms: leaseMs, cand_limit: candidates };
-    const rows = await untraced(() => this.#database.claim(parameters, leaseMs));
+    // The wait for a connection of an exhausted pool may have no limit of its own.
+    const rows = await inTime(untraced(() => this.#database.claim(parameters, leaseMs)), 2 * leaseMs);
     return rows.map((row) => ({ ...row, attempt: Number(row.attempt), crashes: Number(row.crashes) }) as Row);
   }
 
-  async #handle<Payload>(
-    row: Row,
-    handler: InboxHandler<Tx, Payload>,
-    cancel: AbortController,
-    claimedAt: number,
-    due?: Tally,
-  ): Promise<void> {
+  #begin(row: Row, claimedAt: number): Attempt {
+    const { leaseMs, maxCrashes } = this.#options;
+    const cancel = new AbortController();
+    const lease = new Lease(claimedAt, leaseMs, {
+      renew: async () => (await this.#execute("renew", row, { lease_ms: leaseMs })) !== 0,
+      failed: (error) => this.#log(`message ${row.id}: cannot renew its lease: ${describeError(error)}`),
+      lost: () => cancel.abort(LOST),
+      expired: () => cancel.abort(NOT_RENEWED),
+    });
+    return { id: row.id, isSuspect: isSuspect(row.crashes, maxCrashes), claimedAt, cancel, lease };
+  }
+
+  async #handle<Payload>(row: Row, attempt: Attempt, handler: InboxHandler<Tx, Payload>, due?: Tally): Promise<void> {
+    const { cancel, lease } = attempt;
     const { signal } = cancel;
-    const stopRenewing = this.#renew(row, cancel, claimedAt);
-    const { handlerTimeoutMs, leaseMs, tracer } = this.#options;
-    if (handlerTimeoutMs) {
-      limitedHandlers.set(signal, (error) => this.#log(`message ${row.id}: cannot cancel its query: ${describeError(error)}`));
-    }
+    const { source, handlerTimeoutMs, leaseMs, tracer } = this.#options;
+    const warn: Claim["warn"] = (text, error) => this.#log(`message ${row.id}: ${text}: ${describeError(error)}`);
+    const claim = { source, id: row.id, token: row.claim_token, warn };
+    let timer: NodeJS.Timeout | undefined;
     const timeOut = (limitMs: number): void => {
-      // The lease runs out, so that a handler which ignores its signal cannot keep the message from other workers.
-      stopRenewing();
+      // An application's own `InboxDatabase` may wait for the handler. Then the end of the lease frees the message.
+      if (!this.#database.evict) lease.stopRenewing();
       cancel.abort(new TimeoutError(limitMs));
       this.#log(`message ${row.id}: cancelling a handler at its time limit`);
     };
     try {
       const message = decode(row);
+      const call = async (tx: Tx): Promise<void> => handler(message, tx, signal);
       const work = async (tx: Tx, complete: (parameters: Parameters) => Promise<number>) => {
-        const timer = handlerTimeoutMs && setTimeout(timeOut, handlerTimeoutMs, handlerTimeoutMs);
+        if (handlerTimeoutMs) timer = setTimeout(timeOut, handlerTimeoutMs, handlerTimeoutMs);
         try {
-          await handler(message, tx, signal);
+          attempt.call = call(tx);
+          await attempt.call;
         } finally {
+          attempt.call = undefined;
           clearTimeout(timer);
         }
         signal.throwIfAborted();
         // From here on the transaction itself holds the row.
-        stopRenewing();
+        lease.stopRenewing();
         if ((await complete({ id: row.id, token: row.claim_token })) === 0) cancel.abort(LOST);
         signal.throwIfAborted();
       };
       // A cancelled handler only reports that it was cancelled.
       const withCause = (error: unknown): Promise<never> => Promise.reject(signal.aborted ? signal.reason : error);
-      await trace(tracer, message, () => this.#database.transaction(work, signal, leaseMs).catch(withCause));
+      await trace(tracer, message, () => this.#database.transaction(work, signal, leaseMs, claim).catch(withCause));
       if (due) due.processed++;
     } catch (error) {
       due?.errors.push(error);
-      stopRenewing();
-      if (signal.reason === LOST) this.#log(`message ${row.id}: ${LOST.message}; nothing of this attempt was saved`);
-      else if (signal.reason === STOPPED) await this.#settle("release", row);
-      else await this.#fail(row, error);
+      clearTimeout(timer);
+      lease.stopRenewing();
+      if (signal.reason === LOST) {
+        this.#log(`message ${row.id}: ${LOST.message}; nothing of this attempt was saved`);
+        await this.#forfeit(row);
+      } else if (signal.reason === STOPPED) {
+        await this.#settle("release", row);
+      } else {
+        await this.#fail(row, error);
+      }
     }
   }
 
@@ -269,42 +349,24 @@ export class InboxWorker<Tx> {
     }
   }
 
-  async #settle(statement: Statement, row: Row, parameters: Parameters = {}): Promise<void> {
+  async #settle(statement: AnyStatement, row: Row, parameters: Parameters = {}): Promise<void> {
     try {
-      const fence = { id: row.id, token: row.claim_token };
       const blocks = statement === "dead" && this.#options.waitForDeadLetters;
-      await this.#database.execute(blocks ? ("block" as Statement) : statement, { ...fence, ...parameters }, this.#options.leaseMs);
+      const changed = await this.#execute(blocks ? "block" : statement, row, parameters);
+      if (changed === 0 && statement !== "forfeit") await this.#forfeit(row);
     } catch (error) {
       this.#log(`message ${row.id}: cannot write its state, it is free again when its lease ends: ${describeError(error)}`);
     }
   }
 
-  /** Keeps the message until the returned function is called, and aborts `cancel` when it is lost. */
-  #renew(row: Row, cancel: AbortController, claimedAt: number): () => void {
+  /** Reports that the loss of a message was no crash. */
+  async #forfeit(row: Row): Promise<void> {
+    if (this.#database.evict) await this.#settle("forfeit", row, { crashes: row.crashes });
+  }
+
+  #execute(statement: AnyStatement, row: Row, parameters: Parameters): Promise<number> {
     const { leaseMs } = this.#options;
-    const parameters = { id: row.id, token: row.claim_token, lease_ms: leaseMs };
-    let isHeld = true;
-    let deadline: NodeJS.Timeout | undefined;
-    const extend = (since: number) => {
-      clearTimeout(deadline);
-      deadline = setTimeout(() => cancel.abort(LOST), Math.max(0, since + leaseMs - performance.now()));
-    };
-    extend(claimedAt);
-    const renewal = setInterval(async () => {
-      const renewedAt = performance.now();
-      try {
-        const changed = await this.#database.execute("renew", parameters, leaseMs);
-        if (isHeld && changed === 0) cancel.abort(LOST);
-        else if (isHeld) extend(renewedAt);
-      } catch (error) {
-        this.#log(`message ${row.id}: cannot renew its lease: ${describeError(error)}`);
-      }
-    }, leaseMs / 3);
-    return () => {
-      isHeld = false;
-      clearInterval(renewal);
-      clearTimeout(deadline);
-    };
+    return inTime(this.#database.execute(statement as Statement, { id: row.id, token: row.claim_token, ...parameters }, leaseMs), 2 * leaseMs);
   }
 
   #log(text: string) {

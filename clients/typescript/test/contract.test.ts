@@ -4,21 +4,12 @@ import { suite } from "node:test";
 
 import pg from "pg";
 
-import { databases, eventually, settled, type TestDatabase } from "./databases.ts";
-import { effects, everyDatabase, insert, keys, type Step, servers, shortLeaseMs, testEach } from "./processes.ts";
+import { databases, eventually, settled } from "./databases.ts";
+import { effects, everyDatabase, exists, inbox, insert, keys, type Step, servers, shortLeaseMs, testEach } from "./processes.ts";
 
 const wait: Step = { do: "wait" };
 const sql = (text: string): Step => ({ do: "sql", text });
 const failOnce: Step = { do: "fail", text: "no stock", attempt: 0 };
-
-/** These columns of all messages, in the order of their keys. */
-async function inbox(database: TestDatabase, columns: string): Promise<unknown[][]> {
-  return (await database.sql(`SELECT ${columns} FROM inbox ORDER BY idempotency_key`)).map((row) => Object.values(row));
-}
-
-async function exists(database: TestDatabase, query: string): Promise<void> {
-  await eventually(query, async () => (await database.sql(query)).length > 0);
-}
 
 suite("contract", { concurrency: 6 }, () => {
   testEach("5 a handler that outlasts its lease keeps its message", everyDatabase, async ({ database, start }) => {
@@ -295,18 +286,6 @@ suite("contract", { concurrency: 6 }, () => {
     await insert(database, [{ steps: [sql("INSERT INTO stock VALUES (1), (1)")] }]);
     await start({ handleDue: true, maxAttempts: 1 }).exited();
     assert.match(String(await inbox(database, "state, last_error")), /^dead,.*item_once/);
-  });
-
-  testEach("23 a handler that ignores its time limit loses its message", ["postgresql"], async ({ database, start }) => {
-    await insert(database, [{ steps: [{ do: "hang" }] }]);
-    const stuck = start({ handlerTimeoutMs: 200, leaseMs: 3000, maxConcurrency: 1 });
-    await eventually("the limit is logged", () => stuck.log.includes("time limit"));
-    stuck.send("stop");
-    start().send("go");
-    await settled(database, "processed");
-    // Some workers don't wait for such a handler, and have exited.
-    await stuck.kill();
-    assert.deepEqual(await effects(database), ["k0"]);
   });
 
   testEach("24 one call handles what is due, and returns", everyDatabase, async ({ database, start }) => {

@@ -13,6 +13,8 @@ export interface TestDatabase {
   kind: "postgresql" | "sqlite" | "mysql";
   /** How a process of its own reaches it. */
   address: string;
+  /** Variables that such a process needs in addition. */
+  env?: Record<string, string>;
   /** What a worker gets; each call opens connections of its own. */
   inbox(): InboxDatabase<any>;
   /** Runs SQL beside every worker. */
@@ -122,4 +124,13 @@ export async function eventually<T>(what: string, probe: () => Promise<T | undef
 export async function settled(database: TestDatabase, ...states: string[]): Promise<void> {
   const others = `SELECT 1 FROM inbox WHERE state NOT IN (${states.map((state) => `'${state}'`)})`;
   await eventually(`all messages are ${states.join(" or ")}`, async () => (await database.sql(others)).length === 0);
+}
+
+/** Counts the sessions that `evict` could take for those of a worker of the source `orders`. */
+export async function namedSessions({ kind, sql }: TestDatabase): Promise<number> {
+  if (kind === "postgresql") {
+    return (await sql("SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'queuebox %-%'")).length;
+  }
+  const evict = readFileSync(new URL("../../sql/mysql/evict.sql", import.meta.url), "utf8");
+  return (await sql(evict.replaceAll(":source", "'orders'").replaceAll(":lease_ms", "-86400000"))).length;
 }

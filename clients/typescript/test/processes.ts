@@ -3,7 +3,7 @@
 // Each is started as `PROGRAM KIND ADDRESS OPTIONS`, with `Options` as JSON, and handles the source `orders`. Its handler prints
 // `begin`, writes the message's key to the table `effects`, takes the `Step`s in the payload's field `steps`, pauses for up to 20 ms
 // and prints `end`. It prints each `Event` as a line of JSON, and logs to standard error. It reads the lines `go` and `stop`. At the
-// end of its input it stops too, and exits when the worker has stopped.
+// end of its input it stops too, and exits when the worker has stopped. After the line `health` it logs `health: ok`, or the problem.
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
@@ -31,6 +31,8 @@ export interface Options {
   handleDue?: boolean;
   /** The handler logs `in trace` with the parent that it finds in its context. A failed span logs `span`, its parent and its error. */
   trace?: boolean;
+  /** It connects through a pooler, and so prepares no statements. */
+  pooled?: boolean;
 }
 
 export interface Step {
@@ -39,8 +41,9 @@ export interface Step {
    * `waiting`, and goes on after `go` or fails when the handler is cancelled. `publish` publishes the payload `{"order": 7}` with
    * the topic `text`, the message's key as its key, and the message's headers. `try` is like `sql`, but replaces an error by
    * one that says nothing of it. `hang` goes on after `go`, and ignores a cancellation where the language allows that.
+   * `late` leaves a task behind. After `go`, that runs `text` in the transaction, publishes, and logs `late calls failed: COUNT`.
    */
-  do: "sql" | "try" | "fail" | "dead" | "crash" | "wait" | "hang" | "publish";
+  do: "sql" | "try" | "fail" | "dead" | "crash" | "wait" | "hang" | "publish" | "late";
   text?: string;
   /** Only after this number of failed attempts. */
   attempt?: number;
@@ -111,7 +114,7 @@ export class Worker {
   constructor(language: Language, database: TestDatabase, options: Options) {
     this.language = language;
     const [program, ...first] = programs[language];
-    this.#child = spawn(program, [...first, database.kind, database.address, JSON.stringify(options)]);
+    this.#child = spawn(program, [...first, database.kind, database.address, JSON.stringify(options)], { env: { ...env, ...database.env } });
     createInterface(this.#child.stdout).on("line", (line) => this.events.push(JSON.parse(line)));
     this.#child.stderr.setEncoding("utf8").on("data", (text) => (this.log += text));
     this.#child.on("close", (code, signal) => {
@@ -129,8 +132,28 @@ export class Worker {
     await eventually(`${handlers} handlers wait`, () => this.messages("waiting").length >= handlers);
   }
 
-  send(...lines: ("go" | "stop")[]): void {
+  send(...lines: ("go" | "stop" | "health")[]): void {
     this.#child.stdin.write(lines.map((line) => `${line}\n`).join(""));
+  }
+
+  async logged(text: string | RegExp, times = 1): Promise<void> {
+    await eventually(`the worker logs ${text}`, () => this.log.split(text).length > times);
+  }
+
+  /** What its health function returns, or `ok`. */
+  async health(): Promise<string> {
+    const from = this.log.length;
+    this.send("health");
+    return eventually("the worker reports its health", () => this.log.slice(from).match(/health: (.*)\n/)?.[1]);
+  }
+
+  /** Its connections stay open, as those of a lost node do. */
+  freeze(): void {
+    this.#child.kill("SIGSTOP");
+  }
+
+  thaw(): void {
+    this.#child.kill("SIGCONT");
   }
 
   async stop(): Promise<void> {
@@ -213,16 +236,17 @@ async function run(t: TestContext, kind: Kind, body: (fixture: Fixture) => Promi
   }
 }
 
-/** Declares a test for each language on each of these databases. */
+/** Declares a test for each language on each of these databases, or on those that `exceptions` has for the language. */
 export function testEach(
   name: string,
   kinds: Kind[],
-  body: (fixture: Fixture & { start: (options?: Partial<Options>) => Worker }) => Promise<void>,
+  body: (fixture: Fixture & { language: Language; start: (options?: Partial<Options>) => Worker }) => Promise<void>,
+  exceptions: Partial<Record<Language, Kind[]>> = {},
 ): void {
   for (const language of languages) {
-    for (const kind of chosen(kinds, language)) {
+    for (const kind of chosen(exceptions[language] ?? kinds, language)) {
       test(`${name} (${language}, ${kind})`, { skip: whySkipped(language, kind) }, (t) =>
-        run(t, kind, (fixture) => body({ ...fixture, start: (options) => fixture.processes.start(language, fixture.database, options) })),
+        run(t, kind, (fixture) => body({ ...fixture, language, start: (options) => fixture.processes.start(language, fixture.database, options) })),
       );
     }
   }
@@ -257,4 +281,13 @@ export async function effects(database: TestDatabase): Promise<string[]> {
 /** The keys of the first messages, sorted like `effects`. */
 export function keys(count: number): string[] {
   return Array.from({ length: count }, (_, n) => `k${n}`).sort();
+}
+
+/** These columns of all messages, in the order of their keys. */
+export async function inbox(database: TestDatabase, columns: string): Promise<unknown[][]> {
+  return (await database.sql(`SELECT ${columns} FROM inbox ORDER BY idempotency_key`)).map((row) => Object.values(row));
+}
+
+export async function exists(database: TestDatabase, query: string): Promise<void> {
+  await eventually(query, async () => (await database.sql(query)).length > 0);
 }

@@ -25,9 +25,6 @@ const [kind, address = "", json = ""] = process.argv.slice(2);
 const options: Options = JSON.parse(json);
 const stop = new AbortController();
 const go = Promise.withResolvers<void>();
-createInterface(process.stdin)
-  .on("line", (line) => (line === "go" ? go.resolve() : stop.abort()))
-  .on("close", () => stop.abort());
 
 function print(event: Event["event"], given: InboxMessage): void {
   const { id, source, idempotencyKey, headers, attempt } = given;
@@ -49,6 +46,18 @@ const tracer: InboxTracer = ({ traceParent }, attempt) =>
 
 function work<Tx extends Parameters<typeof publish>[0]>(database: InboxDatabase<Tx>, run: (tx: Tx, sql: string) => unknown): Promise<void> {
   const worker = new InboxWorker(database, { source: "orders", ...options, ...(options.trace && { tracer }) });
+  createInterface(process.stdin)
+    .on("line", (line) => {
+      if (line === "go") go.resolve();
+      else if (line === "health") console.error(`health: ${worker.problem() ?? "ok"}`);
+      else stop.abort();
+    })
+    .on("close", () => stop.abort());
+  const callLate = async (tx: Tx, sql: string): Promise<void> => {
+    await go.promise;
+    const calls = await Promise.allSettled([go.promise.then(() => run(tx, sql)), publish(tx, { topic: "late", payload: 1 })]);
+    console.error(`late calls failed: ${calls.filter(({ status }) => status === "rejected").length}`);
+  };
   const handler: InboxHandler<Tx, { steps?: Step[] }> = async (message, tx, signal) => {
     print("begin", message);
     if (options.trace) console.error(`in trace ${traces.getStore()}`);
@@ -64,6 +73,7 @@ function work<Tx extends Parameters<typeof publish>[0]>(database: InboxDatabase<
         const { idempotencyKey: key, headers } = message;
         await publish(tx, { topic: text, payload: { order: 7 }, key, headers, ...(options.schema && { schema: options.schema }) });
       }
+      if (action === "late") void callLate(tx, text);
       if (action === "hang") await go.promise;
       if (action === "wait") {
         print("waiting", message);

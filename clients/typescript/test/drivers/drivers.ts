@@ -10,13 +10,16 @@ import { drizzle as drizzlePg } from "drizzle-orm/node-postgres";
 import { pgTable, text } from "drizzle-orm/pg-core";
 import { drizzle as drizzlePostgres } from "drizzle-orm/postgres-js";
 import knex, { type Knex } from "knex";
+import { CamelCasePlugin, type Dialect, Kysely, sql as kyselySql, MysqlDialect, PostgresDialect } from "kysely";
 import mysql from "mysql2/promise";
 import pg from "pg";
 import postgres from "postgres";
+import postgres3 from "postgres3";
 
 import {
   fromDrizzle,
   fromKnex,
+  fromKysely,
   fromMysql,
   fromPg,
   fromPostgres,
@@ -61,6 +64,17 @@ function withKnex(pool: Knex): Driver {
   });
 }
 
+function withKysely(dialect: Dialect, connections: object): Driver {
+  const pool = new Kysely<{ effects: { effect: string } }>({ dialect, plugins: [new CamelCasePlugin()] });
+  return driver(fromKysely(pool, connections), {
+    pool,
+    transaction: (work) => pool.transaction().execute(work),
+    write: (tx, effect) => tx.insertInto("effects").values({ effect }).execute(),
+    run: (tx, statement) => kyselySql.raw(statement).execute(tx),
+    close: () => pool.destroy(),
+  });
+}
+
 export const drivers: Record<"postgresql" | "mysql", Record<string, (database: string) => Driver>> = {
   postgresql: {
     pg(database) {
@@ -91,6 +105,17 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         run: (tx, statement) => tx.unsafe(statement),
         nest: (tx, work) => tx.savepoint(work),
         close: () => pool.end(),
+      });
+    },
+    "postgres.js 3"(database) {
+      const pool = postgres3({ database, onnotice: () => {} });
+      return driver(fromPostgres(pool), {
+        pool,
+        transaction: (work) => pool.begin(work),
+        write: (tx, effect) => tx`INSERT INTO effects VALUES (${effect})`,
+        run: (tx, statement) => tx.unsafe(statement),
+        nest: (tx, work) => tx.savepoint(work),
+        close: () => pool.end({ timeout: 0 }),
       });
     },
     Prisma(database) {
@@ -128,6 +153,10 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
       });
     },
     Knex: (database) => withKnex(knex({ client: "pg", connection: { database } })),
+    Kysely(database) {
+      const pool = new pg.Pool({ database });
+      return withKysely(new PostgresDialect({ pool }), pool);
+    },
   },
   mysql: {
     mysql2(database) {
@@ -173,5 +202,9 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
       });
     },
     Knex: (database) => withKnex(knex({ client: "mysql2", connection: mysqlOptions(database) })),
+    Kysely(database) {
+      const { pool } = mysql.createPool(mysqlOptions(database));
+      return withKysely(new MysqlDialect({ pool }), pool);
+    },
   },
 };

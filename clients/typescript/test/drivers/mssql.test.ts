@@ -64,7 +64,9 @@ test("the claim is one command, and a handler's message is published before the 
 });
 
 test("a completion that changes no row is rolled back", async (t) => {
-  assert.equal((await handle(t, () => {}, 0)).at(-1), "rollback");
+  const sent = await handle(t, () => {}, 0);
+  assert.equal(sent.at(-2), "rollback");
+  assert.match(sent.at(-1) ?? "", /lost its lease/);
 });
 
 test("an error with which the server rolls back is an ordinary failure", async (t) => {

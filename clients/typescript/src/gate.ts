@@ -1,0 +1,67 @@
+// Most drivers give a handler the pooled connection itself, which works on after the attempt. So the handler gets a stand-in.
+
+/** Is open as long as a handler may use its transaction. */
+export class Gate {
+  #isOpen = true;
+  readonly #operations = new Set<Promise<unknown>>();
+
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /** Lets `close` wait for an operation that may send further statements. */
+  track(operation: Promise<unknown>): void {
+    const forget = (): boolean => this.#operations.delete(operation);
+    this.#operations.add(operation);
+    operation.then(forget, forget);
+  }
+
+  async close(): Promise<void> {
+    this.#isOpen = false;
+    await Promise.allSettled(this.#operations);
+  }
+}
+
+export function refusal(): Error {
+  return new Error("tx: the attempt has ended: await everything that uses the transaction before your handler returns");
+}
+
+const originals = new WeakMap<object, object>();
+
+/** The connection behind a stand-in, or else the object itself. */
+export function original(tx: object): object {
+  return originals.get(tx) ?? tx;
+}
+
+/** What these methods return can run statements too. */
+const STATEMENT_MAKERS = new Set<string | symbol>(["prepare", "iterate", "createTagStore"]);
+/** Cleaning up must work after the attempt too. */
+const ALWAYS_ALLOWED = new Set<string | symbol>(["off", "removeListener"]);
+
+/** A stand-in for a connection of `pg`, `mysql2` or `node:sqlite`, whose methods fail once the gate is closed. */
+export function gateConnection<Connection extends object>(connection: Connection, gate: Gate): Connection {
+  const gated = (made: object): object => gateConnection(made, gate);
+  const standIn: Connection = new Proxy(connection, {
+    get(target, name) {
+      const value: unknown = Reflect.get(target, name);
+      // Handlers stream rows through the inner connection of mysql2.
+      if (name === "connection" && value) return gated(value);
+      if (typeof value !== "function" || name === "constructor") return value;
+      return (...given: unknown[]): unknown => {
+        if (!gate.isOpen && !ALWAYS_ALLOWED.has(name)) return refuse(name, given.at(-1));
+        const result = value.apply(target, given);
+        if (result === target) return standIn;
+        if (!STATEMENT_MAKERS.has(name)) return result;
+        return result instanceof Promise ? result.then(gated) : gated(result);
+      };
+    },
+  });
+  originals.set(standIn, connection);
+  return standIn;
+}
+
+/** Fails in the way in which the method reports its other errors. */
+function refuse(method: string | symbol, callback: unknown): unknown {
+  if (method !== "query" && method !== "execute") throw refusal();
+  return typeof callback === "function" ? process.nextTick(callback, refusal()) : Promise.reject(refusal());
+}
