@@ -33,6 +33,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
   const statements = statementsFor(dialect, schema);
   const names = new MysqlNames(statements);
   const queries = new QueryCanceller(driver.pool);
+  const running = new Set<Claim>();
   const execute = (session: Session, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change((name, given) => session.execute(...bind(statements[name], given)), statement, parameters, timeoutMs);
 
@@ -51,8 +52,9 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
 
   const claim = async (parameters: Parameters, timeoutMs: number): Promise<Row[]> => {
     const checkTime = deadline(timeoutMs);
-    const steps = dialect === "mysql" ? statements.claim.split(";\n") : [statements.claim];
-    const [last, values] = bind(steps.pop() ?? "", parameters);
+    const steps = dialect === "mysql" ? statements.claim.split(";\n") : [exceptOwn(statements.claim)];
+    const own = `{${[...running].map(({ id }) => id)}}`;
+    const [last, values] = bind(steps.pop() ?? "", { ...parameters, own });
     const read = (session: Session): Promise<Row[]> => session.query(asText(dialect, last), values);
     let rows: Row[] = [];
     if (steps.length === 0) {
@@ -104,9 +106,16 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
           await working;
         }
       };
-      return untilEnded(transact(), signal, claimed && (() => queries.cancel(claimed, timeoutMs)));
+      if (!claimed) return untilEnded(transact(), signal);
+      running.add(claimed);
+      return untilEnded(transact(), signal, () => queries.cancel(claimed, timeoutMs)).finally(() => running.delete(claimed));
     },
   };
+}
+
+/** A claim of PostgreSQL that waits in the pool while a handler blocks the process would afterwards take over that handler's message. */
+function exceptOwn(claim: string): string {
+  return claim.replace("SELECT id FROM locked", "$& WHERE id <> ALL (CAST(CAST(:own AS text) AS uuid[]))");
 }
 
 const COLUMNS = [

@@ -120,6 +120,18 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, name: stri
     assert.equal(await worker().handleDue(async () => void (await database.sql("UPDATE inbox SET lease_expires_at = scheduled_at"))), 1);
   });
 
+  // The other adapters can withdraw a claim that is late.
+  if (kind === "postgresql" && name !== "pg") {
+    await t.test("33 a late claim does not take over the worker's own message", async () => {
+      await receive(database, "a", "a");
+      const handling = worker().handleDue(async () => {
+        await database.sql("UPDATE inbox SET lease_expires_at = now() WHERE state = 'processing'");
+        assert.deepEqual(await inbox.claim({ source: "orders", batch: 2, lease_ms: 600_000, cand_limit: 50 }, 600_000), []);
+      });
+      assert.equal(await handling, 2);
+    });
+  }
+
   await t.test("34 a silent session is ended once it has lost its lease", async () => {
     await receive(database, null);
     let evicted = 0;
