@@ -1,6 +1,6 @@
 // The inbox through a package that begins and ends transactions itself.
 import { untilEnded } from "./cancel.js";
-import type { InboxDatabase, Parameters } from "./database.js";
+import type { Claim, InboxDatabase, Parameters } from "./database.js";
 import type { Gate } from "./gate.js";
 import { guard } from "./guard.js";
 import type { Listen } from "./listen.js";
