@@ -51,10 +51,6 @@ fn forbid_reads_in(node: &mut AstNode, context: Context, error: &str) -> bool {
         return true;
     }
     let later_context = match node {
-        // `$exists($)` asks whether there is an input, and reads nothing of it.
-        AstNode::Function { name, args, .. } if name == "exists" && matches!(args[..], [AstNode::Variable(_)]) => {
-            return false;
-        }
         AstNode::Binary { op: BinaryOp::And | BinaryOp::Or, lhs, rhs } => {
             let left_reads = forbid_reads_in(lhs, context, error);
             let right_reads = forbid_reads_in(rhs, context, error);
@@ -80,7 +76,8 @@ fn forbid_reads_in(node: &mut AstNode, context: Context, error: &str) -> bool {
 
 fn is_read(node: &AstNode, context: Context) -> bool {
     match node {
-        AstNode::Variable(name) => name == "$" || (name.is_empty() && context == Context::Input),
+        AstNode::ParentVariable(_) => true,
+        AstNode::Variable(name) => name.is_empty() && context == Context::Input,
         AstNode::Name(_) | AstNode::Wildcard | AstNode::Descendant => context == Context::Input,
         AstNode::Path { steps } => steps.first().is_some_and(|step| match step.node {
             // In a path, a string is the name of a field.

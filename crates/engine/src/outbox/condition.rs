@@ -242,7 +242,6 @@ mod tests {
             "$status = 200 ? true : ok",
             "$match($body, /O./)[0].match = 'OK'",
             "($body ~> $lowercase()) = 'ok'",
-            "$not($exists($)) or ok",
         ] {
             assert_eq!(judge(when, "OK").await, Ok(true), "{when}");
         }
