@@ -1,8 +1,13 @@
 package queuebox
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"strings"
+	"time"
 )
 
 // session runs statements, through database/sql or pgx.
@@ -14,7 +19,11 @@ type session interface {
 }
 
 // update runs a statement and returns the number of rows that it changed.
-func update(ctx context.Context, dialect Dialect, on session, text string, arguments []any) (changed int64, err error) {
+func update(ctx context.Context, dialect Dialect, on session, change statement, given parameters) (changed int64, err error) {
+	if dialect == MySQL {
+		return on.exec(ctx, change.withLiterals(given))
+	}
+	text, arguments := change.text, change.arguments(given)
 	if dialect != SQLServer {
 		return on.exec(ctx, text, arguments...)
 	}
@@ -34,9 +43,13 @@ type database interface {
 
 type transaction interface {
 	session
+	// execAll runs statements of PostgreSQL that have no parameters, in one round trip if the driver can.
+	execAll(ctx context.Context, texts ...string) error
 	commit(ctx context.Context) error
-	// rollback does nothing after a commit.
-	rollback(ctx context.Context)
+	// close rolls back unless there was a commit. The connection returns to the pool only if the statement last is empty or succeeds.
+	close(ctx context.Context, last string)
+	// abort replaces close while a handler may use the transaction. It calls kill, and the session gets no other work before that.
+	abort(handlerReturned <-chan struct{}, kill func())
 }
 
 type sqlSession struct {
@@ -75,20 +88,99 @@ type sqlDatabase struct {
 }
 
 func (d sqlDatabase) begin(ctx context.Context) (transaction, error) {
+	// After a restart of the server, each idle connection may be broken.
+	for retries := d.db.Stats().Idle; ; retries-- {
+		tx, err := d.beginOnce(ctx)
+		if retries < 0 || !errors.Is(err, driver.ErrBadConn) {
+			return tx, err
+		}
+	}
+}
+
+func (d sqlDatabase) beginOnce(ctx context.Context) (transaction, error) {
 	var options *sql.TxOptions
 	if d.dialect == MySQL || d.dialect == SQLServer {
 		// With a snapshot, MariaDB and SQL Server refuse to change a row whose lease was renewed after the transaction began.
 		options = &sql.TxOptions{Isolation: sql.LevelReadCommitted}
 	}
-	tx, err := d.db.BeginTx(ctx, options)
-	return sqlTransaction{sqlSession{tx}, tx}, err
+	conn, err := d.db.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// ctx only limits the begin. Later, database/sql would roll back, and a pooler could give the session away before it is killed.
+	lifetime, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	detach := context.AfterFunc(ctx, cancel)
+	release := func() {
+		_ = conn.Close()
+		cancel()
+	}
+	tx, err := conn.BeginTx(lifetime, options)
+	if !detach() || err != nil {
+		release()
+		return nil, cmp.Or(err, ctx.Err())
+	}
+	return sqlTransaction{sqlSession{tx}, tx, conn, d.dialect, release}, nil
 }
 
 type sqlTransaction struct {
 	sqlSession
-	tx *sql.Tx
+	tx      *sql.Tx
+	conn    *sql.Conn
+	dialect Dialect
+	release func()
 }
 
-func (t sqlTransaction) commit(context.Context) error { return t.tx.Commit() }
+func (t sqlTransaction) execAll(ctx context.Context, texts ...string) error {
+	_ = t.conn.Raw(func(conn any) error {
+		// Other drivers prepare every text, which must then be one statement.
+		if _, ok := conn.(driver.ExecerContext); ok {
+			texts = []string{strings.Join(texts, "; ")}
+		}
+		return nil
+	})
+	for _, text := range texts {
+		if _, err := t.tx.ExecContext(ctx, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
-func (t sqlTransaction) rollback(context.Context) { _ = t.tx.Rollback() }
+func (t sqlTransaction) commit(ctx context.Context) error { return start(t.tx.Commit).wait(ctx) }
+
+func (t sqlTransaction) close(ctx context.Context, last string) {
+	_ = start(func() error {
+		defer t.release()
+		_ = t.tx.Rollback()
+		if last == "" {
+			return nil
+		}
+		if _, err := t.conn.ExecContext(ctx, last); err != nil {
+			return t.discard()
+		}
+		return nil
+	}).wait(ctx)
+}
+
+func (t sqlTransaction) abort(_ <-chan struct{}, kill func()) {
+	// Each of these calls waits for a running query, which only the kill may end. The kill may in turn need this place in the pool.
+	closing := start(func() error {
+		defer t.release()
+		if t.dialect == SQLite || t.dialect == SQLServer {
+			return t.tx.Rollback()
+		}
+		_ = t.conn.Raw(func(conn any) error { return conn.(driver.Conn).Close() })
+		_ = t.tx.Rollback()
+		return t.discard()
+	})
+	kill()
+	select {
+	case <-closing.done:
+	case <-time.After(returnTime):
+	}
+}
+
+// discard keeps the connection from returning to the pool.
+func (t sqlTransaction) discard() error {
+	return t.conn.Raw(func(any) error { return driver.ErrBadConn })
+}

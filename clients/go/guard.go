@@ -11,6 +11,10 @@ import (
 	"regexp"
 )
 
+// postgresMark is set together with the name of the transaction. After a savepoint or a query, a handler could not choose its
+// isolation level.
+const postgresMark = "SET LOCAL queuebox.handler = 'on'"
+
 var errEnded = errors.New("ended the worker's transaction, so its writes may be saved; check them before you replay the message")
 
 var (
@@ -27,6 +31,9 @@ func guard(ctx context.Context, dialect Dialect, tx transaction, work func() err
 		return err
 	}
 	failure := work()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
 	if failure != nil && (rollsBack(dialect, failure) || dialect == MySQL && endsWithConflict(ctx, tx)) {
 		return failure
 	}
@@ -61,9 +68,7 @@ func mark(ctx context.Context, dialect Dialect, tx transaction) (isOpen func() (
 	}
 	switch dialect {
 	case PostgreSQL:
-		// After a savepoint or a query, a handler could not choose its isolation level.
-		_, err := tx.exec(ctx, "SET LOCAL queuebox.handler = 'on'")
-		return equals("SELECT current_setting('queuebox.handler', true)", "on"), err
+		return equals("SELECT current_setting('queuebox.handler', true)", "on"), nil
 	case SQLServer:
 		const query = "SELECT CURRENT_TRANSACTION_ID()"
 		id, err := value(query)

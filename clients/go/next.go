@@ -9,18 +9,22 @@ import (
 )
 
 // handleInTurn handles a message, and those of its aggregate that it takes with it.
-func (w *InboxWorker) handleInTurn(ctx context.Context, row *claimedRow, handler anyHandler, mayGoOn func() bool, due *tally) {
-	for row != nil {
-		err := w.handle(ctx, row, handler, mayGoOn)
+func (w *InboxWorker) handleInTurn(ctx context.Context, place *place, handler anyHandler, mayGoOn func() bool, due *tally) {
+	for {
+		err := w.handle(ctx, place, handler, mayGoOn)
 		due.add(err)
+		next := place.row.next
+		if next == nil {
+			return
+		}
 		// A commit may have succeeded although its response was lost.
-		if row.next != nil && (err != nil || !mayGoOn()) {
-			w.settle("release", row.next, nil)
+		if err != nil || !mayGoOn() {
+			w.settle("release", next, nil)
 			return
 		}
 		// The first row must not keep all later ones in memory.
-		done := row
-		row, done.next = done.next, nil
+		place.row.next = nil
+		place.goOnWith(next)
 	}
 }
 

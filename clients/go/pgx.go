@@ -7,6 +7,9 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"io"
+	"reflect"
+	"strings"
 )
 
 type pgxTag interface{ RowsAffected() int64 }
@@ -109,19 +112,63 @@ type pgxDatabase[Tx pgxTx[Tag, Rows], Tag pgxTag, Rows pgxRows] struct {
 }
 
 func (d pgxDatabase[Tx, Tag, Rows]) begin(ctx context.Context) (transaction, error) {
-	tx, err := d.beginTx(ctx)
+	pool := reflect.ValueOf(d.pool)
+	if pool.Type().String() != "*pgxpool.Pool" {
+		// An application's wrapper may do more in its Begin.
+		tx, err := d.beginTx(ctx)
+		return pgxTransaction[Tx, Tag, Rows]{pgxSession[Tag, Rows]{tx}, tx, nil}, err
+	}
+	acquired, err := call(pool.MethodByName("Acquire"), ctx)
 	if err != nil {
 		return nil, err
 	}
-	return pgxTransaction[Tx, Tag, Rows]{pgxSession[Tag, Rows]{tx}, tx}, nil
+	conn := acquired.Interface().(pgxPooled[Tx])
+	tx, err := conn.Begin(ctx)
+	if err != nil {
+		conn.Release()
+		return nil, err
+	}
+	return pgxTransaction[Tx, Tag, Rows]{pgxSession[Tag, Rows]{tx}, tx, conn}, nil
+}
+
+// pgxPooled is a *pgxpool.Conn.
+type pgxPooled[Tx any] interface {
+	Begin(ctx context.Context) (Tx, error)
+	Release()
 }
 
 type pgxTransaction[Tx pgxTx[Tag, Rows], Tag pgxTag, Rows pgxRows] struct {
 	pgxSession[Tag, Rows]
 	tx Tx
+	// conn is nil if the pool is wrapped. Then tx releases the connection.
+	conn pgxPooled[Tx]
+}
+
+func (t pgxTransaction[Tx, Tag, Rows]) execAll(ctx context.Context, texts ...string) error {
+	_, err := t.exec(ctx, strings.Join(texts, "; "))
+	return err
 }
 
 func (t pgxTransaction[Tx, Tag, Rows]) commit(ctx context.Context) error { return t.tx.Commit(ctx) }
 
-// When it fails, as it does once ctx has ended, pgx closes the connection and the server rolls back.
-func (t pgxTransaction[Tx, Tag, Rows]) rollback(ctx context.Context) { _ = t.tx.Rollback(ctx) }
+// When the rollback fails, as it does once ctx has ended, pgx closes the connection and the server rolls back.
+func (t pgxTransaction[Tx, Tag, Rows]) close(ctx context.Context, _ string) {
+	_ = t.tx.Rollback(ctx)
+	if t.conn != nil {
+		t.conn.Release()
+	}
+}
+
+func (t pgxTransaction[Tx, Tag, Rows]) abort(handlerReturned <-chan struct{}, kill func()) {
+	if t.conn != nil {
+		// Of a connection of pgx, only the socket may be used by two goroutines.
+		conn := get(reflect.ValueOf(t.conn).MethodByName("Hijack"))
+		socket := get(get(conn.MethodByName("PgConn")).MethodByName("Conn"))
+		_ = socket.Interface().(io.Closer).Close()
+	}
+	kill()
+	go func() {
+		<-handlerReturned
+		_ = t.tx.Rollback(context.Background())
+	}()
+}

@@ -80,9 +80,14 @@ func readStatements(dialect Dialect, schema string) (map[string][]statement, err
 		return nil, err
 	}
 	statements := map[string][]statement{}
-	names := []string{"claim", "renew", "complete", "retry", "hold", "dead", "block", "release"}
-	if dialect == PostgreSQL {
-		names = append(names, "next")
+	names := []string{"claim", "renew", "complete", "retry", "hold", "dead", "block", "release", "postpone", "forfeit"}
+	switch dialect {
+	case PostgreSQL:
+		names = append(names, "regain", "evict", "next")
+	case MySQL:
+		names = append(names, "regain", "evict", "name", "unname")
+	case SQLServer:
+		names = append(names, "regain")
 	}
 	for _, name := range names {
 		file, err := files.ReadFile("sql/" + string(dialect) + "/" + name + ".sql")
@@ -126,6 +131,19 @@ func placeholder(dialect Dialect, number int) string {
 }
 
 type parameters map[string]any
+
+// withLiterals writes strings and integers into a statement of MySQL, whose driver needs another round trip for parameters.
+func (s statement) withLiterals(given parameters) string {
+	text := s.text
+	for _, name := range s.names {
+		literal := fmt.Sprint(given[name])
+		if _, isString := given[name].(string); isString {
+			literal = fmt.Sprintf("_utf8mb4 X'%x'", literal)
+		}
+		text = strings.Replace(text, "?", literal, 1)
+	}
+	return text
+}
 
 func (s statement) arguments(given parameters) []any {
 	arguments := make([]any, len(s.names))

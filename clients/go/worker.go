@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -32,7 +32,9 @@ var (
 )
 
 const (
-	maxPause      = 30 * time.Second
+	maxPause = 30 * time.Second
+	// recheckPause is the pause of a worker that may not claim at the moment.
+	recheckPause  = 100 * time.Millisecond
 	maxRetryDelay = 10 * time.Minute
 )
 
@@ -41,6 +43,9 @@ type InboxWorker struct {
 	db         database
 	options    Options
 	statements map[string][]statement
+	// current belongs to the latest call of Run, until that returns.
+	current    atomic.Pointer[activity]
+	cannotName sync.Once
 }
 
 // NewInboxWorker checks the options. The driver of db is yours to choose.
@@ -57,13 +62,13 @@ func newWorker(db database, connections int, options Options) (*InboxWorker, err
 	if err != nil {
 		return nil, err
 	}
-	return &InboxWorker{db, options, statements}, nil
+	return &InboxWorker{db: db, options: options, statements: statements}, nil
 }
 
 // anyHandler is a handler of either driver.
 type anyHandler func(ctx context.Context, message Message, tx transaction) error
 
-// Run handles messages until ctx ends and the running handlers have ended. It then returns nil.
+// Run handles messages until ctx ends and the running attempts have ended, at the latest after ShutdownGrace. It then returns nil.
 func (w *InboxWorker) Run(ctx context.Context, handler Handler) error {
 	w.run(ctx, handler.adapt, nil)
 	return nil
@@ -79,7 +84,15 @@ func (w *InboxWorker) run(ctx context.Context, handler anyHandler, due *tally) {
 	handlers, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
 	ended := make(chan struct{}, w.options.MaxConcurrency)
-	running, limit, failures := 0, w.options.MaxConcurrency, 0
+	running, failures := 0, 0
+	activity := newActivity(w.options)
+	defer activity.awaitAbandoned()
+	if due == nil {
+		w.current.Store(activity)
+		defer w.current.CompareAndSwap(activity, nil)
+	}
+	go w.watch(handlers, activity)
+	var quiet quietPeriod
 	var pace pace
 	var hasRoom atomic.Bool
 	mayGoOn := func() bool { return hasRoom.Load() && ctx.Err() == nil }
@@ -95,9 +108,14 @@ func (w *InboxWorker) run(ctx context.Context, handler anyHandler, due *tally) {
 		}
 		pause := vary(w.options.PollInterval, 0.1)
 		var rows []*claimedRow
-		if free := limit - running; free > 0 {
+		mayClaim := activity.mayClaim()
+		if !mayClaim {
+			pause = min(pause, recheckPause)
+		} else if free := quiet.limit(w.options.MaxConcurrency) - running; free > 0 {
 			var err error
-			if rows, err = w.claim(handlers, free); err != nil && due != nil {
+			rows, err = w.claim(handlers, free)
+			activity.setReadError(err)
+			if err != nil && due != nil {
 				due.add(fmt.Errorf("queuebox: cannot read the inbox: %w", err))
 				break
 			} else if err != nil {
@@ -105,7 +123,8 @@ func (w *InboxWorker) run(ctx context.Context, handler anyHandler, due *tally) {
 				failures++
 				w.options.Logger.Error("cannot read the inbox", "source", w.options.Source, "next_try", pause, "error", describe(err))
 			} else {
-				limit, failures = w.options.MaxConcurrency, 0
+				failures = 0
+				quiet.hasSuspect = false
 			}
 			if len(rows) == 0 {
 				if due != nil && running == 0 {
@@ -114,28 +133,17 @@ func (w *InboxWorker) run(ctx context.Context, handler anyHandler, due *tally) {
 				pace.foundNothing(running, pause)
 			}
 		}
-		for _, row := range rows {
-			if row.crashes >= w.options.MaxCrashes {
-				reason := "crashes: its worker ended without an outcome %d times in a row; see why, then replay it"
-				w.settle("dead", row, parameters{"error": fmt.Sprintf(reason, row.crashes)})
-			} else if ctx.Err() != nil {
-				w.settle("release", row, nil)
-			} else if row.crashes > 0 && (len(rows) > 1 || running > 0) {
-				// It may end this process too. Run it alone, so that no other message is hit.
-				w.settle("release", row, nil)
-				limit = 1
-			} else {
-				if row.crashes > 0 {
-					limit = 1
-				}
-				running++
-				go func() {
-					defer func() { ended <- struct{}{} }()
-					w.handleInTurn(handlers, row, handler, mayGoOn, due)
-				}()
-			}
+		for _, row := range w.admit(ctx, rows, activity, &quiet) {
+			place := activity.take(row)
+			running++
+			go func() {
+				defer func() { ended <- struct{}{} }()
+				defer place.free()
+				w.handleInTurn(handlers, place, handler, mayGoOn, due)
+			}()
 		}
-		hasRoom.Store(running < limit)
+		limit := quiet.limit(w.options.MaxConcurrency)
+		hasRoom.Store(mayClaim && running < limit)
 		// With these messages in work, the next claim sees past the rest of their aggregates.
 		if len(rows) > 0 && running < limit {
 			if pause = pace.pause(running); pause == 0 {
@@ -151,7 +159,7 @@ func (w *InboxWorker) run(ctx context.Context, handler anyHandler, due *tally) {
 		case <-wake:
 		case <-ended:
 			running--
-		case <-time.After(pause):
+		case <-time.After(quiet.shorten(pause)):
 		}
 	}
 
@@ -172,14 +180,14 @@ func (w *InboxWorker) claim(ctx context.Context, count int) ([]*claimedRow, erro
 	if len(claim) == 1 {
 		return query(ctx, w.db, claim[0], given, claimed)
 	}
-	tx, err := w.db.begin(ctx)
+	tx, name, err := w.beginNamed(ctx, "", "")
 	if err != nil {
 		return nil, err
 	}
-	defer tx.rollback(ctx)
+	defer tx.close(ctx, name.remove)
 	last := len(claim) - 1
 	for _, statement := range claim[:last] {
-		if _, err := tx.exec(ctx, statement.text, statement.arguments(given)...); err != nil {
+		if _, err := tx.exec(ctx, statement.withLiterals(given)); err != nil {
 			return nil, err
 		}
 	}
@@ -205,73 +213,6 @@ func query(ctx context.Context, on session, claim statement, given parameters, c
 		return nil, err
 	}
 	return all, nil
-}
-
-func (w *InboxWorker) handle(ctx context.Context, row *claimedRow, handler anyHandler, mayGoOn func() bool) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stopRenewing := w.renew(row, cancel)
-	defer stopRenewing()
-	err := w.attempt(ctx, row, w.withTimeout(handler, cancel, stopRenewing), stopRenewing, mayGoOn)
-	stopRenewing()
-	if err == nil {
-		return nil
-	}
-	if errors.Is(err, errLost) || context.Cause(ctx) == errLost {
-		w.options.Logger.Warn(errLost.Error(), "source", w.options.Source, "message", row.ID)
-	} else if context.Cause(ctx) == errNotRenewed {
-		w.options.Logger.Warn(errNotRenewed.Error(), "source", w.options.Source, "message", row.ID)
-	} else if context.Cause(ctx) == errStopped {
-		w.settle("release", row, nil)
-	} else {
-		w.fail(row, causeOf(ctx, err))
-	}
-	return causeOf(ctx, err)
-}
-
-// attempt runs the handler and completes the message in one transaction.
-func (w *InboxWorker) attempt(ctx context.Context, row *claimedRow, handler anyHandler, stopRenewing func(), mayGoOn func() bool) (err error) {
-	message, err := row.decode(w.options.Dialect)
-	if err != nil {
-		return err
-	}
-	ctx, end := w.trace(ctx, message)
-	defer func() { end(err) }()
-	tx, release, err := w.beginAttempt(ctx)
-	if err != nil {
-		return err
-	}
-	defer release()
-	defer tx.rollback(ctx)
-	if w.options.Dialect == SQLite {
-		// A write in front keeps every other writer out from here on, so nobody can take over the message.
-		if err := w.change(ctx, tx, "renew", row, nil); err != nil {
-			return err
-		}
-	}
-	err = guard(ctx, w.options.Dialect, tx, func() (err error) {
-		// A handler that panics has failed like any other.
-		defer func() {
-			if reason := recover(); reason != nil {
-				err = fmt.Errorf("panic: %v\n%s", reason, debug.Stack())
-			}
-		}()
-		return handler(ctx, message, tx)
-	})
-	if err != nil {
-		return err
-	}
-	// From here on the transaction itself holds the row.
-	stopRenewing()
-	if err := w.change(ctx, tx, "complete", row, nil); err != nil {
-		return err
-	}
-	if mayGoOn() {
-		if err := w.takeNext(ctx, tx, row); err != nil {
-			return err
-		}
-	}
-	return tx.commit(ctx)
 }
 
 // fail is also right when the response to a commit was lost: the statements change nothing once the message is processed.
@@ -300,70 +241,36 @@ func (w *InboxWorker) settle(name string, row *claimedRow, more parameters) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), w.options.Lease)
 	defer cancel()
-	if err := w.change(ctx, w.db, name, row, more); err != nil && !errors.Is(err, errLost) {
+	if err := w.change(ctx, w.db, name, row, more); errors.Is(err, errLost) {
+		w.settle("forfeit", row, nil)
+	} else if err != nil {
 		w.options.Logger.Error("cannot write the state of a message, it is free again when its lease ends",
 			"source", w.options.Source, "message", row.ID, "error", describe(err))
 	}
 }
 
-// renew keeps the message until the returned function is called, and cancels its handler when it is lost.
-func (w *InboxWorker) renew(row *claimedRow, cancel context.CancelCauseFunc) (stop func()) {
-	if w.options.Dialect == SQLite {
-		return func() {}
-	}
-	ctx, end := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		ticker := time.NewTicker(w.options.Lease / 3)
-		defer ticker.Stop()
-		deadline := row.claimed.Add(w.options.Lease)
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-ticker.C:
-			}
-			begun := time.Now()
-			renewal, release := context.WithDeadline(ctx, deadline)
-			err := w.change(renewal, w.db, "renew", row, nil)
-			release()
-			if ctx.Err() != nil {
-				return
-			}
-			if err == nil {
-				deadline = begun.Add(w.options.Lease)
-				continue
-			}
-			if errors.Is(err, errLost) {
-				cancel(errLost)
-				return
-			}
-			if !time.Now().Before(deadline) {
-				cancel(errNotRenewed)
-				return
-			}
-			w.options.Logger.Warn("cannot renew the lease of a message", "source", w.options.Source, "message", row.ID, "error", describe(err))
-		}
-	}()
-	return func() {
-		end()
-		<-done
-	}
-}
-
 // change runs a statement for a claimed message. It returns errLost when the message is not the worker's any more.
 func (w *InboxWorker) change(ctx context.Context, on session, name string, row *claimedRow, more parameters) error {
-	given := parameters{"id": row.ID, "token": row.token, "lease_ms": w.options.Lease.Milliseconds()}
+	given := parameters{"id": row.ID, "token": row.token, "lease_ms": w.options.Lease.Milliseconds(), "crashes": row.crashes}
 	for parameter, value := range more {
 		given[parameter] = value
 	}
-	statement := w.statements[name][0]
-	changed, err := update(ctx, w.options.Dialect, on, statement.text, statement.arguments(given))
-	if err == nil && changed == 0 {
-		return errLost
+	run := func(name string) error {
+		statement := w.statements[name][0]
+		changed, err := update(ctx, w.options.Dialect, on, statement, given)
+		if err == nil && changed == 0 && name != "forfeit" {
+			return errLost
+		}
+		return err
 	}
-	return err
+	if err := run(name); !errors.Is(err, errLost) || w.options.Dialect == SQLite {
+		return err
+	}
+	// The lease may only have ended, without another worker taking over.
+	if err := run("regain"); err != nil {
+		return err
+	}
+	return run(name)
 }
 
 // vary keeps workers from doing things all at the same time.

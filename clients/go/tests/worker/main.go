@@ -3,6 +3,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -35,7 +36,7 @@ func main() {
 	var given struct {
 		queuebox.Options
 		PollIntervalMs, LeaseMs, ShutdownGraceMs, HandlerTimeoutMs int64
-		HandleDue, Trace                                           bool
+		HandleDue, Trace, Pooled                                   bool
 	}
 	if err := json.Unmarshal([]byte(os.Args[3]), &given); err != nil {
 		log.Fatal(err)
@@ -51,6 +52,9 @@ func main() {
 	}
 
 	driver, name := "pgx", "dbname="+address
+	if given.Pooled {
+		name += " default_query_exec_mode=simple_protocol"
+	}
 	switch kind {
 	case "sqlite":
 		driver, name = "sqlite", "file:"+address+"?_pragma=busy_timeout(5000)"
@@ -71,9 +75,12 @@ func main() {
 	go func() {
 		defer stop()
 		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-			if lines.Text() == "go" {
+			switch lines.Text() {
+			case "go":
 				close(h.goOn)
-			} else {
+			case "health":
+				log.Print("health: ", cmp.Or(worker.Problem(), errors.New("ok")))
+			default:
 				stop()
 			}
 		}
@@ -131,6 +138,8 @@ func (h handler) take(ctx context.Context, s step, message queuebox.Message, tx 
 			Dialect: h.options.Dialect, Schema: h.options.Schema,
 			Topic: s.Text, Payload: map[string]int{"order": 7}, Key: message.IdempotencyKey, Headers: message.Headers,
 		})
+	case "late":
+		go h.callLate(s.Text, message, tx)
 	case "hang":
 		<-h.goOn
 	case "wait":
@@ -142,6 +151,17 @@ func (h handler) take(ctx context.Context, s step, message queuebox.Message, tx 
 		}
 	}
 	return err
+}
+
+func (h handler) callLate(text string, message queuebox.Message, tx *sql.Tx) {
+	<-h.goOn
+	failed := 0
+	for _, s := range []step{{Do: "sql", Text: text}, {Do: "publish", Text: "late"}} {
+		if h.take(context.Background(), s, message, tx) != nil {
+			failed++
+		}
+	}
+	log.Print("late calls failed: ", failed)
 }
 
 func report(event string, m queuebox.Message) {

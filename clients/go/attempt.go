@@ -1,0 +1,145 @@
+package queuebox
+
+// An attempt is aborted at the time limit, when its lease is lost, and at the end of the grace period. All three cancel its context.
+// The worker then ends the transaction and writes the outcome, without waiting for the handler.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+)
+
+var errTimeout = errors.New("exceeded its time limit")
+
+// handle makes one attempt at the message in a place, and writes its outcome.
+func (w *InboxWorker) handle(ctx context.Context, place *place, handler anyHandler, mayGoOn func() bool) error {
+	row := place.row
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	attempt := attempt{w, place, cancel, w.renew(place, cancel)}
+	err := attempt.transact(ctx, handler, mayGoOn)
+	attempt.stopRenewing()
+	if err == nil {
+		return nil
+	}
+	switch err = causeOf(ctx, err); {
+	case errors.Is(err, errLost):
+		w.options.Logger.Warn(errLost.Error(), "source", w.options.Source, "message", row.ID)
+		w.settle("forfeit", row, nil)
+	case errors.Is(err, errStopped):
+		w.settle("release", row, nil)
+	default:
+		w.fail(row, err)
+	}
+	return err
+}
+
+// causeOf returns why an attempt failed with err. A cancelled handler only reports that it was cancelled.
+func causeOf(ctx context.Context, err error) error { return cmp.Or(context.Cause(ctx), err) }
+
+type attempt struct {
+	worker       *InboxWorker
+	place        *place
+	cancel       context.CancelCauseFunc
+	stopRenewing func()
+}
+
+// transact runs the handler and completes the message in one transaction.
+func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func() bool) (err error) {
+	w, row := a.worker, a.place.row
+	message, err := row.decode(w.options.Dialect)
+	if err != nil {
+		return err
+	}
+	ctx, end := w.trace(ctx, message)
+	defer func() { end(err) }()
+	tx, name, err := w.beginNamed(ctx, row.ID, row.token)
+	if err != nil {
+		return err
+	}
+	if w.options.Dialect == SQLite {
+		// A write in front keeps every other writer out from here on, so nobody can take over the message.
+		if err := w.change(ctx, tx, "renew", row, nil); err != nil {
+			tx.close(ctx, name.remove)
+			return err
+		}
+	}
+	running := start(func() error { return a.runHandler(ctx, handler, message, tx) })
+	err = running.wait(ctx)
+	if ctx.Err() != nil {
+		a.place.activity.abandon(row.ID, running.done)
+		tx.abort(running.done, func() { w.kill(name.kill) })
+		return ctx.Err()
+	}
+	defer tx.close(ctx, name.remove)
+	if err != nil {
+		return err
+	}
+	// From here on the transaction itself holds the row.
+	a.stopRenewing()
+	if err := w.change(ctx, tx, "complete", row, nil); err != nil {
+		return err
+	}
+	if mayGoOn() {
+		if err := w.takeNext(ctx, tx, row); err != nil {
+			return err
+		}
+	}
+	return tx.commit(ctx)
+}
+
+// runHandler calls the handler under its time limit. That also covers the check afterwards, which waits for a query that still runs.
+func (a attempt) runHandler(ctx context.Context, handler anyHandler, message Message, tx transaction) error {
+	options := &a.worker.options
+	if limit := options.HandlerTimeout; limit != 0 {
+		timer := time.AfterFunc(limit, func() {
+			if ctx.Err() == nil {
+				options.Logger.Warn("cancelling a handler at its time limit", "source", options.Source, "message", message.ID)
+				a.cancel(fmt.Errorf("%w of %s", errTimeout, limit))
+			}
+		})
+		defer timer.Stop()
+	}
+	return guard(ctx, options.Dialect, tx, func() error {
+		return recovering(func() error { return handler(ctx, message, tx) })
+	})
+}
+
+// task is work in a goroutine of its own, for which the worker can stop waiting.
+type task struct {
+	done chan struct{}
+	err  error
+}
+
+var errGoexit = errors.New("ended its goroutine without returning")
+
+func start(work func() error) *task {
+	t := &task{make(chan struct{}), errGoexit}
+	go func() {
+		defer close(t.done)
+		t.err = recovering(work)
+	}()
+	return t
+}
+
+func (t *task) wait(ctx context.Context) error {
+	select {
+	case <-t.done:
+		return t.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// recovering turns a panic into an error.
+func recovering(work func() error) (err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("panic: %v\n%s", reason, debug.Stack())
+		}
+	}()
+	return work()
+}
