@@ -49,6 +49,7 @@ final class ContractWorker {
                 case "waitForDeadLetters" -> builder.waitForDeadLetters(value.getAsBoolean());
                 case "listen" -> builder.listen(value.getAsBoolean());
                 case "schema" -> builder.schema(value.getAsString());
+                case "pooled" -> pool.addDataSourceProperty("prepareThreshold", value.getAsBoolean() ? "0" : "5");
                 case "trace" -> builder.tracer(ContractWorker::startSpan);
                 default -> { }
             }
@@ -68,6 +69,8 @@ final class ContractWorker {
             for (String line = input.readLine(); line != null; line = input.readLine()) {
                 if (line.equals("go")) {
                     GO.complete(null);
+                } else if (line.equals("health")) {
+                    System.err.println("health: " + worker.problem().orElse("ok"));
                 } else {
                     worker.stop();
                 }
@@ -107,6 +110,7 @@ final class ContractWorker {
                 case "crash" -> Runtime.getRuntime().halt(137);
                 case "publish" -> outbox.publish(tx,
                         OutboxMessage.json(text, "{\"order\": 7}").withKey(message.idempotencyKey()).withHeaders(message.headers()));
+                case "late" -> GO.thenRunAsync(() -> callLate(tx, text, outbox));
                 case "hang" -> GO.join();
                 case "wait" -> {
                     print("waiting", message);
@@ -117,6 +121,21 @@ final class ContractWorker {
         }
         Thread.sleep(ThreadLocalRandom.current().nextInt(20));
         print("end", message);
+    }
+
+    private static void callLate(Connection tx, String sql, Outbox outbox) {
+        int failed = 0;
+        try {
+            execute(tx, sql);
+        } catch (SQLException refused) {
+            failed++;
+        }
+        try {
+            outbox.publish(tx, OutboxMessage.json("late", "1"));
+        } catch (SQLException refused) {
+            failed++;
+        }
+        System.err.println("late calls failed: " + failed);
     }
 
     private static void execute(Connection tx, String sql) throws SQLException {

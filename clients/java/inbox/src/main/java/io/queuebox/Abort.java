@@ -5,8 +5,6 @@ import java.sql.SQLException;
 
 /** Ends a handler's connection and its query. A server that waits for a lock doesn't notice a closed socket, and keeps the session. */
 final class Abort {
-    private static final int UNKNOWN_THREAD = 1094;
-
     private Abort() {
     }
 
@@ -20,18 +18,25 @@ final class Abort {
             // A pooler forwards this only while its client is connected.
             sendCancel(postgresql);
         } finally {
-            tx.abort(Runnable::run);
+            disconnect(tx);
         }
         // The handler may have begun another query in between.
         sendCancel(postgresql);
-        try {
-            if (mysqlId != null) {
-                inbox.connect(other -> Sql.run(other, "KILL " + mysqlId));
-            }
-        } catch (SQLException error) {
-            if (error.getErrorCode() != UNKNOWN_THREAD) {
-                throw error;
-            }
+        if (mysqlId != null) {
+            inbox.connect(other -> {
+                Sessions.kill(other, mysqlId);
+                return null;
+            });
+        }
+    }
+
+    private static void disconnect(Connection tx) throws SQLException {
+        tx.abort(Runnable::run);
+        // Closing frees the place in the pool. The driver of SQLite ignores the abort, and needs the rollback.
+        try (tx) {
+            tx.rollback();
+        } catch (SQLException aborted) {
+            // This error tells the pool to drop the connection.
         }
     }
 

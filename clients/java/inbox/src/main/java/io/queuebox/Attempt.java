@@ -4,21 +4,32 @@ import io.queuebox.AttemptException.Kind;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.function.Consumer;
 
-/** One attempt at one message: its transaction, its lease and its outcome. */
+/**
+ * One attempt at one message. The handler's thread writes its outcome, unless the attempt is cancelled first. The cancelling thread then
+ * ends the transaction and writes the outcome, without waiting for the handler.
+ */
 final class Attempt {
+    final ClaimedRow row;
+    final Lease lease;
+    /** Gets the failure, or null, once the outcome is written. */
+    final CompletableFuture<Throwable> ended = new CompletableFuture<>();
+    /** Completes when the handler's thread is free again. */
+    final CompletableFuture<Void> returned = new CompletableFuture<>();
+
     private final InboxTable inbox;
     private final Options options;
     private final Failures failures;
     private final Threads threads;
-    private final ClaimedRow row;
+    private Runnable removeName = () -> { };
 
     // The monitor guards these, so a cancellation never hits a thread or a connection that has gone on to other work.
-    private final Map<String, Future<?>> timers = new HashMap<>();
+    private Future<?> timeLimit;
+    private LentConnection lent;
     private Thread handlerThread;
     private Connection handlerConnection;
     private boolean isOver;
@@ -30,51 +41,75 @@ final class Attempt {
         this.failures = inbox.failures;
         this.threads = threads;
         this.row = row;
+        lease = new Lease(inbox, threads, row, this::cancel);
     }
 
-    /** Runs the handler and writes the outcome. Returns the failure, or null. */
-    Throwable run(InboxHandler handler) {
-        if (inbox.dialect != Dialect.SQLITE) {
-            leaseBeganAt(row.claimedNanos());
+    void start(InboxHandler handler) {
+        lease.start();
+        threads.start(() -> run(handler));
+    }
+
+    void cancel(AttemptException cause) {
+        if (!abort(cause)) {
+            return;
         }
+        try {
+            writeFailure(cause);
+        } finally {
+            ended.complete(cause);
+        }
+    }
+
+    private void run(InboxHandler handler) {
         Throwable failure = null;
         boolean isCommitted = false;
         Consumer<String> endSpan = null;
         try {
             endSpan = options.tracer() == null ? null : options.tracer().startAttempt(row);
-            options.transactions().run(row, (message, tx) -> transact(handler, tx));
+            options.transactions().run(row, (message, tx) -> transact(handler, tx), this::leaveConnection);
         } catch (AfterCommitException error) {
             failure = error.getCause();
             isCommitted = true;
         } catch (Exception | Error error) {
-            failure = cancellation == null ? error : cancellation;
+            failure = error;
         }
         endCancellation();
-        if (isCommitted) {
-            failures.log(Level.ERROR, "message is processed, but a hook failed after the commit", row, failure);
-        } else if (AttemptException.is(failure, Kind.LOST)) {
-            failures.log(Level.WARNING, failure.getMessage(), row, null);
-        } else if (AttemptException.is(failure, Kind.STOPPED)) {
-            inbox.settle("release", row, Map.of());
-        } else if (failure != null) {
-            fail(failure);
-        }
         try {
-            if (endSpan != null) {
-                endSpan.accept(failure == null ? null : failures.describe(failure));
+            if (cancellation != null) {
+                failure = cancellation;
+            } else if (isCommitted) {
+                failures.log(Level.ERROR, "message is processed, but a hook failed after the commit", row, failure);
+            } else if (failure != null) {
+                writeFailure(failure);
+            }
+            endSpan(endSpan, failure);
+        } finally {
+            returned.complete(null);
+            if (cancellation == null) {
+                ended.complete(failure);
+            }
+        }
+    }
+
+    private void endSpan(Consumer<String> end, Throwable failure) {
+        try {
+            if (end != null) {
+                end.accept(failure == null ? null : failures.describe(failure));
             }
         } catch (RuntimeException error) {
             failures.log(Level.WARNING, "the tracer failed", row, error);
         }
-        return failure;
     }
 
-    synchronized void cancel(AttemptException cause) {
-        if (isOver || cancellation != null) {
-            return;
+    /** Ends the transaction. Returns false if the attempt is ending in another way. */
+    private synchronized boolean abort(AttemptException cause) {
+        if (isOver) {
+            return false;
         }
         cancellation = cause;
+        stopTimers();
         if (handlerThread != null) {
+            lent.revoke();
             handlerThread.interrupt();
             try {
                 // An interrupt does not end a query.
@@ -83,18 +118,27 @@ final class Attempt {
                 failures.log(Level.WARNING, "cannot abort the connection of a cancelled handler", row, error);
             }
         }
+        return true;
+    }
+
+    private void leaveConnection() {
+        if (lent != null) {
+            lent.revoke();
+        }
+        removeName.run();
     }
 
     private void transact(InboxHandler handler, Connection tx) throws Exception {
         inbox.isolate(tx);
+        removeName = inbox.sessions.name(tx, row.token());
         // On SQLite a write in front keeps every other writer out, so no other worker can take over the message.
         if (inbox.dialect == Dialect.SQLITE && !inbox.change(tx, "renew", row, Map.of())) {
-            throw takenOver();
+            throw Lease.takenOver();
         }
-        var mark = TransactionMark.set(inbox.dialect, tx);
+        var mark = TransactionMark.set(inbox.dialect, tx, row);
+        allowCancellation(tx);
         try {
-            allowCancellation(tx);
-            handler.handle(row, tx);
+            handler.handle(row, lent.handle);
             options.transactions().flush();
         } catch (Exception | Error failure) {
             checkTransaction(mark, failure);
@@ -102,11 +146,13 @@ final class Attempt {
         }
         checkTransaction(mark, null);
         if (!inbox.change(tx, "complete", row, Map.of())) {
-            throw takenOver();
+            throw Lease.takenOver();
         }
     }
 
     private void checkTransaction(TransactionMark mark, Throwable failure) throws SQLException {
+        lent.keepToThisThread();
+        lent.awaitCalls();
         endCancellation();
         if (cancellation != null) {
             throw cancellation;
@@ -121,11 +167,12 @@ final class Attempt {
         if (cancellation != null) {
             throw cancellation;
         }
+        lent = new LentConnection(tx, removeName);
         handlerThread = Thread.currentThread();
         handlerConnection = tx;
         var limit = options.handlerTimeout();
         if (limit != null) {
-            setTimer("limit", System.nanoTime() + limit.toNanos(), () -> {
+            timeLimit = threads.startAt(System.nanoTime() + limit.toNanos(), () -> {
                 failures.log(Level.WARNING, "cancelling a handler at its time limit", row, null);
                 cancel(new AttemptException(Kind.TIMED_OUT, "exceeded its time limit of " + limit.toMillis() + "ms", null));
             });
@@ -133,41 +180,27 @@ final class Attempt {
     }
 
     private synchronized void endCancellation() {
-        isOver = true;
-        timers.values().forEach(timer -> timer.cancel(false));
+        stopTimers();
         // A pool gives no connection to an interrupted thread.
         Thread.interrupted();
     }
 
-    private synchronized void setTimer(String name, long nanoTime, Runnable work) {
-        var earlier = isOver ? null : timers.put(name, threads.startAt(nanoTime, work));
-        if (earlier != null) {
-            earlier.cancel(false);
+    private synchronized void stopTimers() {
+        isOver = true;
+        lease.stop();
+        if (timeLimit != null) {
+            timeLimit.cancel(false);
         }
     }
 
-    private void leaseBeganAt(long nanoTime) {
-        setTimer("renewal", nanoTime + options.lease().toNanos() / 3, this::renew);
-        setTimer("expiry", nanoTime + options.lease().toNanos(), () -> cancel(new AttemptException(Kind.LOST,
-                "the lease of the message was not renewed in time; nothing of this attempt was saved: "
-                        + "check that the database responds, and that the pool has more connections than maxConcurrency", null)));
-    }
-
-    private void renew() {
-        // After the time limit the lease runs out, so that a handler cannot keep its message by ignoring that.
-        if (cancellation != null && cancellation.kind != Kind.STOPPED) {
-            return;
-        }
-        long begun = System.nanoTime();
-        try {
-            if (inbox.renew(row)) {
-                leaseBeganAt(begun);
-            } else {
-                cancel(takenOver());
-            }
-        } catch (Exception error) {
-            failures.log(Level.WARNING, "cannot renew the lease of a message", row, error);
-            setTimer("renewal", begun + options.lease().toNanos() / 3, this::renew);
+    private void writeFailure(Throwable failure) {
+        if (AttemptException.is(failure, Kind.LOST)) {
+            failures.log(Level.WARNING, failure.getMessage(), row, null);
+            inbox.settle("forfeit", row, Map.of());
+        } else if (AttemptException.is(failure, Kind.STOPPED)) {
+            inbox.settle("release", row, Map.of());
+        } else {
+            fail(failure);
         }
     }
 
@@ -183,9 +216,5 @@ final class Attempt {
         int delay = (int) Threads.vary(Math.min(1000 << Math.min(row.attempt(), 10), 600_000), 0.2);
         boolean holds = (options.keepOrder() || options.waitForDeadLetters()) && row.aggregateId() != null;
         inbox.settle(holds ? "hold" : "retry", row, Map.of("error", reason, "delay_ms", delay));
-    }
-
-    private static AttemptException takenOver() {
-        return new AttemptException(Kind.LOST, "another worker has taken over the message; nothing of this attempt was saved", null);
     }
 }

@@ -22,6 +22,11 @@ record ClaimedRow(String rowId, String source, String idempotencyKey, String agg
                 row.getString("claim_token"), claimedNanos);
     }
 
+    /** Says whether the message was running in so many crashes that it may end this process too. */
+    boolean isSuspect(int maxCrashes) {
+        return crashes >= 2 || crashes > 0 && crashes == maxCrashes - 1;
+    }
+
     @Override
     public UUID id() {
         return UUID.fromString(rowId);

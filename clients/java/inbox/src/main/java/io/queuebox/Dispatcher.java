@@ -2,7 +2,6 @@ package io.queuebox;
 
 import java.lang.System.Logger.Level;
 import java.util.List;
-import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
@@ -13,20 +12,23 @@ import java.util.concurrent.atomic.AtomicReference;
 
 /** The loop that claims messages and starts their attempts. */
 final class Dispatcher {
+    private static final long RECHECK_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+
     final AtomicInteger processed = new AtomicInteger();
     final AtomicReference<Throwable> firstFailure = new AtomicReference<>();
-    volatile String problem;
+    volatile String readError;
 
     private final InboxTable inbox;
     private final Options options;
     private final InboxHandler handler;
     private final boolean onlyDue;
     private final Threads threads;
+    private final Admission admission;
+    private final Watch watch;
     private final Set<Attempt> running = ConcurrentHashMap.newKeySet();
     // Other threads send their changes here, so the state stays the same while the loop decides.
     private final BlockingQueue<Runnable> events = new LinkedBlockingQueue<>();
     private volatile boolean isStopped;
-    private int limit;
     private int failedClaims;
 
     Dispatcher(InboxTable inbox, InboxHandler handler, boolean onlyDue) {
@@ -35,23 +37,31 @@ final class Dispatcher {
         this.handler = handler;
         this.onlyDue = onlyDue;
         threads = new Threads(options.source());
-        limit = options.maxConcurrency();
+        admission = new Admission(inbox);
+        watch = new Watch(inbox, running);
     }
 
     void run() throws InterruptedException {
         try {
+            threads.start(watch);
             dispatch();
         } finally {
-            threads.startAt(System.nanoTime() + options.shutdownGrace().toNanos(), () -> running.forEach(
-                    attempt -> attempt.cancel(new AttemptException(AttemptException.Kind.STOPPED, "the worker stops", null))));
+            var stops = new AttemptException(AttemptException.Kind.STOPPED, "the worker stops", null);
+            running.forEach(attempt -> threads.startAt(System.nanoTime() + options.shutdownGrace().toNanos(), () -> attempt.cancel(stops)));
             try {
                 while (!running.isEmpty()) {
                     events.take().run();
                 }
             } finally {
+                watch.close();
                 threads.close();
             }
         }
+    }
+
+    String problem() {
+        String error = readError;
+        return error != null ? error : watch.stall();
     }
 
     void stop() {
@@ -60,7 +70,7 @@ final class Dispatcher {
     }
 
     private void onNotification() {
-        if (problem == null && events.isEmpty()) {
+        if (readError == null && events.isEmpty()) {
             events.add(() -> { });
         }
     }
@@ -73,9 +83,12 @@ final class Dispatcher {
         while (!isStopped) {
             long pause = Threads.vary(options.pollInterval().toNanos(), 0.1);
             int before = running.size();
-            if (before < limit) {
+            int limit = admission.limit();
+            if (!watch.mayClaim()) {
+                pause = Math.min(pause, RECHECK_NANOS);
+            } else if (before < limit) {
                 var rows = claim(limit - before);
-                rows.forEach(row -> start(row, rows.size() == 1 && running.isEmpty()));
+                admission.admit(rows, running, isStopped).forEach(this::start);
                 if (onlyDue && (failedClaims > 0 || rows.isEmpty() && before == 0)) {
                     return;
                 } else if (failedClaims > 0) {
@@ -83,7 +96,7 @@ final class Dispatcher {
                 } else if (rows.isEmpty()) {
                     runningAtEmptyClaim = before;
                     nextPoll = System.nanoTime() + pause;
-                } else if (running.size() < limit) {
+                } else if (running.size() < admission.limit()) {
                     pause = running.size() == runningAtEmptyClaim && !running.isEmpty() ? nextPoll - System.nanoTime() : 0;
                 }
             }
@@ -91,6 +104,7 @@ final class Dispatcher {
                 needsListener = false;
                 threads.start(new Listener(options, inbox.failures, this::onNotification));
             }
+            pause = Math.min(pause, admission.longestPause());
             for (var event = events.poll(pause, TimeUnit.NANOSECONDS); event != null; event = events.poll()) {
                 event.run();
             }
@@ -100,43 +114,27 @@ final class Dispatcher {
     private List<ClaimedRow> claim(int count) {
         try {
             var rows = inbox.claim(count);
-            limit = options.maxConcurrency();
             failedClaims = 0;
-            problem = null;
+            readError = null;
             return rows;
         } catch (Exception error) {
             failedClaims++;
-            problem = "cannot read the inbox: " + inbox.failures.describe(error);
+            readError = "cannot read the inbox: " + inbox.failures.describe(error);
             inbox.failures.log(Level.ERROR, "cannot read the inbox", null, error);
             count(error);
             return List.of();
         }
     }
 
-    private void start(ClaimedRow row, boolean isAlone) {
-        if (row.crashes() >= options.maxCrashes()) {
-            inbox.failures.log(Level.ERROR, "message ended its worker too often, it is a dead letter now", row, null);
-            inbox.deadLetter(row,
-                    "crashes: its worker ended without an outcome " + row.crashes() + " times in a row; see why, then replay it");
-            return;
-        }
-        if (row.crashes() > 0) {
-            // It may end this process too. It runs alone, so that no other message is hit.
-            limit = 1;
-        }
-        if (isStopped || row.crashes() > 0 && !isAlone) {
-            inbox.settle("release", row, Map.of());
-            return;
-        }
+    private void start(ClaimedRow row) {
         var attempt = new Attempt(inbox, threads, row);
         running.add(attempt);
-        threads.start(() -> {
-            try {
-                count(attempt.run(handler));
-            } finally {
-                events.add(() -> running.remove(attempt));
-            }
+        attempt.ended.thenAccept(failure -> {
+            count(failure);
+            watch.follow(attempt);
+            events.add(() -> running.remove(attempt));
         });
+        attempt.start(handler);
     }
 
     private void count(Throwable failure) {

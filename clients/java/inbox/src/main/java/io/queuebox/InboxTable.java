@@ -17,6 +17,7 @@ final class InboxTable {
 
     final Options options;
     final Failures failures;
+    final Sessions sessions = new Sessions(this);
     /** It is known from the first connection on, since a worker may start while its database is down. */
     volatile Dialect dialect;
     private final Map<String, List<Sql>> statements = new ConcurrentHashMap<>();
@@ -65,10 +66,20 @@ final class InboxTable {
     }
 
     List<ClaimedRow> claim(int count) throws Exception {
-        return connect(connection -> statements("claim").size() == 1 ? claim(connection, count) : inTransaction(connection, tx -> {
-            isolate(tx);
-            return claim(tx, count);
-        }));
+        return connect(connection -> {
+            if (statements("claim").size() == 1) {
+                return claim(connection, count);
+            }
+            var removeName = sessions.name(connection, "");
+            try {
+                return inTransaction(connection, tx -> {
+                    isolate(tx);
+                    return claim(tx, count);
+                });
+            } finally {
+                removeName.run();
+            }
+        });
     }
 
     private List<ClaimedRow> claim(Connection connection, int count) throws SQLException {
@@ -97,12 +108,22 @@ final class InboxTable {
 
     /** Runs a statement for a claimed message. False means that the message is not this worker's any more. */
     boolean change(Connection connection, String name, ClaimedRow row, Map<String, Object> more) throws SQLException {
-        var values = values(more);
+        var values = new HashMap<>(more);
         values.put("id", row.rowId());
         values.put("token", row.token());
+        values.put("crashes", row.crashes());
+        if (update(connection, name, values) || name.equals("forfeit")) {
+            return true;
+        }
+        // The lease may only have ended, without another worker taking over.
+        return dialect != Dialect.SQLITE && update(connection, "regain", values) && update(connection, name, values);
+    }
+
+    /** Runs a statement, and says whether it has changed a row. */
+    boolean update(Connection connection, String name, Map<String, Object> more) throws SQLException {
         var sql = statements(name).get(0);
         try (var statement = connection.prepareStatement(sql.text())) {
-            sql.bind(statement, values);
+            sql.bind(statement, values(more));
             if (dialect != Dialect.SQLSERVER) {
                 return statement.executeUpdate() > 0;
             }
@@ -122,7 +143,7 @@ final class InboxTable {
     /** Writes an outcome. A processed message stays as it is, so this is right after a lost commit response. */
     void settle(String name, ClaimedRow row, Map<String, Object> more) {
         try {
-            connect(connection -> change(connection, name, row, more));
+            connect(connection -> change(connection, name, row, more) || change(connection, "forfeit", row, Map.of()));
         } catch (Exception error) {
             failures.log(Level.ERROR, "cannot write the state of a message, it is free again when its lease ends", row, error);
         }
@@ -151,14 +172,14 @@ final class InboxTable {
         }
     }
 
-    private Map<String, Object> values(Map<String, Object> more) {
+    Map<String, Object> values(Map<String, Object> more) {
         var values = new HashMap<>(more);
         values.put("source", options.source());
         values.put("lease_ms", (int) options.lease().toMillis());
         return values;
     }
 
-    private List<Sql> statements(String name) {
+    List<Sql> statements(String name) {
         return statements.computeIfAbsent(name, file -> Sql.read(dialect, options.schema(), file));
     }
 }

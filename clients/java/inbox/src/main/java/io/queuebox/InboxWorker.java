@@ -37,7 +37,7 @@ public final class InboxWorker implements AutoCloseable {
         } catch (IllegalArgumentException wrongOption) {
             throw wrongOption;
         } catch (SQLException | RuntimeException error) {
-            started.problem = "cannot read the inbox: " + inbox.failures.describe(error);
+            started.readError = "cannot read the inbox: " + inbox.failures.describe(error);
         }
         var ended = new CompletableFuture<Void>();
         var thread = new Thread(() -> {
@@ -55,7 +55,7 @@ public final class InboxWorker implements AutoCloseable {
         stopped = ended;
     }
 
-    /** Starts no further handlers. The result is complete when the running ones have ended. */
+    /** Starts no further handlers. The result is complete when the running attempts have ended, or were cancelled. */
     public synchronized CompletableFuture<Void> stop() {
         if (dispatcher != null) {
             dispatcher.stop();
@@ -69,9 +69,9 @@ public final class InboxWorker implements AutoCloseable {
         stop().join();
     }
 
-    /** Says why the worker gets no messages, for a health check: it is not running, or cannot read the inbox. */
+    /** Says why the worker gets no messages, for a health check: it is not running, cannot read the inbox, or its handlers hang. */
     public synchronized Optional<String> problem() {
-        return Optional.ofNullable(stopped.isDone() ? "the worker is not running" : dispatcher.problem);
+        return Optional.ofNullable(stopped.isDone() ? "the worker is not running" : dispatcher.problem());
     }
 
     /** Handles messages until none is due, for tests. Returns their number, or throws the first failure. */
@@ -103,11 +103,12 @@ public final class InboxWorker implements AutoCloseable {
         private Duration handlerTimeout;
         private Function<Throwable, String> describeError;
         private InboxTracer tracer;
-        private TransactionRunner transactions = this::inJdbcTransaction;
+        private TransactionRunner transactions;
 
         private Builder(DataSource dataSource, String source) {
             this.dataSource = dataSource;
             this.source = source;
+            transactions = new JdbcTransactions(dataSource);
         }
 
         /** Sets the schema of the inbox, on MySQL its database. The default is that of the connection. */
@@ -199,15 +200,6 @@ public final class InboxWorker implements AutoCloseable {
             String ownPackage = Objects.requireNonNull(handler, "handler: required").getClass().getPackageName();
             var failures = new Failures(source, describeError != null ? describeError : error -> Failures.typeAndPlace(error, ownPackage));
             return new InboxWorker(new InboxTable(options, failures), handler);
-        }
-
-        private void inJdbcTransaction(InboxMessage message, InboxHandler work) throws Exception {
-            try (var connection = dataSource.getConnection()) {
-                InboxTable.inTransaction(connection, tx -> {
-                    work.handle(message, tx);
-                    return null;
-                });
-            }
         }
     }
 }

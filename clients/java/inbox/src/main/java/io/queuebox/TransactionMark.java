@@ -12,14 +12,22 @@ record TransactionMark(Dialect dialect, Connection tx, String value) {
     // MySQL may roll back after a deadlock, a lock that was not granted in time, and a row that changed since it was read.
     private static final Set<Integer> CONFLICTS = Set.of(1213, 1205, 1020);
 
-    static TransactionMark set(Dialect dialect, Connection tx) throws SQLException {
-        return new TransactionMark(dialect, tx, Sql.run(tx, switch (dialect) {
-            // After a savepoint, the handler could not choose its isolation level.
-            case POSTGRESQL -> "SET LOCAL queuebox.handler = 'on'";
-            // The driver uses implicit transactions, which only begin with a statement that reads a table.
-            case SQLSERVER -> "SELECT TOP (1) CURRENT_TRANSACTION_ID() FROM sys.types";
-            default -> "SAVEPOINT queuebox_handler";
-        }));
+    static TransactionMark set(Dialect dialect, Connection tx, ClaimedRow row) throws SQLException {
+        if (dialect != Dialect.POSTGRESQL) {
+            return set(dialect, tx);
+        }
+        // After a savepoint, the handler could not choose its isolation level. The name is the one that evict.sql looks for.
+        String name = "queuebox " + row.rowId() + " " + row.token().substring(0, 8);
+        try (var statement = tx.createStatement()) {
+            statement.execute("SET LOCAL queuebox.handler = 'on'; SET LOCAL application_name = '" + name + "'");
+        }
+        return new TransactionMark(dialect, tx, null);
+    }
+
+    private static TransactionMark set(Dialect dialect, Connection tx) throws SQLException {
+        // The driver of SQL Server uses implicit transactions, which only begin with a statement that reads a table.
+        String sql = dialect == Dialect.SQLSERVER ? "SELECT TOP (1) CURRENT_TRANSACTION_ID() FROM sys.types" : "SAVEPOINT queuebox_handler";
+        return new TransactionMark(dialect, tx, Sql.run(tx, sql));
     }
 
     /** Says whether the handler has ended the transaction. {@code failure} is what it threw, or null. */

@@ -6,6 +6,20 @@ public interface TransactionRunner {
     /** Calls {@code work} in this thread and in a new transaction. Returns only after a commit, and rolls back after an exception. */
     void run(InboxMessage message, InboxHandler work) throws Exception;
 
+    /**
+     * Also calls {@code atEnd}, at least once, while it still has the connection. The default does so before the commit or rollback.
+     * Do it afterwards if you can: on MySQL, other workers cannot end the session of a node that is lost after that call.
+     */
+    default void run(InboxMessage message, InboxHandler work, Runnable atEnd) throws Exception {
+        run(message, (same, tx) -> {
+            try {
+                work.handle(same, tx);
+            } finally {
+                atEnd.run();
+            }
+        });
+    }
+
     /** Writes what an ORM has collected. The worker calls it when the handler returns, within the time limit and the lease. */
     default void flush() {
     }

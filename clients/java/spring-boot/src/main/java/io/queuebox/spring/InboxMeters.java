@@ -15,7 +15,7 @@ record InboxMeters(InboxWorkers workers) implements MeterBinder {
             var failed = attempts.tag("outcome", "failed").register(registry);
             transactions.listeners.add((isCommitted, time) -> (isCommitted ? processed : failed).record(time));
             Gauge.builder("queuebox.handler.up", () -> workers.isRunning() && !workers.problems().containsKey(source) ? 1 : 0)
-                    .description("1 while the worker runs and can read the inbox").tag("source", source).register(registry);
+                    .description("1 while the worker runs and takes messages").tag("source", source).register(registry);
         });
     }
 }

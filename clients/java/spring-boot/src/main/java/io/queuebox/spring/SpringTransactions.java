@@ -16,12 +16,13 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** Runs handlers in transactions of Spring, on the connection that JPA and {@code JdbcTemplate} use too. */
-record SpringTransactions(PlatformTransactionManager manager, DataSource dataSource) implements TransactionRunner {
+record SpringTransactions(PlatformTransactionManager manager, DataSource dataSource, boolean holdsConnection)
+        implements TransactionRunner {
     /** The manager names its data source, so the two cannot belong to different databases. */
     static SpringTransactions of(PlatformTransactionManager manager) {
         var bean = new BeanWrapperImpl(manager);
         if (bean.isReadableProperty("dataSource") && bean.getPropertyValue("dataSource") instanceof DataSource dataSource) {
-            return new SpringTransactions(manager, dataSource);
+            return new SpringTransactions(manager, dataSource, EndHook.holdsConnection(manager));
         }
         throw new IllegalArgumentException("QueueBox needs a transaction manager for JDBC or JPA, not a " + manager.getClass().getName());
     }
@@ -33,11 +34,17 @@ record SpringTransactions(PlatformTransactionManager manager, DataSource dataSou
 
     @Override
     public void run(InboxMessage message, InboxHandler work) throws Exception {
+        run(message, work, () -> { });
+    }
+
+    @Override
+    public void run(InboxMessage message, InboxHandler work, Runnable atEnd) throws Exception {
         var status = manager.getTransaction(TransactionDefinition.withDefaults());
         try {
             if (!isActive()) {
                 throw new IllegalStateException("the transaction manager does not share its JDBC connection: set a JpaDialect");
             }
+            TransactionSynchronizationManager.registerSynchronization(new EndHook(atEnd, holdsConnection));
             work.handle(message, DataSourceUtils.getConnection(dataSource));
         } catch (Exception | Error failure) {
             try {

@@ -20,10 +20,15 @@ final class TimedTransactions implements TransactionRunner {
 
     @Override
     public void run(InboxMessage message, InboxHandler work) throws Exception {
+        run(message, work, () -> { });
+    }
+
+    @Override
+    public void run(InboxMessage message, InboxHandler work, Runnable atEnd) throws Exception {
         long begun = System.nanoTime();
         boolean isCommitted = false;
         try {
-            inner.run(message, work);
+            inner.run(message, work, atEnd);
             isCommitted = true;
         } catch (AfterCommitException error) {
             isCommitted = true;

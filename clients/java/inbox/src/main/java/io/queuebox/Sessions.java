@@ -1,0 +1,97 @@
+package io.queuebox;
+
+import java.lang.System.Logger.Level;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** Ends the sessions of lost workers, which would keep their locks for hours. They are found by the names of their transactions. */
+final class Sessions {
+    private static final int UNKNOWN_THREAD = 1094;
+
+    private final InboxTable inbox;
+    private final AtomicBoolean hasWarned = new AtomicBoolean();
+
+    Sessions(InboxTable inbox) {
+        this.inbox = inbox;
+    }
+
+    static void kill(Connection other, Object mysqlId) throws SQLException {
+        try {
+            Sql.run(other, "KILL " + mysqlId);
+        } catch (SQLException error) {
+            if (error.getErrorCode() != UNKNOWN_THREAD) {
+                throw error;
+            }
+        }
+    }
+
+    /** Names a session of MySQL. Run the result before the connection returns to its pool. On PostgreSQL the mark has the name. */
+    Runnable name(Connection tx, String token) {
+        var isNamed = new AtomicBoolean(inbox.dialect == Dialect.MYSQL && tryToName(tx, token));
+        return () -> {
+            if (isNamed.getAndSet(false)) {
+                removeName(tx, token);
+            }
+        };
+    }
+
+    void evict() throws Exception {
+        if (inbox.dialect != Dialect.POSTGRESQL && inbox.dialect != Dialect.MYSQL) {
+            return;
+        }
+        inbox.connect(connection -> {
+            for (String session : lostSessions(connection)) {
+                if (inbox.dialect == Dialect.MYSQL) {
+                    // Here the statement only lists them, and a session may have woken while it ran.
+                    if (!lostSessions(connection).contains(session)) {
+                        continue;
+                    }
+                    kill(connection, session);
+                }
+                inbox.failures.log(Level.WARNING, "ended the session of a lost worker (" + session + ")", null, null);
+            }
+            return null;
+        });
+    }
+
+    private boolean tryToName(Connection tx, String token) {
+        try {
+            inbox.update(tx, "name", Map.of("token", token));
+            return true;
+        } catch (SQLException error) {
+            // Galera has no named locks.
+            if (!hasWarned.getAndSet(true)) {
+                inbox.failures.log(Level.WARNING, "cannot name a transaction, so its locks stay if this node is lost", null, error);
+            }
+            return false;
+        }
+    }
+
+    private void removeName(Connection tx, String token) {
+        try {
+            inbox.update(tx, "unname", Map.of("token", token));
+        } catch (SQLException broken) {
+            try {
+                tx.abort(Runnable::run);
+            } catch (SQLException error) {
+                inbox.failures.log(Level.DEBUG, "cannot abort a broken connection", null, error);
+            }
+        }
+    }
+
+    private List<String> lostSessions(Connection connection) throws SQLException {
+        var sessions = new ArrayList<String>();
+        var sql = inbox.statements("evict").get(0);
+        try (var statement = connection.prepareStatement(sql.text())) {
+            sql.bind(statement, inbox.values(Map.of()));
+            for (var rows = statement.executeQuery(); rows.next();) {
+                sessions.add(rows.getString(1));
+            }
+        }
+        return sessions;
+    }
+}
