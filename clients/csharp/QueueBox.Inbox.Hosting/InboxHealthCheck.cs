@@ -2,7 +2,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace QueueBox.Inbox.Hosting;
 
-/// <summary>Fails while a worker of the host is not running or cannot read the inbox. Register it with <c>AddCheck</c>.</summary>
+/// <summary>Fails while a worker of the host has a <see cref="InboxWorker.Problem"/>. Register it with <c>AddCheck</c>.</summary>
 public sealed class InboxHealthCheck(IServiceProvider provider) : IHealthCheck
 {
     /// <inheritdoc/>

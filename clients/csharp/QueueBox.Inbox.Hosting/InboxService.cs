@@ -25,9 +25,7 @@ internal sealed partial class InboxService : BackgroundService
     public string Source { get; }
 
     /// <summary>Why the worker handles no messages, or null.</summary>
-    public string? Problem => ExecuteTask is not { IsCompleted: false } ? "the worker is not running"
-        : worker.ReadError is { } error ? $"cannot read the inbox: {error}"
-        : null;
+    public string? Problem => ExecuteTask is not { IsCompleted: false } ? "the worker is not running" : worker.Problem;
 
     public static InboxService[] AllOf(IServiceProvider provider) =>
         provider.GetServices<IHostedService>().OfType<InboxService>().ToArray() is { Length: > 0 } all

@@ -1,8 +1,13 @@
+using System.Data;
 using System.Diagnostics;
 
 namespace QueueBox.Inbox;
 
 /// <summary>One attempt to handle a claimed message, and its outcome.</summary>
+/// <remarks>
+/// The time limit, a lost lease and the end of the grace period all abort it in the same way: it cancels the handler, ends the
+/// transaction and writes the outcome, without waiting for the handler.
+/// </remarks>
 internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions options, InboxLog log)
 {
     private const string EndedTransaction =
@@ -10,7 +15,12 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
 
     private const string LostMessage = "another worker has taken over the message; nothing of this attempt was saved";
 
+    private const string NotRenewed = "the lease of the message was not renewed in time; nothing of this attempt was saved: "
+        + "check that the database responds, and that the pool has more connections than MaxConcurrency";
+
     private const double MaxRetryDelayMs = 600_000;
+
+    private readonly TaskCompletionSource<(Outcome, Exception?)> aborted = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private enum Outcome
     {
@@ -20,6 +30,16 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
         Cancelled,
         EndedByHandler,
     }
+
+    public ClaimedRow Row => row;
+
+    public Lease Lease { get; } = new(table, row, options.Lease, log);
+
+    /// <summary>The call of the handler, which may outlast an aborted attempt.</summary>
+    public Task Handler { get; private set; } = Task.CompletedTask;
+
+    /// <summary>Whether the message was running in so many crashes that it may end this process too.</summary>
+    public bool IsSuspect => row.Crashes >= 2 || (row.Crashes > 0 && row.Crashes == options.MaxCrashes - 1);
 
     /// <summary>Runs the handler and writes the outcome. Never throws.</summary>
     /// <returns>Why the message is not processed, or null.</returns>
@@ -37,6 +57,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
                 break;
             case Outcome.Lost:
                 log.Warning(LostMessage, row);
+                await SettleAsync(Change.Forfeit).ConfigureAwait(false);
                 error = new InvalidOperationException(LostMessage);
                 break;
             case Outcome.Cancelled:
@@ -59,65 +80,125 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
 
     public Task ReleaseAsync() => SettleAsync(Change.Release);
 
-    public Task DeadLetterAfterCrashesAsync()
+    public Task PostponeAsync(TimeSpan delay) => SettleAsync(Change.Postpone, ("delay_ms", (int)delay.TotalMilliseconds));
+
+    public Task GiveUpAsync(string code, string reason)
     {
-        var reason = $"its worker ended without an outcome {row.Crashes} times in a row; see why, then replay it";
         log.Error($"it is a dead letter now: {reason}", row);
-        return SettleAsync(DeadLetter, LastError($"crashes: {reason}"));
+        return SettleAsync(DeadLetter, LastError($"{code}: {reason}"));
     }
 
     private async Task<(Outcome, Exception?)> TryAsync(InboxHandler handler, CancellationToken graceIsOver)
     {
-        using var timeout = new CancellationTokenSource();
-        var lease = new Lease(table, row, options.Lease, log, timeout.Token);
-        await using var _ = lease.ConfigureAwait(false);
-        using var cancel = CancellationTokenSource.CreateLinkedTokenSource(graceIsOver, lease.Lost, timeout.Token);
-        using var warning = timeout.Token.Register(() => log.Warning("cancelling a handler at its time limit", row));
-        var (outcome, error) = (Outcome.Failed, default(Exception));
+        // An abandoned handler still uses the token, so its source is not disposed.
+        var cancel = new CancellationTokenSource();
+        _ = aborted.Task.ContinueWith(_ => cancel.CancelAsync(), TaskScheduler.Default);
+        using var grace = graceIsOver.Register(() => aborted.TrySetResult((Outcome.Cancelled, null)));
+        using var renewing = new CancellationTokenSource();
+        var keeping = KeepAsync(renewing.Token);
         try
         {
-            (outcome, error) = await TransactAsync(handler, lease, timeout, cancel.Token).ConfigureAwait(false);
+            return await TransactAsync(handler, renewing, cancel.Token).ConfigureAwait(false);
         }
-        catch (Exception thrown)
+        catch (Exception error)
         {
-            error = thrown;
+            return aborted.Task.IsCompleted ? await aborted.Task.ConfigureAwait(false) : (Outcome.Failed, error);
         }
-        // Whatever a cancelled handler throws, the reason of the cancellation decides.
-        return outcome != Outcome.Failed ? (outcome, error)
-            : lease.Lost.IsCancellationRequested ? (Outcome.Lost, null)
-            : timeout.IsCancellationRequested
-                ? (outcome, new TimeoutException($"exceeded its time limit of {options.HandlerTimeout?.TotalMilliseconds:0}ms"))
-            : graceIsOver.IsCancellationRequested ? (Outcome.Cancelled, null)
-            : (outcome, error);
+        finally
+        {
+            await renewing.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await keeping.ConfigureAwait(false);
+        }
+    }
+
+    private async Task KeepAsync(CancellationToken stop)
+    {
+        switch (await Lease.KeepAsync(stop).ConfigureAwait(false))
+        {
+            case Lease.End.TakenOver:
+                aborted.TrySetResult((Outcome.Lost, null));
+                break;
+            case Lease.End.NotRenewed:
+                aborted.TrySetResult((Outcome.Failed, new TimeoutException(NotRenewed)));
+                break;
+        }
     }
 
     /// <summary>Runs the handler and completes the message in one transaction.</summary>
-    private async Task<(Outcome, Exception?)> TransactAsync(
-        InboxHandler handler, Lease lease, CancellationTokenSource timeout, CancellationToken cancel)
+    private async Task<(Outcome, Exception?)> TransactAsync(InboxHandler handler, CancellationTokenSource renewing, CancellationToken cancel)
     {
         var message = row.Message();
         var session = await table.OpenAsync(cancel).ConfigureAwait(false);
-        await using var _ = session.ConfigureAwait(false);
-        await session.BeginAsync(cancel).ConfigureAwait(false);
-        // A write in front keeps every other writer out from here on, so nobody can take over the message.
-        if (table.Dialect == Dialect.Sqlite && !await table.ChangeAsync(session, Change.Renew, row, [], cancel).ConfigureAwait(false))
-        {
-            return (Outcome.Lost, null);
-        }
-        var mark = await TransactionMark.SetAsync(session, table.Dialect, cancel).ConfigureAwait(false);
-
-        Exception? failure = null;
-        timeout.CancelAfter(options.HandlerTimeout ?? Timeout.InfiniteTimeSpan);
+        var isAborted = false;
         try
         {
-            await handler(message, session.Transaction!, cancel).ConfigureAwait(false);
-            cancel.ThrowIfCancellationRequested();
+            await session.BeginAsync(cancel).ConfigureAwait(false);
+            await table.Sessions.NameOnMySqlAsync(session, row.Token).ConfigureAwait(false);
+            // A write in front keeps every other writer out from here on, so nobody can take over the message.
+            if (table.Dialect == Dialect.Sqlite && !await table.ChangeAsync(session, Change.Renew, row, [], cancel).ConfigureAwait(false))
+            {
+                return (Outcome.Lost, null);
+            }
+            var mark = await TransactionMark.SetAsync(session, table, row, cancel).ConfigureAwait(false);
+            var transaction = session.Transaction!;
+            // On a task of its own, a handler that blocks cannot hold up the end of its attempt.
+            Handler = Task.Run(() => handler(message, transaction, cancel), cancel);
+            await WaitForHandlerAsync().ConfigureAwait(false);
+            isAborted = aborted.Task.IsCompleted;
+            if (isAborted)
+            {
+                // The database cannot be asked while the handler runs, but the driver knows of a call of Commit. That of SQL Server
+                // says the same after a rollback by the server.
+                var wasEnded = table.Dialect != Dialect.SqlServer
+                    && transaction.ConnectionIfOpen() is null && session.Connection.State == ConnectionState.Open;
+                return wasEnded ? (Outcome.EndedByHandler, null) : await aborted.Task.ConfigureAwait(false);
+            }
+            if (await FindFailureAsync(session, mark).ConfigureAwait(false) is { } failure)
+            {
+                return failure;
+            }
+            // From here on the transaction itself holds the row.
+            await renewing.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!await table.ChangeAsync(session, Change.Complete, row, [], cancel).ConfigureAwait(false))
+            {
+                return (Outcome.Lost, null);
+            }
+            await transaction.CommitAsync(CancellationToken.None).ConfigureAwait(false);
+            return (Outcome.Processed, null);
+        }
+        finally
+        {
+            await (isAborted ? session.AbortAsync(Handler) : session.DisposeAsync().AsTask()).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Waits until the handler has returned, or the attempt is aborted.</summary>
+    private async Task WaitForHandlerAsync()
+    {
+        var limit = options.HandlerTimeout ?? Timeout.InfiniteTimeSpan;
+        try
+        {
+            await Task.WhenAny(Handler, aborted.Task).WaitAsync(limit).ConfigureAwait(false);
+        }
+        catch (TimeoutException)
+        {
+            log.Warning("cancelling a handler at its time limit", row);
+            aborted.TrySetResult((Outcome.Failed, new TimeoutException($"exceeded its time limit of {limit.TotalMilliseconds:0}ms")));
+        }
+    }
+
+    /// <summary>Looks at a handler that has returned, and at its transaction. Null means that the message can be completed.</summary>
+    private async Task<(Outcome, Exception?)?> FindFailureAsync(Session session, TransactionMark mark)
+    {
+        Exception? failure = null;
+        try
+        {
+            await Handler.ConfigureAwait(false);
         }
         catch (Exception error)
         {
             failure = error;
         }
-        timeout.CancelAfter(Timeout.InfiniteTimeSpan);
         try
         {
             if (await mark.WasEndedByHandlerAsync(failure).ConfigureAwait(false))
@@ -128,20 +209,13 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
         catch (Exception error)
         {
             failure ??= error;
+            // An error of the driver itself may mean that the handler has left a command running.
+            if (error is not DbException { SqlState: not null })
+            {
+                await session.EndCommandAsync().ConfigureAwait(false);
+            }
         }
-        if (failure is not null)
-        {
-            return (Outcome.Failed, failure);
-        }
-
-        // From here on the transaction itself holds the row.
-        await lease.StopRenewingAsync().ConfigureAwait(false);
-        if (!await table.ChangeAsync(session, Change.Complete, row, [], cancel).ConfigureAwait(false))
-        {
-            return (Outcome.Lost, null);
-        }
-        await session.Transaction!.CommitAsync(CancellationToken.None).ConfigureAwait(false);
-        return (Outcome.Processed, null);
+        return failure is null ? null : (Outcome.Failed, failure);
     }
 
     /// <summary>Also right when the response to a commit was lost: the statements change nothing once the message is processed.</summary>
@@ -166,7 +240,10 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
     {
         try
         {
-            await table.ChangeAsync(change, row, values, CancellationToken.None).ConfigureAwait(false);
+            if (!await table.ChangeAsync(change, row, values, CancellationToken.None).ConfigureAwait(false))
+            {
+                await SettleAsync(Change.Forfeit).ConfigureAwait(false);
+            }
         }
         catch (Exception error)
         {

@@ -34,6 +34,14 @@ internal static class Commands
         }
     }
 
+    /// <summary>Makes a connection although the handlers use all of the pool. Null except with Npgsql and MySqlConnector.</summary>
+    public static DbConnection? OutsideOfThePool(this Func<DbConnection> createConnection)
+    {
+        using var model = createConnection();
+        var settings = $"{model.ConnectionString};Pooling=false";
+        return model.GetType().GetMethod("CloneWith", [typeof(string)])?.Invoke(model, [settings]) as DbConnection;
+    }
+
     /// <summary>Disposing rolls back. If that fails, the database does it when the connection ends.</summary>
     public static async ValueTask DisposeQuietlyAsync(this IAsyncDisposable resource)
     {

@@ -16,12 +16,18 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
 
     public Dialect Dialect => dialect;
 
-    // DATEADD of SQL Server takes no larger type.
-    private (string, object) LeaseMs => ("lease_ms", (int)options.Lease.TotalMilliseconds);
+    public Statements Statements => statements;
 
-    public async Task<Session> OpenAsync(CancellationToken cancellationToken)
+    public Sessions Sessions => field ??= new(createConnection, this, options, new InboxLog(options));
+
+    // DATEADD of SQL Server takes no larger type.
+    public (string, object) LeaseMs => ("lease_ms", (int)options.Lease.TotalMilliseconds);
+
+    public Task<Session> OpenAsync(CancellationToken cancellationToken) => OpenAsync(createConnection(), cancellationToken);
+
+    public async Task<Session> OpenAsync(DbConnection connection, CancellationToken cancellationToken)
     {
-        var session = new Session(createConnection(), dialect, timeout);
+        var session = new Session(connection, dialect, timeout);
         try
         {
             if (session.Connection.State != ConnectionState.Open)
@@ -50,6 +56,8 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
             [("source", options.Source), ("batch", count), ("cand_limit", (int)Math.Clamp(3L * count, 50, 500)), LeaseMs];
         if (dialect == Dialect.MySql)
         {
+            // No message has this token. It only lets this worker find the session.
+            await Sessions.NameOnMySqlAsync(session, Guid.NewGuid().ToString()).ConfigureAwait(false);
             using var find = session.Command(statements.Claim[0], values);
             var locked = await find.ExecuteScalarAsync().ConfigureAwait(false);
             if (locked is null or DBNull)
@@ -82,10 +90,22 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
     public async Task<bool> ChangeAsync(
         Session session, Change change, ClaimedRow row, (string, object)[] values, CancellationToken cancellationToken)
     {
-        using var command = session.Command(statements[change], [("id", row.Id), ("token", row.Token), LeaseMs, .. values]);
-        return dialect == Dialect.SqlServer
-            ? await command.ExecuteScalarAsync(cancellationToken).ConfigureAwait(false) is > 0
-            : await command.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false) > 0;
+        async Task<bool> RunAsync(Change which)
+        {
+            using var command = session.Command(
+                statements[which], [("id", row.Id), ("token", row.Token), ("crashes", row.Crashes), LeaseMs, .. values]);
+            return dialect == Dialect.SqlServer
+                ? await command.ExecuteScalarAsync(cancellationToken).ConfigureAwait(false) is > 0
+                : await command.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false) > 0;
+        }
+        if (await RunAsync(change).ConfigureAwait(false) || change == Change.Forfeit)
+        {
+            return true;
+        }
+        // The lease may only have ended, without another worker taking over.
+        return dialect != Dialect.Sqlite
+            && await RunAsync(Change.Regain).ConfigureAwait(false)
+            && await RunAsync(change).ConfigureAwait(false);
     }
 
     private async Task<List<ClaimedRow>> ReadAsync(DbCommand claim, long claimedAt)

@@ -15,11 +15,13 @@ public delegate Task InboxHandler(InboxMessage message, DbTransaction transactio
 public sealed class InboxWorker
 {
     private const double MaxPauseMs = 30_000;
+    private const double RecheckMs = 100;
 
     private readonly InboxOptions options;
     private readonly InboxTable table;
     private readonly InboxLog log;
     private readonly Listener? listener;
+    private Watch? current;
 
     /// <summary>A worker that takes its connections from a data source.</summary>
     /// <exception cref="ArgumentException">An option is invalid. The message names it.</exception>
@@ -53,15 +55,22 @@ public sealed class InboxWorker
     /// <summary>Why the last try to read the inbox failed, without secrets. Null if it succeeded, and before the first one.</summary>
     public string? ReadError { get; private set; }
 
+    /// <summary>Why the worker takes no messages, for a health check. It is null while all is well, and contains no secrets.</summary>
+    public string? Problem => current is not { } watch ? "the worker is not running"
+        : ReadError is { } error ? $"cannot read the inbox: {error}"
+        : watch.Stall();
+
     /// <summary>Handles messages until it is stopped. Errors of the database are logged, and never end it.</summary>
     /// <param name="handler">Is called for each message.</param>
     /// <param name="stoppingToken">Stops the worker. Running handlers then have <see cref="InboxOptions.ShutdownGrace"/>.</param>
-    /// <returns>A task that succeeds when the last handler has ended.</returns>
+    /// <returns>A task that succeeds when the last attempt has ended.</returns>
     public Task RunAsync(InboxHandler handler, CancellationToken stoppingToken = default)
     {
         ArgumentNullException.ThrowIfNull(handler);
+        var watch = new Watch(table, options, log);
+        current = watch;
         // Drivers of SQLite block in their asynchronous methods.
-        return Task.Run(() => WorkAsync(handler, null, stoppingToken), CancellationToken.None);
+        return Task.Run(() => WorkAsync(handler, watch, null, stoppingToken), CancellationToken.None);
     }
 
     /// <summary>
@@ -73,18 +82,21 @@ public sealed class InboxWorker
     {
         ArgumentNullException.ThrowIfNull(handler);
         var due = new Tally();
-        await Task.Run(() => WorkAsync(handler, due, cancellationToken), cancellationToken).ConfigureAwait(false);
+        var watch = new Watch(table, options, log);
+        await Task.Run(() => WorkAsync(handler, watch, due, cancellationToken), cancellationToken).ConfigureAwait(false);
         var processed = due.ProcessedOrThrow();
         cancellationToken.ThrowIfCancellationRequested();
         return processed;
     }
 
     /// <summary>With a tally, it ends as soon as nothing is due.</summary>
-    private async Task WorkAsync(InboxHandler handler, Tally? due, CancellationToken stop)
+    private async Task WorkAsync(InboxHandler handler, Watch watch, Tally? due, CancellationToken stop)
     {
         using var graceIsOver = new CancellationTokenSource();
         using var ended = new SemaphoreSlim(0);
-        var (running, limit, failures) = (0, options.MaxConcurrency, 0);
+        var (running, failures) = (0, 0);
+        var admission = new Admission(options);
+        var watching = watch.RunAsync(graceIsOver.Token);
         var pace = new Pace();
         // Ends the pause between two claims. Any number of calls before the next claim count as one.
         var woken = Channel.CreateBounded<bool>(1);
@@ -96,8 +108,9 @@ public sealed class InboxWorker
                 Wake();
             }
         }
-        void Ended(Task _)
+        void Ended(Attempt attempt)
         {
+            watch.End(attempt);
             ended.Release();
             Wake();
         }
@@ -118,12 +131,20 @@ public sealed class InboxWorker
             }
             var pause = Pauses.Vary(options.PollInterval, 0.1);
             List<ClaimedRow> rows = [];
+            List<Attempt> admitted = [];
             try
             {
-                if (running < limit)
+                if (!watch.MayClaim)
                 {
-                    rows = await table.ClaimAsync(limit - running).ConfigureAwait(false);
-                    (limit, failures, ReadError) = (options.MaxConcurrency, 0, null);
+                    pause = TimeSpan.FromMilliseconds(RecheckMs);
+                }
+                else if (running < admission.Limit)
+                {
+                    rows = await table.ClaimAsync(admission.Limit - running).ConfigureAwait(false);
+                    failures = 0;
+                    ReadError = null;
+                    var claimed = rows.ConvertAll(row => new Attempt(table, row, options, log));
+                    admitted = await admission.AdmitAsync(claimed, watch.Running, stop).ConfigureAwait(false);
                     if (rows.Count == 0 && running == 0 && due is not null)
                     {
                         break;
@@ -146,35 +167,22 @@ public sealed class InboxWorker
                     Math.Min(options.PollInterval.TotalMilliseconds * Math.Pow(2, Math.Min(failures++, 5)), MaxPauseMs));
                 log.Error($"cannot read the inbox, next try in {Pauses.Format(pause)}", null, error);
             }
-            foreach (var row in rows)
+            foreach (var attempt in admitted)
             {
-                var attempt = new Attempt(table, row, options, log);
-                if (row.Crashes >= options.MaxCrashes)
-                {
-                    await attempt.DeadLetterAfterCrashesAsync().ConfigureAwait(false);
-                    continue;
-                }
-                // It may end this process too. Run it alone, so that no other message is hit.
-                var mustRunAlone = row.Crashes > 0;
-                limit = mustRunAlone ? 1 : limit;
-                if (stop.IsCancellationRequested || (mustRunAlone && (rows.Count > 1 || running > 0)))
-                {
-                    await attempt.ReleaseAsync().ConfigureAwait(false);
-                    continue;
-                }
+                watch.Begin(attempt);
                 running++;
                 _ = Task.Run(() => HandleAsync(attempt), CancellationToken.None)
-                    .ContinueWith(Ended, TaskScheduler.Default);
+                    .ContinueWith(_ => Ended(attempt), TaskScheduler.Default);
             }
             // With these messages in work, the next claim sees past the rest of their aggregates.
-            if (rows.Count > 0 && running < limit)
+            if (rows.Count > 0 && running < admission.Limit)
             {
                 pause = pace.Pause(running, pause);
             }
             using var isOver = CancellationTokenSource.CreateLinkedTokenSource(stop);
             if (pause > TimeSpan.Zero)
             {
-                isOver.CancelAfter(pause);
+                isOver.CancelAfter(admission.Shorten(pause));
                 Task wait = woken.Reader.WaitToReadAsync(isOver.Token).AsTask();
                 await wait.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
@@ -185,6 +193,8 @@ public sealed class InboxWorker
         {
             await ended.WaitAsync(CancellationToken.None).ConfigureAwait(false);
         }
-        await (listening ?? Task.CompletedTask).ConfigureAwait(false);
+        Interlocked.CompareExchange(ref current, null, watch);
+        await graceIsOver.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(watching, watch.AwaitAbandonedAsync(), listening ?? Task.CompletedTask).ConfigureAwait(false);
     }
 }

@@ -4,62 +4,66 @@ using static QueueBox.Inbox.Pauses;
 namespace QueueBox.Inbox;
 
 /// <summary>Keeps a claimed message, by renewing its lease on another connection than the handler's.</summary>
-internal sealed class Lease : IAsyncDisposable
+internal sealed class Lease(InboxTable table, ClaimedRow row, TimeSpan time, InboxLog log)
 {
-    private readonly CancellationTokenSource lost = new();
-    private readonly CancellationTokenSource stop;
-    private readonly Task renewing;
+    private long renewedAt = row.ClaimedAt;
+    private long stoppedAt;
 
-    public Lease(InboxTable table, ClaimedRow row, TimeSpan time, InboxLog log, CancellationToken timedOut)
+    public enum End
     {
-        // At the time limit the lease runs out, so that a handler which ignores its token cannot keep the message from other workers.
-        stop = CancellationTokenSource.CreateLinkedTokenSource(lost.Token, timedOut);
+        Stopped,
+        TakenOver,
+        NotRenewed,
+    }
+
+    /// <summary>Whether it has ended and its attempt may still regain it. A claim would take over from this very worker then.</summary>
+    public bool IsOverdue => table.Dialect != Dialect.Sqlite && HasPassed(ref renewedAt) && !HasPassed(ref stoppedAt);
+
+    /// <summary>Renews until it is stopped, or the message is lost.</summary>
+    public async Task<End> KeepAsync(CancellationToken stop)
+    {
         // On SQLite nobody else can write before the handler's transaction ends.
-        renewing = table.Dialect == Dialect.Sqlite ? Task.CompletedTask : RenewAsync(table, row, time, log);
+        var end = table.Dialect == Dialect.Sqlite ? End.Stopped : await RenewAsync(stop).ConfigureAwait(false);
+        Volatile.Write(ref stoppedAt, Stopwatch.GetTimestamp());
+        return stop.IsCancellationRequested ? End.Stopped : end;
     }
 
-    /// <summary>Cancelled when another worker has the message, or no renewal has succeeded for a whole lease.</summary>
-    public CancellationToken Lost => lost.Token;
+    private bool HasPassed(ref long since) => Volatile.Read(ref since) is not 0 and var begun && Stopwatch.GetElapsedTime(begun) > time;
 
-    public async Task StopRenewingAsync()
-    {
-        await stop.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await renewing.ConfigureAwait(false);
-        lost.CancelAfter(Timeout.InfiniteTimeSpan);
-    }
-
-    public async ValueTask DisposeAsync()
-    {
-        await StopRenewingAsync().ConfigureAwait(false);
-        stop.Dispose();
-        lost.Dispose();
-    }
-
-    private async Task RenewAsync(InboxTable table, ClaimedRow row, TimeSpan time, InboxLog log)
+    private async Task<End> RenewAsync(CancellationToken stop)
     {
         var begun = row.ClaimedAt;
-        lost.CancelAfter(Remaining(time, begun));
-        while (true)
+        var failures = 0;
+        // The clock alone never ends an attempt: a process that was frozen, also during a renewal, may still have its message.
+        while (failures < 2 || !HasPassed(ref renewedAt))
         {
+            await Task.Delay(Remaining(time / 3, begun), stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (stop.IsCancellationRequested)
+            {
+                return End.Stopped;
+            }
+            begun = Stopwatch.GetTimestamp();
+            using var patience = CancellationTokenSource.CreateLinkedTokenSource(stop);
+            patience.CancelAfter(time / 3);
             try
             {
-                await Task.Delay(Remaining(time / 3, begun), stop.Token).ConfigureAwait(false);
-                begun = Stopwatch.GetTimestamp();
-                if (!await table.ChangeAsync(Change.Renew, row, [], stop.Token).ConfigureAwait(false))
+                if (!await table.ChangeAsync(Change.Renew, row, [], patience.Token).WaitAsync(patience.Token).ConfigureAwait(false))
                 {
-                    await lost.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                    return;
+                    return End.TakenOver;
                 }
-                lost.CancelAfter(Remaining(time, begun));
+                failures = 0;
+                Volatile.Write(ref renewedAt, begun);
             }
             catch (Exception) when (stop.IsCancellationRequested)
             {
-                return;
+                return End.Stopped;
             }
             catch (Exception error)
             {
+                failures++;
                 log.Warning("cannot renew its lease", row, error);
             }
         }
+        return End.NotRenewed;
     }
 }

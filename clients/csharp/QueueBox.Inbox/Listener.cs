@@ -24,7 +24,7 @@ internal sealed class Listener(Func<DbConnection> createConnection, string sourc
 
     private async Task ListenAsync(Action wake, CancellationToken stop)
     {
-        using var connection = OutsideOfThePool();
+        using var connection = createConnection.OutsideOfThePool();
         if (connection is null)
         {
             return;
@@ -53,14 +53,6 @@ internal sealed class Listener(Func<DbConnection> createConnection, string sourc
         {
             await ((Task)wait.Invoke(connection, [stop])!).ConfigureAwait(false);
         }
-    }
-
-    /// <summary>The handlers may need all connections of the pool. Null with another driver.</summary>
-    private DbConnection? OutsideOfThePool()
-    {
-        using var model = createConnection();
-        var settings = $"{model.ConnectionString};Pooling=false";
-        return model.GetType().GetMethod("CloneWith", [typeof(string)])?.Invoke(model, [settings]) as DbConnection;
     }
 
     private static object? Property(object owner, string name) => owner.GetType().GetProperty(name)?.GetValue(owner);

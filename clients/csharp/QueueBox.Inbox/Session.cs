@@ -5,9 +5,18 @@ namespace QueueBox.Inbox;
 /// <summary>An open connection, and its transaction once that has begun. Disposing rolls back what is not committed.</summary>
 internal sealed class Session(DbConnection connection, Dialect dialect, TimeSpan timeout) : IAsyncDisposable
 {
+    /// <summary>The time that a running command gets to notice the end of its session.</summary>
+    private static readonly TimeSpan CommandEndTime = TimeSpan.FromMilliseconds(100);
+
     public DbConnection Connection => connection;
 
     public DbTransaction? Transaction { get; private set; }
+
+    /// <summary>Ends this session from another connection, and says whether that has worked. Null where a database cannot.</summary>
+    public Func<Task<bool>>? Kill { get; set; }
+
+    /// <summary>Takes the name off a session of MySQL, which must not return to the pool with it.</summary>
+    public Func<Task>? RemoveName { get; set; }
 
     public async Task BeginAsync(CancellationToken cancellationToken)
     {
@@ -26,10 +35,52 @@ internal sealed class Session(DbConnection connection, Dialect dialect, TimeSpan
 
     public async ValueTask DisposeAsync()
     {
-        if (Transaction is not null)
+        try
         {
-            await Transaction.DisposeQuietlyAsync().ConfigureAwait(false);
+            // Npgsql reuses a disposed transaction object, so a handler that has kept it would reach another message's transaction.
+            // Closing the connection rolls back as well.
+            if (Transaction is not null && dialect != Dialect.PostgreSql)
+            {
+                await Transaction.DisposeAsync().ConfigureAwait(false);
+            }
+            Transaction = null;
+            await (RemoveName?.Invoke() ?? Task.CompletedTask).ConfigureAwait(false);
+            await connection.DisposeAsync().ConfigureAwait(false);
         }
-        await connection.DisposeQuietlyAsync().ConfigureAwait(false);
+        catch (Exception)
+        {
+            // The connection is broken, or busy with a command that the handler has left behind.
+            await EndCommandAsync().ConfigureAwait(false);
+            await connection.DisposeQuietlyAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Ends the session in the server, and with it a running command, for which disposing would wait.</summary>
+    public async Task EndCommandAsync()
+    {
+        if (Kill is not null && await Kill().ConfigureAwait(false))
+        {
+            Kill = null;
+            await Task.Delay(CommandEndTime).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Ends the transaction of a cancelled handler that may still use it, and disposes the session.</summary>
+    public async Task AbortAsync(Task handler)
+    {
+        // A connection is not made for two threads. If its session lives, a command could follow the rollback and be saved.
+        var mayClose = Kill is null || await Kill().ConfigureAwait(false);
+        if (mayClose)
+        {
+            Kill = null;
+        }
+        var closing = Task.Run(async () =>
+        {
+            await (mayClose ? handler.WaitAsync(CommandEndTime) : handler).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await DisposeAsync().ConfigureAwait(false);
+        });
+        // A driver may refuse to close a connection whose command still runs.
+        _ = Task.WhenAll(closing, handler).ContinueWith(_ => connection.DisposeQuietlyAsync().AsTask(), TaskScheduler.Default);
+        await closing.WaitAsync(Watch.ReturnTime).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 }

@@ -12,6 +12,9 @@ internal enum Change
     Dead,
     Block,
     Release,
+    Postpone,
+    Regain,
+    Forfeit,
 }
 
 /// <summary>The statements of clients/sql, with parameters as ADO.NET drivers understand them.</summary>
@@ -38,8 +41,17 @@ internal sealed partial class Statements
             : [Read("claim")];
         // The count of SQL Server's driver is -1 under NOCOUNT, and includes the rows of triggers.
         var count = dialect == Dialect.SqlServer ? ";\nSELECT @@ROWCOUNT" : "";
-        changes = Enum.GetValues<Change>().ToDictionary(change => change, change => Read(change.ToString().ToLowerInvariant()) + count);
+        // The statements of SQLite ignore the lease.
+        changes = Enum.GetValues<Change>()
+            .Where(change => change != Change.Regain || dialect != Dialect.Sqlite)
+            .ToDictionary(change => change, change => Read(change.ToString().ToLowerInvariant()) + count);
+        Evict = dialect is Dialect.PostgreSql or Dialect.MySql ? Read("evict") : null;
+        Naming = dialect == Dialect.MySql ? (Read("name"), Read("unname")) : null;
     }
+
+    public string? Evict { get; }
+
+    public (string Name, string Unname)? Naming { get; }
 
     /// <summary>Three statements on MySQL, else one.</summary>
     public string[] Claim { get; }

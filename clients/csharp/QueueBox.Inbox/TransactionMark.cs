@@ -11,12 +11,13 @@ internal sealed class TransactionMark(Session session, Dialect dialect, object? 
 {
     private const string Savepoint = "queuebox_handler";
 
-    public static async Task<TransactionMark> SetAsync(Session session, Dialect dialect, CancellationToken cancellationToken)
+    public static async Task<TransactionMark> SetAsync(Session session, InboxTable table, ClaimedRow row, CancellationToken cancellationToken)
     {
+        var dialect = table.Dialect;
         using var command = session.Command(dialect switch
         {
             // After a savepoint, the handler could not set the isolation level.
-            Dialect.PostgreSql => "SET LOCAL queuebox.handler = 'on'",
+            Dialect.PostgreSql => $"SET LOCAL queuebox.handler = 'on'; {table.Sessions.NameOnPostgreSql(session, row)}",
             Dialect.SqlServer => "SELECT CURRENT_TRANSACTION_ID()",
             _ => $"SAVEPOINT {Savepoint}",
         });

@@ -56,6 +56,10 @@ internal sealed class ContractWorker(string? schema, Task go)
             {
                 go.SetResult();
             }
+            else if (line == "health")
+            {
+                Console.Error.WriteLine($"health: {worker.Problem ?? "ok"}");
+            }
             else
             {
                 stop.Cancel();
@@ -99,6 +103,9 @@ internal sealed class ContractWorker(string? schema, Task go)
                 case "crash":
                     Process.GetCurrentProcess().Kill();
                     break;
+                case "late":
+                    _ = CallLateAsync(transaction, text);
+                    break;
                 case "hang":
                     await go;
                     break;
@@ -115,6 +122,18 @@ internal sealed class ContractWorker(string? schema, Task go)
         }
         await Task.Delay(Random.Shared.Next(20), CancellationToken.None);
         Print("end", message);
+    }
+
+    private async Task CallLateAsync(DbTransaction transaction, string sql)
+    {
+        await go;
+        async Task WriteAsync()
+        {
+            using var command = transaction.Connection!.Command(transaction, sql);
+            await command.ExecuteNonQueryAsync();
+        }
+        Task[] calls = [await Task.WhenAny(WriteAsync()), await Task.WhenAny(transaction.PublishAsync(new("late", 1)))];
+        Console.Error.WriteLine($"late calls failed: {calls.Count(call => call.IsFaulted)}");
     }
 
     private static void Print(string name, InboxMessage message) => Console.WriteLine(JsonSerializer.Serialize(

@@ -15,6 +15,9 @@ internal static class WorkerTests
         .. On("21 the tables may be in an attached database", AttachedAsync, Dialect.Sqlite),
         .. On("22 a handler that commits, rolls back or disposes makes a dead letter", EndedAsync),
         .. On("22 a statement that fails is an ordinary failure", FailedStatementAsync),
+        .. On("31 a kept transaction never leads to that of another message", KeptAsync),
+        .. On("31 a command that a handler leaves running ends with the attempt", LeftRunningAsync, Dialect.PostgreSql, Dialect.MySql),
+        .. On("32 a handler that blocks its thread loses its locks and its place", BlockedAsync),
         .. On("an invalid row fails no other one, and a deep payload is valid", InvalidRowAsync),
         .. On("a log that throws does not keep an outcome from being written", BrokenLogAsync, Dialect.Sqlite),
         .. On("an invalid option is an error that names it", OptionsAsync, Dialect.Sqlite),
@@ -132,6 +135,58 @@ internal static class WorkerTests
         Equal(["processed"], await database.InboxAsync("state"));
         Equal(["7"], await database.ShipmentsAsync());
         Contains(nameof(FailedStatementAsync), database.Log.Single().StackTrace);
+    }
+
+    private static async Task KeptAsync(Database database)
+    {
+        await database.ReceiveAsync(1, 2, 3, 4);
+        List<DbTransaction> earlier = [];
+        Equal(4, await new InboxWorker(database.Source, database.Options).HandleDueAsync(async (_, transaction, cancel) =>
+        {
+            foreach (var ended in earlier)
+            {
+                await ThrowsAsync<InvalidOperationException>("has ended", () => ended.PublishAsync(new("late", 1), cancel));
+            }
+            earlier.Add(transaction);
+        }));
+    }
+
+    private static async Task LeftRunningAsync(Database database)
+    {
+        await database.ReceiveAsync(7);
+        var sleep = database.Dialect == Dialect.MySql ? "SELECT SLEEP(600)" : "SELECT pg_sleep(600)";
+        await database.WorkAsync(async (message, transaction, cancel) =>
+        {
+            await Database.ShipAsync(message, transaction);
+            if (message.Attempt == 0)
+            {
+                var command = transaction.Connection!.Command(transaction, sleep);
+                command.CommandTimeout = 600;
+                _ = command.ExecuteNonQueryAsync(cancel);
+            }
+        });
+        Equal(["processed"], await database.InboxAsync("state"));
+        Equal(["7"], await database.ShipmentsAsync());
+    }
+
+    private static async Task BlockedAsync(Database database)
+    {
+        await database.ReceiveAsync(7);
+        var testEnds = new TaskCompletionSource();
+        var worker = new InboxWorker(database.Source, database.Options with { HandlerTimeout = TimeSpan.FromSeconds(1), MaxCrashes = 1 });
+        await database.WorkAsync(
+            async (message, transaction, _) =>
+            {
+                await Database.ShipAsync(message, transaction);
+                if (message.Attempt == 0)
+                {
+                    testEnds.Task.Wait(CancellationToken.None);
+                }
+            },
+            worker);
+        testEnds.SetResult();
+        Equal("the worker is not running", worker.Problem);
+        Equal(["7"], await database.ShipmentsAsync());
     }
 
     private static async Task InvalidRowAsync(Database database)

@@ -1,0 +1,126 @@
+using System.Data;
+
+namespace QueueBox.Inbox;
+
+/// <summary>Names transactions on PostgreSQL and MySQL, so that another connection can end their sessions and free their locks.</summary>
+internal sealed class Sessions(Func<DbConnection> createConnection, InboxTable table, InboxOptions options, InboxLog log)
+{
+    private bool hasWarned;
+
+    /// <summary>Names a handler's transaction on PostgreSQL once the returned statement has run.</summary>
+    public string NameOnPostgreSql(Session session, ClaimedRow row)
+    {
+        var named = $"application_name = 'queuebox {row.Id} {row.Token[..8]}'";
+        session.Kill = () => KillAsync($"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {named}");
+        return $"SET LOCAL {named}";
+    }
+
+    /// <summary>Names a session until it is disposed. Does nothing on other databases.</summary>
+    public async Task NameOnMySqlAsync(Session session, string token)
+    {
+        if (table.Statements.Naming is not var (name, unname))
+        {
+            return;
+        }
+        async Task RunAsync(string sql)
+        {
+            using var command = session.Command(sql, ("source", options.Source), ("token", token));
+            await command.ExecuteNonQueryAsync().ConfigureAwait(false);
+        }
+        try
+        {
+            await RunAsync(name).ConfigureAwait(false);
+            session.RemoveName = () => RunAsync(unname);
+            session.Kill = () => KillAsync($"KILL IS_USED_LOCK('queuebox {token}')");
+        }
+        catch (DbException error) when (session.Connection.State == ConnectionState.Open)
+        {
+            // Galera has no named locks.
+            if (!Interlocked.Exchange(ref hasWarned, true))
+            {
+                log.Warning("cannot name a transaction, so its locks stay if this node is lost", null, error);
+            }
+        }
+    }
+
+    /// <summary>Ends the sessions of lost workers.</summary>
+    public async Task EvictAsync(CancellationToken stop)
+    {
+        if (table.Statements.Evict is not { } evict)
+        {
+            return;
+        }
+        var session = await table.OpenAsync(stop).ConfigureAwait(false);
+        await using var _ = session.ConfigureAwait(false);
+        using var command = session.Command(evict, ("source", options.Source), table.LeaseMs);
+        foreach (var lost in await ListAsync(command, stop).ConfigureAwait(false))
+        {
+            if (table.Dialect == Dialect.MySql)
+            {
+                // Here the statement only lists them, and a session may have woken while it ran.
+                if (!(await ListAsync(command, stop).ConfigureAwait(false)).Contains(lost))
+                {
+                    continue;
+                }
+                await KillAsync(session, $"KILL {lost}").ConfigureAwait(false);
+            }
+            log.Warning($"ended the session of a lost worker ({lost})", null);
+        }
+    }
+
+    private static async Task<List<string>> ListAsync(DbCommand command, CancellationToken stop)
+    {
+        var reader = await command.ExecuteReaderAsync(stop).ConfigureAwait(false);
+        await using var _ = reader.ConfigureAwait(false);
+        List<string> sessions = [];
+        while (await reader.ReadAsync(stop).ConfigureAwait(false))
+        {
+            sessions.Add(reader.GetString(0));
+        }
+        return sessions;
+    }
+
+    private static async Task KillAsync(Session other, string sql)
+    {
+        using var command = other.Command(sql);
+        try
+        {
+            await command.ExecuteNonQueryAsync().ConfigureAwait(false);
+        }
+        catch (DbException error) when (error.Message.Contains("Unknown thread", StringComparison.Ordinal))
+        {
+            // The session has ended already.
+        }
+    }
+
+    private async Task<bool> KillAsync(string sql)
+    {
+        try
+        {
+            var other = await OpenBesideHandlersAsync().ConfigureAwait(false);
+            await using var _ = other.ConfigureAwait(false);
+            await KillAsync(other, sql).ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception error)
+        {
+            log.Warning("cannot end the session of a transaction", null, error);
+            return false;
+        }
+    }
+
+    /// <summary>Prefers the pool, which alone may know how to log in.</summary>
+    private async Task<Session> OpenBesideHandlersAsync()
+    {
+        using var patience = new CancellationTokenSource(Watch.ReturnTime);
+        try
+        {
+            return await table.OpenAsync(patience.Token).ConfigureAwait(false);
+        }
+        catch (Exception) when (patience.IsCancellationRequested)
+        {
+            var connection = createConnection.OutsideOfThePool() ?? createConnection();
+            return await table.OpenAsync(connection, CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+}
