@@ -2,7 +2,6 @@
 
 use std::{
     future::{Future, pending},
-    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -10,25 +9,28 @@ use std::{
 use tokio::{
     select,
     sync::watch,
-    task::{AbortHandle, JoinError},
-    time::{Instant, sleep, sleep_until, timeout, timeout_at},
+    task::{AbortHandle, JoinError, JoinHandle},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 use tracing::{Instrument, Span};
 
 use crate::{
     BoxError, DeadLetter, HandlerResult, InboxWorker, Message, Tx,
+    activity::{Place, lock},
     database::{ClaimedMessage, InboxDatabase},
     redact::{describe_error, redact, redact_error},
+    sessions::Session,
     statements::Change,
-    transaction::Lent,
     worker::vary,
 };
 
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
-/// How long a cancelled handler is waited for to give its transaction back. The database then rolls back without this worker.
+/// How long the worker waits for a handler to give its transaction back, and for the rollback.
 const ROLLBACK_TIME: Duration = Duration::from_secs(1);
 
 const LOST: &str = "another worker has taken over the message; nothing of this attempt was saved";
+const NOT_RENEWED: &str = "the lease of the message was not renewed in time; nothing of this attempt was saved: \
+    check that the database responds, and that the pool has more connections than max_concurrency";
 const ENDED: &str =
     "ended the worker's transaction, so its writes may be saved; check them before you replay the message";
 
@@ -51,9 +53,8 @@ impl From<BoxError> for Failure {
 
 impl<D: InboxDatabase> InboxWorker<D> {
     pub(crate) async fn handle<H, F>(
-        &self,
-        row: ClaimedMessage,
-        claimed_at: Instant,
+        self: &Arc<Self>,
+        place: &Place,
         handler: Arc<H>,
         is_cancelled: watch::Receiver<bool>,
     ) -> HandlerResult
@@ -61,16 +62,25 @@ impl<D: InboxDatabase> InboxWorker<D> {
         H: Fn(Message, Tx<D::Transaction>) -> F + Send + Sync + 'static,
         F: Future<Output = HandlerResult> + Send + 'static,
     {
+        let row = &place.row;
         let message = Message::read(row.clone());
         let span = message.as_ref().map_or_else(|_| Span::none(), self.span);
         let outcome = async {
-            let transaction = self.run_handler(&row, message?, claimed_at, handler, is_cancelled).await?;
-            // Nobody renews the lease any more: from here on the transaction itself holds the row.
-            self.complete(&row, transaction).await
+            let message = message?;
+            let mut session = self.in_time(Session::begin(self, row)).await?;
+            let outcome = match self.run_handler(place, &mut session, message, handler, is_cancelled).await {
+                // Nobody renews the lease any more: from here on the transaction itself holds the row.
+                Ok(()) => self.complete(row, &mut session).await,
+                Err(failure) => Err(failure),
+            };
+            if let Some(rollback) = session.roll_back() {
+                let _ = timeout(ROLLBACK_TIME, rollback).await;
+            }
+            outcome
         };
         match outcome.instrument(span.clone()).await {
             Ok(()) => Ok(()),
-            Err(failure) => Err(self.record(&row, failure).instrument(span).await),
+            Err(failure) => Err(self.record(row, failure).instrument(span).await),
         }
     }
 
@@ -79,6 +89,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
         let error = match failure {
             Failure::Lost => {
                 tracing::warn!(source = self.source, id = row.id, "{LOST}");
+                self.settle(row, Change::Forfeit).await;
                 return LOST.into();
             }
             Failure::Cancelled => {
@@ -100,94 +111,90 @@ impl<D: InboxDatabase> InboxWorker<D> {
         Failure::TimedOut(limit)
     }
 
-    /// Returns the transaction of a handler that succeeded.
+    /// Succeeds when the handler has succeeded and has given the transaction back.
     async fn run_handler<H, F>(
         &self,
-        row: &ClaimedMessage,
+        place: &Place,
+        session: &mut Session<D>,
         message: Message,
-        claimed_at: Instant,
         handler: Arc<H>,
         mut is_cancelled: watch::Receiver<bool>,
-    ) -> Result<D::Transaction, Failure>
+    ) -> Result<(), Failure>
     where
         H: Fn(Message, Tx<D::Transaction>) -> F + Send + Sync + 'static,
         F: Future<Output = HandlerResult> + Send + 'static,
     {
-        let mut transaction = self.in_time(self.database.begin()).await?;
-        if D::HAS_ONE_WRITER && !self.change_in(&mut transaction, row, &Change::Renew(self.lease)).await? {
+        let row = &place.row;
+        let mut tx = session.borrow().await?;
+        if D::HAS_ONE_WRITER && !self.change(Some(&mut tx.0), row, &Change::Renew(self.lease)).await? {
             return Err(Failure::Lost);
         }
-        let kill = match self.handler_timeout {
-            Some(_) => self.in_time(self.database.prepare_kill(&mut transaction)).await?,
-            None => None,
-        };
-        let (tx, lent) = Lent::new(transaction).await;
         // On a task of its own, a handler that computes for long does not keep this one from renewing the lease.
         let mut task = tokio::spawn(async move { handler(message, tx).await }.in_current_span());
         let _abort = AbortOnDrop(task.abort_handle());
-        let mut interruption = pin!(async {
-            select! {
-                () = self.keep(row, claimed_at) => Failure::Lost,
-                failure = self.time_out(row) => failure,
-                _ = is_cancelled.wait_for(|is_cancelled| *is_cancelled) => Failure::Cancelled,
-            }
-        });
-
-        let mut failure = select! {
-            result = &mut task => match result.unwrap_or_else(|error| Err(panicked(error))) {
-                Ok(()) => select! {
-                    transaction = lent.returned() => return Ok(transaction),
-                    // The handler has given it to another task, which goes on without effect.
-                    failure = interruption => return Err(failure),
+        let returned = async {
+            match (&mut task).await.unwrap_or_else(|error| Err(panicked(error))) {
+                // The handler may have given the transaction to another task, whose writes then belong to the attempt.
+                Ok(()) => Ok((session.borrow().await?, None)),
+                Err(error) => match timeout(ROLLBACK_TIME, session.borrow()).await {
+                    Ok(tx) => Ok((tx?, Some(error))),
+                    Err(_) => Err(Failure::Error(error)),
                 },
-                Err(error) => Failure::Error(error),
-            },
-            failure = &mut interruption => {
-                task.abort();
-                // It ends at its next `.await`.
-                let _ = task.await;
-                // `lent` still keeps the connection out of the pool, so this hits no other work.
-                if let Some(kill) = kill
-                    && let Err(error) = self.in_time(self.database.execute(kill)).await
-                {
-                    let error = redact_error(&*error);
-                    tracing::warn!(source = self.source, id = row.id, error, "cannot cancel the query of a handler");
-                }
-                failure
             }
         };
-        // What fails or takes longer is rolled back by the database, when the transaction is dropped.
-        let Ok(mut transaction) = timeout(ROLLBACK_TIME, lent.returned()).await else { return Err(failure) };
-        if let Failure::Error(error) = &failure
-            // The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
-            && self.in_time(self.database.has_ended(&mut transaction, Some(error))).await.unwrap_or(false)
-        {
-            failure = Failure::Error(DeadLetter::new(format!("{ENDED}: {}", describe_error(&**error))).into());
+        let outcome = select! {
+            outcome = returned => outcome,
+            failure = self.keep(place) => Err(failure),
+            failure = self.time_out(row) => Err(failure),
+            _ = is_cancelled.wait_for(|is_cancelled| *is_cancelled) => Err(Failure::Cancelled),
+        };
+        match outcome {
+            Ok((_, None)) => Ok(()),
+            Ok((mut tx, Some(error))) => {
+                // The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
+                if self.in_time(self.database.has_ended(&mut tx.0, Some(&error))).await.unwrap_or(false) {
+                    return Err(Failure::Error(
+                        DeadLetter::new(format!("{ENDED}: {}", describe_error(&*error))).into(),
+                    ));
+                }
+                Err(Failure::Error(error))
+            }
+            Err(failure) => {
+                self.abort(place, session, task).await;
+                Err(failure)
+            }
         }
-        let _ = timeout(ROLLBACK_TIME, self.database.rollback(transaction)).await;
-        Err(failure)
     }
 
-    async fn complete(&self, row: &ClaimedMessage, mut transaction: D::Transaction) -> Result<(), Failure> {
-        if self.in_time(self.database.has_ended(&mut transaction, None)).await? {
-            let _ = timeout(ROLLBACK_TIME, self.database.rollback(transaction)).await;
+    /// Ends the transaction of a handler that has not given it back. One that blocks its thread is abandoned.
+    async fn abort(&self, place: &Place, session: &mut Session<D>, handler: JoinHandle<HandlerResult>) {
+        handler.abort();
+        session.kill().await;
+        let rollback = session.roll_back();
+        let mut ending = tokio::spawn(async move {
+            if !handler.is_finished() {
+                let _ = handler.await;
+            }
+            if let Some(rollback) = rollback {
+                let _ = rollback.await;
+            }
+        });
+        if timeout(ROLLBACK_TIME, &mut ending).await.is_err() {
+            tracing::warn!(source = self.source, id = place.row.id, "abandoned a handler that outlives its attempt");
+            place.abandon(ending);
+        }
+    }
+
+    async fn complete(&self, row: &ClaimedMessage, session: &mut Session<D>) -> Result<(), Failure> {
+        let mut tx = session.borrow().await?;
+        if self.in_time(self.database.has_ended(&mut tx.0, None)).await? {
             return Err(Failure::Error(DeadLetter::new(ENDED).into()));
         }
-        if !self.change_in(&mut transaction, row, &Change::Complete).await? {
+        if !self.change(Some(&mut tx.0), row, &Change::Complete).await? {
             return Err(Failure::Lost);
         }
-        Ok(self.in_time(self.database.commit(transaction)).await?)
-    }
-
-    /// Says whether the message was still the worker's.
-    async fn change_in(
-        &self,
-        transaction: &mut D::Transaction,
-        row: &ClaimedMessage,
-        change: &Change,
-    ) -> Result<bool, BoxError> {
-        let statement = D::DIALECT.change(&self.inbox, row, change);
-        Ok(self.in_time(self.database.execute_in(transaction, statement)).await? > 0)
+        drop(tx);
+        Ok(self.in_time(session.commit()).await?)
     }
 
     /// Also right when the response to a commit was lost: the statements change nothing once the message is processed.
@@ -217,27 +224,33 @@ impl<D: InboxDatabase> InboxWorker<D> {
     }
 
     /// Renews the lease of a message, and ends when the message is lost.
-    async fn keep(&self, row: &ClaimedMessage, claimed_at: Instant) {
+    async fn keep(&self, place: &Place) -> Failure {
         if D::HAS_ONE_WRITER {
             // Nobody else can write before the handler's transaction ends.
             return pending().await;
         }
-        let mut deadline = claimed_at + self.lease;
-        let mut next = claimed_at;
-        loop {
-            next = deadline.min(next + self.lease / 3);
-            sleep_until(next).await;
-            let begun = Instant::now();
-            let renewal = self.database.execute(D::DIALECT.change(&self.inbox, row, &Change::Renew(self.lease)));
-            match timeout_at(deadline, renewal).await {
-                Ok(Ok(0)) | Err(_) => return,
-                Ok(Ok(_)) => deadline = begun + self.lease,
-                Ok(Err(error)) => {
+        let row = &place.row;
+        let mut begun = place.claimed_at;
+        let mut failures = 0;
+        // The clock alone never ends an attempt: a process that was frozen, also during a renewal, may still have its message.
+        while failures < 2 || lock(&place.renewed_at).elapsed() < self.lease {
+            sleep_until(begun + self.lease / 3).await;
+            begun = Instant::now();
+            let renewal = timeout(self.lease / 3, self.change(None, row, &Change::Renew(self.lease))).await;
+            match renewal.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+                Ok(false) => return Failure::Lost,
+                Ok(true) => {
+                    failures = 0;
+                    *lock(&place.renewed_at) = begun;
+                }
+                Err(error) => {
+                    failures += 1;
                     let error = redact_error(&*error);
                     tracing::warn!(source = self.source, id = row.id, error, "cannot renew the lease of a message");
                 }
             }
         }
+        Failure::Error(NOT_RENEWED.into())
     }
 }
 

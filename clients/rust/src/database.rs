@@ -66,12 +66,44 @@ pub trait InboxDatabase: Send + Sync + 'static {
     }
 
     /// Returns a statement with which another connection ends the session of this transaction, and so its query. The worker asks
-    /// before a handler with a time limit. With the default, a cancelled handler's query goes on in the server.
+    /// before each handler whose transaction it cannot name. With the default,
+    /// a cancelled handler's query goes on in the server.
     fn prepare_kill(
         &self,
         _transaction: &mut Self::Transaction,
     ) -> impl Future<Output = Result<Option<Statement>, BoxError>> + Send {
         async { Ok(None) }
+    }
+
+    /// Runs a statement that ends another session, without preparing it. It should not wait for a connection of the pool.
+    fn kill(&self, statement: Statement) -> impl Future<Output = Result<(), BoxError>> + Send {
+        async { self.execute(statement).await.map(drop) }
+    }
+
+    /// Runs statements that are separated by semicolons, without preparing them, and returns `true`. The worker names its
+    /// transactions this way, and on MySQL ends them. The default returns `false`, and the locks of a lost node then stay.
+    fn run_script(
+        &self,
+        _transaction: &mut Self::Transaction,
+        _script: String,
+    ) -> impl Future<Output = Result<bool, BoxError>> + Send {
+        async { Ok(false) }
+    }
+
+    /// Claims on MySQL. On the same connection, it runs `name` before the transaction and `unname` after it. A connection must
+    /// never return to the pool in between. The default only claims.
+    fn claim_named(
+        &self,
+        statements: Vec<Statement>,
+        _name: String,
+        _unname: String,
+    ) -> impl Future<Output = Result<Vec<ClaimedMessage>, BoxError>> + Send {
+        self.claim(statements)
+    }
+
+    /// Runs the statement `evict` and returns its one column, which is text. With the default, this worker ends no sessions.
+    fn lost_sessions(&self, _evict: Statement) -> impl Future<Output = Result<Vec<String>, BoxError>> + Send {
+        async { Ok(Vec::new()) }
     }
 
     /// Commits.

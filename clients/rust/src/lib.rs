@@ -1,12 +1,16 @@
 #![doc = include_str!("../README.md")]
 
+mod activity;
+mod admission;
 mod attempt;
 mod database;
 mod error;
+mod health;
 mod message;
 mod outbox;
 mod pace;
 mod redact;
+mod sessions;
 #[cfg(any(feature = "sqlx-postgres", feature = "sqlx-mysql", feature = "sqlx-sqlite"))]
 mod sqlx;
 mod statements;
@@ -24,6 +28,7 @@ pub use self::sqlx::SqliteTx;
 pub use self::{
     database::{ClaimedMessage, InboxDatabase, OutboxConnection, Statement, Value},
     error::{BoxError, DeadLetter, HandlerResult, InvalidOption, PublishError},
+    health::Health,
     message::Message,
     outbox::{OutboxMessage, publish},
     statements::Dialect,

@@ -22,6 +22,52 @@ macro_rules! query {
     }};
 }
 
+macro_rules! messages {
+    ($rows:expr) => {{
+        let rows = $rows.iter().map(|row| {
+            Ok(ClaimedMessage {
+                id: row.try_get("id")?,
+                source: row.try_get("source")?,
+                idempotency_key: row.try_get("idempotency_key")?,
+                aggregate_id: row.try_get("aggregate_id")?,
+                event_type: row.try_get("event_type")?,
+                payload: row.try_get("payload")?,
+                headers: row.try_get("headers")?,
+                correlation_id: row.try_get("correlation_id")?,
+                trace_parent: row.try_get("trace_parent")?,
+                created_at: row.try_get("created_at")?,
+                attempt: row.try_get("attempt")?,
+                crashes: row.try_get("crashes")?,
+                claim_token: row.try_get("claim_token")?,
+            })
+        });
+        rows.collect()
+    }};
+}
+
+/// After this time, the transactions that are to be ended probably have all connections of the pool.
+const POOL_PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// A connection that is closed instead of returning to the pool, unless its work has come to the end.
+struct HeldConnection<D: sqlx::Database> {
+    connection: sqlx::pool::PoolConnection<D>,
+    is_clean: bool,
+}
+
+impl<D: sqlx::Database> HeldConnection<D> {
+    fn keep(&mut self) {
+        self.is_clean = true;
+    }
+}
+
+impl<D: sqlx::Database> Drop for HeldConnection<D> {
+    fn drop(&mut self) {
+        if !self.is_clean {
+            self.connection.close_on_drop();
+        }
+    }
+}
+
 /// After a deadlock, a lock that was not granted in time, or a row that changed since it was read, MySQL may have rolled back.
 const MYSQL_CONFLICTS: [i64; 3] = [1213, 1205, 1020];
 
@@ -92,24 +138,48 @@ macro_rules! database {
                         rows = query!(sqlx::$database, statement).fetch_all(self).await?;
                     }
                 }
-                let rows = rows.iter().map(|row| {
-                    Ok(ClaimedMessage {
-                        id: row.try_get("id")?,
-                        source: row.try_get("source")?,
-                        idempotency_key: row.try_get("idempotency_key")?,
-                        aggregate_id: row.try_get("aggregate_id")?,
-                        event_type: row.try_get("event_type")?,
-                        payload: row.try_get("payload")?,
-                        headers: row.try_get("headers")?,
-                        correlation_id: row.try_get("correlation_id")?,
-                        trace_parent: row.try_get("trace_parent")?,
-                        created_at: row.try_get("created_at")?,
-                        attempt: row.try_get("attempt")?,
-                        crashes: row.try_get("crashes")?,
-                        claim_token: row.try_get("claim_token")?,
-                    })
-                });
-                rows.collect()
+                messages!(rows)
+            }
+
+            async fn claim_named(
+                &self,
+                statements: Vec<Statement>,
+                name: String,
+                unname: String,
+            ) -> Result<Vec<ClaimedMessage>, BoxError> {
+                let mut held = HeldConnection { connection: self.acquire().await?, is_clean: false };
+                let connection = &mut *held.connection;
+                // Galera has no named locks, which the first handler logs.
+                let is_named = sqlx::Executor::execute(&mut *connection, AssertSqlSafe(name)).await.is_ok();
+                sqlx::Executor::execute(&mut *connection, $begin).await?;
+                let mut rows = Vec::new();
+                for statement in statements {
+                    rows = query!(sqlx::$database, statement).fetch_all(&mut *connection).await?;
+                }
+                let end = if is_named { format!("COMMIT; {unname}") } else { "COMMIT".to_owned() };
+                sqlx::Executor::execute(connection, AssertSqlSafe(end)).await?;
+                held.keep();
+                messages!(rows)
+            }
+
+            async fn lost_sessions(&self, evict: Statement) -> Result<Vec<String>, BoxError> {
+                self.query_texts(evict).await
+            }
+
+            async fn run_script(&self, tx: &mut Self::Transaction, script: String) -> Result<bool, BoxError> {
+                sqlx::Executor::execute(&mut **tx, AssertSqlSafe(script)).await?;
+                Ok(true)
+            }
+
+            async fn kill(&self, statement: Statement) -> Result<(), BoxError> {
+                let sql = AssertSqlSafe(statement.sql);
+                if let Ok(pooled) = tokio::time::timeout(POOL_PATIENCE, self.acquire()).await {
+                    sqlx::Executor::execute(&mut *pooled?, sql).await?;
+                    return Ok(());
+                }
+                let mut own = sqlx::ConnectOptions::connect(&*self.connect_options()).await?;
+                sqlx::Executor::execute(&mut own, sql).await?;
+                Ok(sqlx::Connection::close(own).await?)
             }
 
             async fn execute(&self, statement: Statement) -> Result<u64, BoxError> {
@@ -117,15 +187,13 @@ macro_rules! database {
             }
 
             async fn begin(&self) -> Result<Self::Transaction, BoxError> {
-                let mut tx = self.begin_with($begin).await?;
                 // A mark that only lives as long as the transaction. After a savepoint, a handler on PostgreSQL could not
-                // choose its isolation level. MySQL cannot prepare one.
-                let mark = match Self::DIALECT {
-                    Dialect::PostgreSql => "SET LOCAL queuebox.handler = 'on'",
-                    _ => "SAVEPOINT queuebox_handler",
+                // choose its isolation level.
+                let begin = match Self::DIALECT {
+                    Dialect::PostgreSql => concat!($begin, "; SET LOCAL queuebox.handler = 'on'"),
+                    _ => concat!($begin, "; SAVEPOINT queuebox_handler"),
                 };
-                sqlx::Executor::execute(&mut *tx, mark).await?;
-                Ok(tx)
+                Ok(self.begin_with(begin).await?)
             }
 
             async fn has_ended(

@@ -30,6 +30,8 @@ struct Files {
     dead: &'static str,
     block: &'static str,
     release: &'static str,
+    postpone: &'static str,
+    forfeit: &'static str,
 }
 
 macro_rules! files {
@@ -43,6 +45,8 @@ macro_rules! files {
             dead: include_str!(concat!("../sql/", $directory, "/dead.sql")),
             block: include_str!(concat!("../sql/", $directory, "/block.sql")),
             release: include_str!(concat!("../sql/", $directory, "/release.sql")),
+            postpone: include_str!(concat!("../sql/", $directory, "/postpone.sql")),
+            forfeit: include_str!(concat!("../sql/", $directory, "/forfeit.sql")),
         }
     };
 }
@@ -61,6 +65,8 @@ pub(crate) enum Change {
     Dead { error: String },
     Block { error: String },
     Release,
+    Postpone(Duration),
+    Forfeit,
 }
 
 impl Dialect {
@@ -106,6 +112,32 @@ impl Dialect {
         statements
     }
 
+    /// The statements of SQLite ignore the lease, so it needs none.
+    pub(crate) fn regain(self, inbox: &str, message: &ClaimedMessage, lease: Duration) -> Option<Statement> {
+        let text = match self {
+            Self::PostgreSql => include_str!("../sql/postgresql/regain.sql"),
+            Self::MySql => include_str!("../sql/mysql/regain.sql"),
+            Self::Sqlite => return None,
+        };
+        Some(self.parse(&with_table(text, inbox), |name| match name {
+            "id" => Value::Text(message.id.clone()),
+            "token" => Value::Text(message.claim_token.clone()),
+            _ => milliseconds(lease),
+        }))
+    }
+
+    pub(crate) fn evict(self, inbox: &str, source: &str, lease: Duration) -> Option<Statement> {
+        let text = match self {
+            Self::PostgreSql => include_str!("../sql/postgresql/evict.sql"),
+            Self::MySql => include_str!("../sql/mysql/evict.sql"),
+            Self::Sqlite => return None,
+        };
+        Some(self.parse(&with_table(text, inbox), |name| match name {
+            "source" => Value::Text(source.to_owned()),
+            _ => milliseconds(lease),
+        }))
+    }
+
     pub(crate) fn change(self, inbox: &str, message: &ClaimedMessage, change: &Change) -> Statement {
         let files = self.files();
         let text = match change {
@@ -116,11 +148,17 @@ impl Dialect {
             Change::Dead { .. } => files.dead,
             Change::Block { .. } => files.block,
             Change::Release => files.release,
+            Change::Postpone(_) => files.postpone,
+            Change::Forfeit => files.forfeit,
         };
         self.parse(&with_table(text, inbox), |name| match (name, change) {
             ("id", _) => Value::Text(message.id.clone()),
+            ("crashes", _) => Value::Integer(message.crashes),
             ("lease_ms", Change::Renew(time))
-            | ("delay_ms", Change::Retry { delay: time, .. } | Change::Hold { delay: time, .. }) => milliseconds(*time),
+            | (
+                "delay_ms",
+                Change::Postpone(time) | Change::Retry { delay: time, .. } | Change::Hold { delay: time, .. },
+            ) => milliseconds(*time),
             (
                 "error",
                 Change::Retry { error, .. }
@@ -184,6 +222,17 @@ impl Dialect {
         }
         Statement { sql, values: names.into_iter().map(value).collect() }
     }
+}
+
+/// The statements `name` and `unname` of MySQL. They contain their values, so that they can share a round trip with others.
+pub(crate) fn mysql_naming(inbox: &str, source: &str, token: &str) -> [String; 2] {
+    let literal = |text: &str| {
+        let digits: Vec<_> = text.bytes().map(|byte| format!("{byte:02x}")).collect();
+        format!("_utf8mb4 X'{}'", digits.concat())
+    };
+    let (source, token) = (literal(source), literal(token));
+    [include_str!("../sql/mysql/name.sql"), include_str!("../sql/mysql/unname.sql")]
+        .map(|text| with_table(text, inbox).replace(":source", &source).replace(":token", &token))
 }
 
 /// In the statements the table follows a blank, and no other word begins like it.

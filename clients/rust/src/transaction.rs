@@ -9,7 +9,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 ///
 /// The worker commits it when the handler succeeds, and rolls it back when the handler fails.
 #[derive(Debug)]
-pub struct Tx<T>(OwnedMutexGuard<T>);
+pub struct Tx<T>(pub(crate) OwnedMutexGuard<T>);
 
 impl<T: Deref> Deref for Tx<T> {
     type Target = T::Target;
@@ -29,9 +29,13 @@ impl<T: DerefMut> DerefMut for Tx<T> {
 pub(crate) struct Lent<T>(Arc<Mutex<T>>);
 
 impl<T> Lent<T> {
-    pub(crate) async fn new(transaction: T) -> (Tx<T>, Self) {
-        let shared = Arc::new(Mutex::new(transaction));
-        (Tx(shared.clone().lock_owned().await), Self(shared))
+    pub(crate) fn new(transaction: T) -> Self {
+        Self(Arc::new(Mutex::new(transaction)))
+    }
+
+    /// Waits until the previous user has dropped it.
+    pub(crate) async fn borrow(&self) -> Tx<T> {
+        Tx(self.0.clone().lock_owned().await)
     }
 
     /// Waits until the handler has dropped it.

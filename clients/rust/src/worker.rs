@@ -16,14 +16,18 @@ use tokio::{
 use tracing::Span;
 
 use crate::{
-    BoxError, HandlerResult, InvalidOption, Message, Tx,
-    database::{ClaimedMessage, InboxDatabase},
+    BoxError, Dialect, HandlerResult, Health, InvalidOption, Message, Tx,
+    activity::{Activity, lock},
+    admission::QuietPeriod,
+    database::{ClaimedMessage, InboxDatabase, Statement},
     pace::EmptyClaim,
     redact::redact_error,
-    statements::Change,
+    statements::{Change, mysql_naming},
 };
 
 const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// The pause of a worker that may not claim at the moment.
+const RECHECK_PAUSE: Duration = Duration::from_millis(100);
 
 /// Handles the messages of one source.
 ///
@@ -53,12 +57,13 @@ pub struct InboxWorker<D> {
     listen: bool,
     max_concurrency: usize,
     pub(crate) max_attempts: u32,
-    max_crashes: u32,
+    pub(crate) max_crashes: u32,
     poll_interval: Duration,
     pub(crate) lease: Duration,
     shutdown_grace: Duration,
     pub(crate) handler_timeout: Option<Duration>,
     pub(crate) span: fn(&Message) -> Span,
+    health: Health,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -108,6 +113,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
             shutdown_grace: Duration::from_secs(20),
             handler_timeout: None,
             span: |_| Span::none(),
+            health: Health::new(),
         }
     }
 
@@ -184,7 +190,12 @@ impl<D: InboxDatabase> InboxWorker<D> {
         self
     }
 
-    /// Handles messages until `stop` is ready and the running handlers have ended.
+    /// Returns what a health check asks while the worker runs.
+    pub fn health(&self) -> Health {
+        self.health.clone()
+    }
+
+    /// Handles messages until `stop` is ready and the running attempts have ended.
     ///
     /// A handler is cancelled when it outlasts its time limit or the grace period, or when another worker has taken over its
     /// message: its future is dropped at its next `.await`. Without `stop`, for instance when you drop this future, the messages
@@ -272,14 +283,18 @@ impl<D: InboxDatabase> InboxWorker<D> {
     {
         let (cancelled, is_cancelled) = watch::channel(false);
         let mut running = JoinSet::new();
-        let mut limit = self.max_concurrency;
+        let stuck_at = self.handler_timeout.is_none().then_some(self.max_concurrency);
+        let activity = Arc::new(Activity::new(self.lease, stuck_at));
+        self.health.follow(&activity);
+        let mut quiet = QuietPeriod::default();
         let mut failures = 0;
         let mut tally = Tally::default();
         let mut empty_claim = EmptyClaim { running: 0, ended_at: Instant::now() };
         let arrived = Arc::new(Notify::new());
-        let mut listener = JoinSet::new();
+        let mut background = JoinSet::new();
+        background.spawn(self.clone().watch(activity.clone()));
         if self.listen && until == Until::Stopped {
-            listener.spawn(self.clone().keep_listening(arrived.clone()));
+            background.spawn(self.clone().keep_listening(arrived.clone()));
         }
         while !*is_stopped.borrow() {
             while let Some(ended) = running.try_join_next() {
@@ -288,15 +303,21 @@ impl<D: InboxDatabase> InboxWorker<D> {
             let mut pause = vary(self.poll_interval, 0.1);
             let claimed_at = Instant::now();
             let mut rows = Vec::new();
-            if running.len() < limit {
+            let mut count = 0;
+            let limit = quiet.limit(self.max_concurrency);
+            if !activity.may_claim() {
+                pause = pause.min(RECHECK_PAUSE);
+            } else if running.len() < limit {
                 match self.claim(limit - running.len()).await {
                     Ok(claimed) if claimed.is_empty() && running.is_empty() && until == Until::NothingIsDue => break,
                     Ok(claimed) => {
                         if claimed.is_empty() {
                             empty_claim = EmptyClaim { running: running.len(), ended_at: Instant::now() };
                         }
-                        rows = claimed;
-                        limit = self.max_concurrency;
+                        count = claimed.len();
+                        let stops = *is_stopped.borrow();
+                        rows = self.admit(claimed, &activity, &mut quiet, stops).await;
+                        *lock(&activity.read_error) = None;
                         failures = 0;
                     }
                     Err(error) if until == Until::NothingIsDue => {
@@ -308,33 +329,17 @@ impl<D: InboxDatabase> InboxWorker<D> {
                         failures = 5.min(failures + 1);
                         let error = redact_error(&*error);
                         tracing::error!(source = self.source, next_try = ?pause, error, "cannot read the inbox");
+                        *lock(&activity.read_error) = Some(error);
                     }
                 }
             }
-            let count = rows.len();
             for row in rows {
-                if row.crashes >= i64::from(self.max_crashes) {
-                    let crashes = row.crashes;
-                    let error = format!(
-                        "crashes: its worker ended without an outcome {crashes} times in a row; see why, then replay it"
-                    );
-                    self.settle(&row, self.dead_letter(error)).await;
-                } else if *is_stopped.borrow() {
-                    self.settle(&row, Change::Release).await;
-                } else if row.crashes > 0 && (count > 1 || !running.is_empty()) {
-                    // It may end this process too. Run it alone, so that no other message is hit.
-                    self.settle(&row, Change::Release).await;
-                    limit = 1;
-                } else {
-                    if row.crashes > 0 {
-                        limit = 1;
-                    }
-                    let (worker, handler, is_cancelled) = (self.clone(), handler.clone(), is_cancelled.clone());
-                    running.spawn(async move { worker.handle(row, claimed_at, handler, is_cancelled).await });
-                }
+                let place = activity.take_place(row, claimed_at);
+                let (worker, handler, is_cancelled) = (self.clone(), handler.clone(), is_cancelled.clone());
+                running.spawn(async move { worker.handle(&place, handler, is_cancelled).await });
             }
             // With these messages in work, the next claim sees past the rest of their aggregates.
-            if count > 0 && running.len() < limit {
+            if count > 0 && running.len() < quiet.limit(self.max_concurrency) {
                 pause = empty_claim.pause(running.len(), pause);
                 if pause.is_zero() {
                     continue;
@@ -344,7 +349,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
                 _ = is_stopped.changed() => {}
                 Some(ended) = running.join_next() => tally.add(ended),
                 () = arrived.notified(), if failures == 0 => {}
-                () = sleep(pause) => {}
+                () = sleep(pause.min(quiet.left().unwrap_or(pause))) => {}
             }
         }
 
@@ -353,6 +358,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
             cancelled.send_replace(true);
             tally.add_all(&mut running).await;
         }
+        background.shutdown().await;
         tally
     }
 
@@ -368,12 +374,45 @@ impl<D: InboxDatabase> InboxWorker<D> {
     }
 
     async fn claim(&self, count: usize) -> Result<Vec<ClaimedMessage>, BoxError> {
-        self.in_time(self.database.claim(D::DIALECT.claim(&self.inbox, &self.source, count, self.lease))).await
+        let statements = D::DIALECT.claim(&self.inbox, &self.source, count, self.lease);
+        if D::DIALECT == Dialect::MySql {
+            let [name, unname] = mysql_naming(&self.inbox, &self.source, "");
+            return self.in_time(self.database.claim_named(statements, name, unname)).await;
+        }
+        self.in_time(self.database.claim(statements)).await
+    }
+
+    /// Changes a message, in this transaction or in one of its own. Says whether the message was still the worker's.
+    pub(crate) async fn change(
+        &self,
+        mut transaction: Option<&mut D::Transaction>,
+        row: &ClaimedMessage,
+        change: &Change,
+    ) -> Result<bool, BoxError> {
+        let statement = || D::DIALECT.change(&self.inbox, row, change);
+        if self.update(transaction.as_deref_mut(), statement()).await? || matches!(change, Change::Forfeit) {
+            return Ok(true);
+        }
+        // The lease may only have ended, without another worker taking over.
+        let Some(regain) = D::DIALECT.regain(&self.inbox, row, self.lease) else { return Ok(false) };
+        Ok(self.update(transaction.as_deref_mut(), regain).await? && self.update(transaction, statement()).await?)
+    }
+
+    async fn update(&self, transaction: Option<&mut D::Transaction>, statement: Statement) -> Result<bool, BoxError> {
+        let changed = match transaction {
+            Some(transaction) => self.in_time(self.database.execute_in(transaction, statement)).await?,
+            None => self.in_time(self.database.execute(statement)).await?,
+        };
+        Ok(changed > 0)
     }
 
     /// Writes the outcome of a message in a transaction of its own.
     pub(crate) async fn settle(&self, row: &ClaimedMessage, change: Change) {
-        if let Err(error) = self.in_time(self.database.execute(D::DIALECT.change(&self.inbox, row, &change))).await {
+        let mut outcome = self.change(None, row, &change).await;
+        if matches!(outcome, Ok(false)) {
+            outcome = self.change(None, row, &Change::Forfeit).await;
+        }
+        if let Err(error) = outcome {
             tracing::error!(
                 source = self.source,
                 id = row.id,

@@ -58,6 +58,7 @@ enum Action {
     #[serde(alias = "hang")]
     Wait,
     Publish,
+    Late,
 }
 
 #[tokio::main]
@@ -99,8 +100,13 @@ async fn work<D: Backend>(address: &str, options: Options) -> Result<(), BoxErro
     let (stop, mut must_stop) = watch::channel(false);
     // A handler goes on waiting when the input ends.
     let senders = (go.clone(), stop.clone());
+    let health = worker.health();
     thread::spawn(move || {
         for line in io::stdin().lines().map_while(Result::ok) {
+            if line == "health" {
+                tracing::warn!("health: {}", health.problem().as_deref().unwrap_or("ok"));
+                continue;
+            }
             if line == "go" { &senders.0 } else { &senders.1 }.send_replace(true);
         }
         senders.1.send_replace(true);
@@ -122,21 +128,42 @@ async fn handle<D: Backend>(
     schema: Option<String>,
     mut may_go: watch::Receiver<bool>,
 ) -> HandlerResult {
-    print("begin", &message);
+    let mut late = None;
+    let outcome = take_steps::<D>(&message, &mut tx, schema, may_go.clone(), &mut late).await;
+    if let Some(sql) = late {
+        tokio::spawn(async move {
+            let _ = may_go.wait_for(|may_go| *may_go).await;
+            let write_failed = D::run_in(&mut tx, &sql).await.is_err();
+            let publish_failed = publish(&mut *tx, OutboxMessage::new("late", 1)).await.is_err();
+            tracing::warn!("late calls failed: {}", u8::from(write_failed) + u8::from(publish_failed));
+        });
+    }
+    outcome
+}
+
+async fn take_steps<D: Backend>(
+    message: &Message,
+    tx: &mut Tx<D::Transaction>,
+    schema: Option<String>,
+    mut may_go: watch::Receiver<bool>,
+    late: &mut Option<String>,
+) -> HandlerResult {
+    print("begin", message);
     if !tracing::Span::current().is_none() {
         tracing::warn!("in trace");
     }
-    D::write(&mut tx, &message.idempotency_key).await?;
+    D::write(tx, &message.idempotency_key).await?;
     for step in message.json::<Payload>()?.steps {
         match step.r#do {
             _ if step.attempt.is_some_and(|attempt| attempt != message.attempt) => {}
-            Action::Sql => D::run_in(&mut tx, &step.text).await?,
-            Action::Try => D::run_in(&mut tx, &step.text).await.map_err(|_| "cannot reserve")?,
+            Action::Sql => D::run_in(tx, &step.text).await?,
+            Action::Try => D::run_in(tx, &step.text).await.map_err(|_| "cannot reserve")?,
             Action::Fail => return Err(step.text.into()),
             Action::Dead => return Err(DeadLetter::new(step.text).into()),
+            Action::Late => *late = Some(step.text),
             Action::Crash => process::abort(),
             Action::Wait => {
-                print("waiting", &message);
+                print("waiting", message);
                 may_go.wait_for(|may_go| *may_go).await?;
             }
             Action::Publish => {
@@ -147,12 +174,12 @@ async fn handle<D: Backend>(
                 if let Some(schema) = &schema {
                     outgoing = outgoing.schema(schema);
                 }
-                publish(&mut *tx, outgoing).await?;
+                publish(&mut **tx, outgoing).await?;
             }
         }
     }
     tokio::time::sleep(Duration::from_millis(now_ms() * 7 % 20)).await;
-    print("end", &message);
+    print("end", message);
     Ok(())
 }
 
