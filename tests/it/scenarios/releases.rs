@@ -12,7 +12,7 @@ use super::pull::claim;
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, Worker, World, number, text};
 
 /// Every dump, with the messages of its README that it lacks.
-const DUMPS: [(&str, &[&str]); 19] = [
+const DUMPS: [(&str, &[&str]); 23] = [
     ("a2c93e5/postgres.sql", &["paused"]),
     ("a2c93e5/postgres-from-11.sql", &["paused"]),
     ("a2c93e5/sqlite.sql", &["paused"]),
@@ -35,6 +35,10 @@ const DUMPS: [(&str, &[&str]); 19] = [
     ("8974d1a/sqlite.sql", &[]),
     ("8974d1a/mariadb.sql", &[]),
     ("8974d1a/mysql.sql", &[]),
+    ("fdb2ed3/postgres.sql", &[]),
+    ("fdb2ed3/sqlite.sql", &[]),
+    ("fdb2ed3/mariadb.sql", &[]),
+    ("fdb2ed3/mysql.sql", &[]),
 ];
 
 /// The messages that only dumps of schema 16 and later have.
@@ -43,6 +47,10 @@ const SINCE_16: [&str; 6] =
 
 /// The messages that only dumps of schema 18 and later have.
 const SINCE_18: [&str; 3] = ["dead-cancelled", "dead-expired", "endpoint-waiting"];
+
+/// The messages that only dumps of schema 20 and later have. The first four wait for the destination `partners`.
+const SINCE_20: [&str; 6] =
+    ["endpoint-failing", "endpoint-failing-too", "endpoint-failed-once", "test-event", "dead-gone", "dead-missed"];
 
 const WAREHOUSE: [&str; 8] = [
     "behind-retrying",
@@ -100,6 +108,10 @@ impl Release {
             let url = release.world.receiver.url_for("/north");
             release.world.db.execute(&format!("UPDATE webhook_endpoints SET url = '{url}'")).await;
         }
+        if !release.having(&SINCE_20).is_empty() {
+            let url = format!("replace(url, 'http://127.0.0.1:21510', '{}')", release.world.receiver.url_for(""));
+            release.world.db.execute(&format!("UPDATE partner_endpoints SET url = {url}")).await;
+        }
         release
     }
 
@@ -107,8 +119,9 @@ impl Release {
     fn having<'a>(&self, names: &[&'a str]) -> Vec<&'a str> {
         let (_, lacking) = DUMPS.iter().find(|(dump, _)| *dump == self.dump).unwrap();
         let later = match &self.dump[..7] {
-            "a2c93e5" | "f721e7e" => [&SINCE_16[..], &SINCE_18].concat(),
-            "ded5448" | "a3cfd9b" => SINCE_18.to_vec(),
+            "a2c93e5" | "f721e7e" => [&SINCE_16[..], &SINCE_18, &SINCE_20].concat(),
+            "ded5448" | "a3cfd9b" => [&SINCE_18[..], &SINCE_20].concat(),
+            "8974d1a" => SINCE_20.to_vec(),
             _ => Vec::new(),
         };
         names.iter().copied().filter(|name| !lacking.contains(name) && !later.contains(name)).collect()
@@ -255,13 +268,52 @@ impl Release {
         );
     }
 
+    /// What the README of fdb2ed3 says about failing and disabled endpoints, endings and triggers.
+    async fn keeps_what_schema_20_added(&self) {
+        let db = &self.world.db;
+        let requests_to =
+            |path: &str| Vec::from_iter(self.world.receiver.requests().into_iter().filter(|it| it.path() == path));
+        let arrive = async |endpoint: &str, names: [&str; 2]| {
+            testkit::eventually(endpoint, PATIENCE, async || (sorted(self.arrived(endpoint)) == names).then_some(()))
+                .await;
+        };
+        assert!(["/east", "/south", "/office"].iter().all(|path| requests_to(path).is_empty()));
+        self.run(&["resume", "partners"]).await;
+        arrive("east", ["endpoint-failing", "endpoint-failing-too"]).await;
+        arrive("south", ["endpoint-failed-once", "test-event"]).await;
+        assert!(requests_to("/east").iter().all(|request| request.header("x-api-key") == "sample-key"));
+        let notice = testkit::eventually("the notice", PATIENCE, async || requests_to("/office").pop()).await;
+        assert_eq!(notice.header("x-topic"), "partner.recovered");
+        assert!(notice.text().contains("HTTP 503 Service Unavailable: closed for stocktaking"), "{}", notice.text());
+        db.wait_row("SELECT count(*) AS n FROM queuebox_endpoint", |row| number(row, "n") == 0).await;
+
+        assert_eq!(self.arrived("west"), [""; 0]);
+        db.execute("UPDATE partner_endpoints SET disabled_at = NULL").await;
+        self.run(&["dead-letters", "replay", "--endpoint", "3"]).await;
+        arrive("west", ["dead-gone", "dead-missed"]).await;
+        assert!(self.arrived("west").is_sorted());
+        let unsubscribed = db.row("SELECT last_error FROM outbox WHERE \"key\" = 'customer-16'").await;
+        assert!(text(&unsubscribed, "last_error").starts_with("no_subscriber"));
+        assert_eq!(requests_to("/office").len(), 1);
+
+        if db.kind != Kind::Mysql {
+            assert!(self.run(&["trigger", "--list"]).await.contains("Publishing"));
+            db.execute("INSERT INTO parcels (id, status) VALUES (1, 'packed')").await;
+            let change =
+                testkit::eventually("the change", PATIENCE, async || requests_to("/office").into_iter().nth(1)).await;
+            assert_eq!((change.header("x-topic"), change.header("x-message-key")), ("parcels.created", "parcels:1"));
+        }
+    }
+
     /// Waits until nothing is left in the table `outbox` that may be delivered, and checks what was.
     async fn is_delivered(&self, outbox: &str) {
         let db = &self.world.db;
         let unforwarded = "SELECT count(*) AS n FROM inbox WHERE consumption = 'push' AND state = 'pending'";
         db.wait_row(unforwarded, |row| number(row, "n") == 0).await;
         let held = i64::try_from(
-            self.having(&["scheduled-2099", "held", "endpoint-waiting"]).len() + self.having(&PAUSED).len(),
+            self.having(&["scheduled-2099", "held", "endpoint-waiting"]).len()
+                + self.having(&PAUSED).len()
+                + self.having(&SINCE_20[..4]).len(),
         )
         .unwrap();
         let unfinished = format!("SELECT count(*) AS n FROM {outbox} WHERE state IN ('pending', 'processing')");
@@ -309,8 +361,10 @@ async fn is_served_again(dump: &'static str) {
                 "dead-attempts",
                 "dead-cancelled",
                 "dead-expired",
+                "dead-gone",
                 "dead-history",
                 "dead-holding",
+                "dead-missed",
                 "dead-no-route",
                 "dead-refused",
             ]),
@@ -338,6 +392,9 @@ async fn is_served_again(dump: &'static str) {
     }
     if !release.having(&SINCE_18).is_empty() {
         release.keeps_what_schema_18_added().await;
+    }
+    if !release.having(&SINCE_20).is_empty() {
+        release.keeps_what_schema_20_added().await;
     }
     release.pauses(&worker).await;
 
@@ -388,6 +445,10 @@ served_again! {
     of_8974d1a_on_sqlite = "8974d1a/sqlite.sql",
     of_8974d1a_on_mariadb = "8974d1a/mariadb.sql",
     of_8974d1a_on_mysql = "8974d1a/mysql.sql",
+    fdb2ed3_on_postgres = "fdb2ed3/postgres.sql",
+    fdb2ed3_on_sqlite = "fdb2ed3/sqlite.sql",
+    fdb2ed3_on_mariadb = "fdb2ed3/mariadb.sql",
+    fdb2ed3_on_mysql = "fdb2ed3/mysql.sql",
 }
 
 /// Each database that ran a migration has recorded its checksum, and would be refused after a change to the file.
