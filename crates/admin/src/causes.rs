@@ -4,6 +4,7 @@
 pub(crate) mod handlers;
 mod held;
 mod lookups;
+mod sources;
 #[cfg(test)]
 mod tests;
 mod watched;
@@ -176,6 +177,10 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
                 false => cause("Clean-up skipping messages"),
             });
         }
+    }
+    for source in &parts.relay.sources {
+        found
+            .extend(state.sources.get(&source.name).into_iter().flat_map(|activity| sources::causes(source, activity)));
     }
     found.extend(state.rejections.iter().filter_map(watched::webhooks_rejected));
     found.extend((parts.deleted)().into_iter().map(deleted));

@@ -3,9 +3,10 @@
 //! Their counters start at 0, because Prometheus sees no increase in the first sample of a series.
 
 use queuebox_api::{
-    Kind,
+    Kind, checked,
     status::{CauseKind, SourceState},
 };
+use queuebox_engine::{inbox_observer::Arrival, metrics::Metrics, source_activity::SourceActivity};
 
 use crate::{ManagementParts, causes};
 
@@ -20,7 +21,8 @@ const DESTINATION_DOWN: [CauseKind; 4] = [
 /// The response. It does not ask the database.
 pub(crate) fn text(parts: &ManagementParts) -> String {
     let (metrics, missing) = (&parts.metrics, (parts.missing)());
-    let causes = causes::find(parts, &(parts.state)(), None);
+    let state = (parts.state)();
+    let causes = causes::find(parts, &state, None);
     metrics.triggers_broken.set(causes.iter().map(|it| i64::from(it.kind == CauseKind::TriggerBroken)).sum());
     let has_secrets =
         |kind: Kind, name: &str| !missing.iter().any(|it| it.kind == kind && it.name == name && causes::is_needed(it));
@@ -30,6 +32,7 @@ pub(crate) fn text(parts: &ManagementParts) -> String {
         metrics.source_up.with_label_values(&[name]).set(is_up.into());
         metrics.source_gaps.with_label_values(&[name]);
         metrics.inbox_filtered.with_label_values(&[name]);
+        set_activity(metrics, source, state.sources.get(name).unwrap_or(&SourceActivity::default()));
     }
     for destination in &parts.relay.destinations {
         let name = destination.name.as_str();
@@ -41,4 +44,22 @@ pub(crate) fn text(parts: &ManagementParts) -> String {
         metrics.publish.with_label_values(&[destination.connector.kind()]);
     }
     metrics.encode()
+}
+
+fn set_activity(metrics: &Metrics, source: &checked::Source, activity: &SourceActivity) {
+    let name = source.name.as_str();
+    for outcome in Arrival::ALL {
+        metrics.source_messages.with_label_values(&[name, outcome.as_str()]);
+    }
+    let last_arrival = activity.history.last_arrival.map_or(0, jiff::Timestamp::as_second);
+    metrics.source_last_arrival.with_label_values(&[name]).set(last_arrival);
+    metrics.source_silence.with_label_values(&[name]).set(activity.silence().as_secs_f64());
+    if let Some(max) = source.max_silence.filter(|_| !source.paused) {
+        metrics.source_max_silence.with_label_values(&[name]).set(max.as_secs_f64());
+    }
+    let lag = if source.connector.kind() == "http" { Some(0) } else { activity.lag };
+    match lag {
+        Some(lag) => metrics.source_lag.with_label_values(&[name]).set(lag.try_into().unwrap_or(i64::MAX)),
+        None => _ = metrics.source_lag.remove_label_values(&[name]),
+    }
 }

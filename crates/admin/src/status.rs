@@ -10,7 +10,7 @@ use queuebox_api::{
     },
 };
 use queuebox_core::redact::redact;
-use queuebox_engine::worker::WorkerState;
+use queuebox_engine::{inbox_observer::Arrival, worker::WorkerState};
 
 use crate::{
     ManagementParts,
@@ -64,7 +64,7 @@ pub(crate) async fn status(parts: &ManagementParts, database: &DatabaseCheck, co
             failing: forward.failure.as_deref().map(redact),
             unknown_sources: forward.unknown_sources.iter().cloned().collect(),
         }),
-        sources: sources(parts, &causes, &missing),
+        sources: sources(parts, &state, &causes, &missing),
         destinations: destinations(parts, &state, &missing),
     }
 }
@@ -125,11 +125,18 @@ fn backlog(state: &WorkerState) -> Option<Backlog> {
     })
 }
 
-fn sources(parts: &ManagementParts, causes: &[Cause], missing: &[UsedReference]) -> Vec<SourceStatus> {
+pub(crate) fn sources(
+    parts: &ManagementParts,
+    worker: &WorkerState,
+    causes: &[Cause],
+    missing: &[UsedReference],
+) -> Vec<SourceStatus> {
     let known = (parts.sources)();
     let view = |source: &checked::Source| {
         let (state, why) = causes::source_state(source, causes);
         let note = || known.iter().find(|status| status.name == source.name)?.detail.as_deref();
+        let activity = worker.sources.get(&source.name).cloned().unwrap_or_default();
+        let count = |outcome: Arrival| activity.counts.get(&outcome).copied().unwrap_or_default();
         SourceStatus {
             name: source.name.clone(),
             kind: source.connector.kind().to_owned(),
@@ -137,6 +144,9 @@ fn sources(parts: &ManagementParts, causes: &[Cause], missing: &[UsedReference])
             state,
             detail: why.or_else(note).filter(|_| !source.paused).map(redact),
             missing: missing_of(missing, Kind::Source, &source.name),
+            messages: Arrival::ALL.map(|outcome| (outcome.as_str().to_owned(), count(outcome))).into(),
+            last_arrival_seconds_ago: activity.history.last_arrival.map(|_| activity.silence().as_secs()),
+            lag: activity.lag,
         }
     };
     parts.relay.sources.iter().map(view).collect()

@@ -5,10 +5,11 @@ use std::{
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
 };
 
+use socket2::{Domain, Socket, Type};
 use tokio::net::{TcpListener, TcpSocket};
 
 /// Connections that may wait to be accepted.
-const BACKLOG: u32 = 1024;
+const BACKLOG: i32 = 1024;
 
 /// The address, or `0.0.0.0` instead of `::` on a machine without IPv6.
 pub fn usable(address: SocketAddr) -> SocketAddr {
@@ -25,14 +26,25 @@ pub fn usable(address: SocketAddr) -> SocketAddr {
 /// # Errors
 /// The port is in use, or the address is not one of this machine.
 pub async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    open(reserve(address)?)
+}
+
+/// Takes the address, but refuses connections until [`open`].
+pub(crate) fn reserve(address: SocketAddr) -> io::Result<Socket> {
     let address = usable(address);
-    if address.ip() != Ipv6Addr::UNSPECIFIED {
-        return TcpListener::bind(address).await;
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    if address.ip() == Ipv6Addr::UNSPECIFIED {
+        // Otherwise a setting of the system would decide whether IPv4 works.
+        socket.set_only_v6(false)?;
     }
-    let socket = TcpSocket::new_v6()?;
-    // Otherwise a setting of the system would decide whether IPv4 works.
-    socket2::SockRef::from(&socket).set_only_v6(false)?;
-    socket.set_reuseaddr(cfg!(unix))?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
+    socket.set_reuse_address(cfg!(unix))?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&address.into())?;
+    Ok(socket)
+}
+
+/// Accepts connections from now on. Another handle of the socket may do so already.
+pub(crate) fn open(socket: Socket) -> io::Result<TcpListener> {
+    socket.listen(BACKLOG)?;
+    TcpListener::from_std(socket.into())
 }

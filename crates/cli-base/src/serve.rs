@@ -7,6 +7,7 @@ mod ports;
 mod reload;
 mod rollout;
 mod secrets;
+mod shared_port;
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,7 +22,7 @@ use queuebox_engine::{
 };
 use queuebox_http::DataPort;
 use tokio::{
-    net::TcpListener,
+    net::TcpStream,
     signal::unix::{SignalKind, signal},
     sync::watch,
     task::JoinHandle,
@@ -128,7 +129,7 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
     // Ports first, so that a port in use is found before anything changes in the database.
     let ports = Ports::open(relay, options.usual_address()).await?;
     let parts = Parts::build(&loaded, &ports)?;
-    let refusing = ports.refuse_while_starting()?;
+    let shared_port = ports.share_while_starting()?;
     let others = other_workers(options, relay).map(|address| OtherWorkers::new(&address, relay)).transpose()?;
     let mut tables = others.as_ref().map(|others| {
         let (own, moved_from) = (&parts.worker.relay, relay.database.moved_from.clone());
@@ -150,8 +151,11 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
         Some(others) => Some(rollout::prove(&prepared, &others, left_workers, &ports.startup, signals).await?),
         None => None,
     };
-    drop(refusing);
-    Ok((Server::launch(prepared, worker, &ports)?, ports))
+    let waiting = match shared_port {
+        Some(port) => port.finish().await,
+        None => Vec::new(),
+    };
+    Ok((Server::launch(prepared, worker, &ports, waiting)?, ports))
 }
 
 /// Where the workers are that this one compares itself with.
@@ -167,7 +171,7 @@ struct Parts {
     worker: WorkerConfig,
     checks: Arc<Checks>,
     sources: Sources,
-    listener: TcpListener,
+    socket: socket2::Socket,
     admin_auth: Option<AdminAuth>,
     metrics: Arc<Metrics>,
     traces: Option<Traces>,
@@ -188,7 +192,7 @@ impl Parts {
             checks: Arc::new(Checks::new(loaded, worker.relay.clone())),
             worker,
             sources,
-            listener: ports.data_listener()?,
+            socket: ports.data_socket()?,
             admin_auth: management::admin_auth(relay, secrets)?,
             metrics: Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?),
             traces,
@@ -241,9 +245,14 @@ struct Serving {
 }
 
 impl Server {
-    /// Fails only for two sources with one path, which the check of the manifests refuses. `started` is the worker of
-    /// a rollout check.
-    fn launch(prepared: Prepared, started: Option<Worker>, ports: &Ports) -> anyhow::Result<Self> {
+    /// Fails only if another process has taken the data port during the start. `started` is the worker of a rollout
+    /// check, and `waiting` has the connections that were accepted during the start.
+    fn launch(
+        prepared: Prepared,
+        started: Option<Worker>,
+        ports: &Ports,
+        waiting: Vec<TcpStream>,
+    ) -> anyhow::Result<Self> {
         let worker = started.unwrap_or_else(|| prepared.start_worker(false, Vec::new()));
         let Prepared { loaded, parts, database } = prepared;
         let checks = if loaded.waits_for_secrets {
@@ -252,22 +261,31 @@ impl Server {
             axum::Router::new()
         };
         let Loaded { relay, secrets, references, version, .. } = loaded;
-        let Parts { mut sources, listener, admin_auth, metrics, traces, .. } = parts;
+        let Parts { mut sources, socket, admin_auth, metrics, traces, .. } = parts;
+        let listener = ports.open_data(socket)?;
         let database::Usable { database, schema, shared_inbox, migration } = database;
         let (store, drain_timeout) = (database.store.clone(), relay.drain_timeout);
 
         let (stop_polling, mut tasks) = (CancellationToken::new(), Vec::new());
         let pollers = start_pollers(sources.brokers, &worker, &stop_polling, &mut tasks);
+        tasks.push(worker.share_history(relay.sources.iter().map(|it| it.name.clone()).collect(), &stop_polling));
 
         let rejected = worker.rejected_webhooks();
         sources.http.iter().for_each(|source| rejected.add_source(&source.route.name));
-        sources.port.on_rejected = Arc::new(move |it| rejected.record(it.source, it.status, it.reason));
+        let activities = metrics.sources.clone();
+        sources.port.on_rejected = Arc::new(move |it| {
+            rejected.record(it.source, it.status, it.reason);
+            if let Some(source) = it.source.filter(|_| it.is_overload) {
+                activities.with(source, |activity| activity.history.add_lost(jiff::Timestamp::now()));
+            }
+        });
         let routes =
             sources.http.into_iter().map(|HttpSourceParts { route, intake }| (route, worker.intake(intake))).collect();
         let view = worker.watch();
         sources.port.workers = Arc::new(move || view.workers());
         let (port, stop) = (Arc::new(DataPort::new(sources.port, routes)?), CancellationToken::new());
-        let serving = port.clone().serve(listener, stop.clone().cancelled_owned(), relay.http.shutdown_delay);
+        let serving =
+            port.clone().serve_with(waiting, listener, stop.clone().cancelled_owned(), relay.http.shutdown_delay);
         let task = spawn_until("data port", &stop, serving);
 
         let console = management::console_access(&relay, &secrets, ports.management.ip().is_loopback());

@@ -251,8 +251,12 @@ async fn sources(loaded: &Loaded) -> Vec<Finding> {
         Err(error) => return vec![finding("sources", "error", &error.to_string(), None)],
     };
     let examine = async |broker: &BrokerSource| {
-        examined(&format!("source {}", broker.intake.name), ("Source", "broker"), CONNECTED, broker.source.examine())
-            .await
+        let check = format!("source {}", broker.intake.name);
+        let found = examined(&check, ("Source", "broker"), CONNECTED, broker.source.examine()).await;
+        match broker.source.warning() {
+            Some(warning) => finding(&check, "warning", &warning, None),
+            None => found,
+        }
     };
     join_all(sources.brokers.iter().map(examine)).await
 }

@@ -13,7 +13,7 @@ use std::{fmt::Write as _, time::Duration};
 use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
-use queuebox_api::status::{Backlog, DestinationState, PullBacklog, WorkerStatus};
+use queuebox_api::status::{Backlog, CauseKind, DestinationState, PullBacklog, WorkerStatus};
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -178,6 +178,7 @@ async fn read_with_errors(base: &str, loaded: Option<&Loaded>) -> anyhow::Result
     let destinations = &public.0.destinations;
     if destinations.iter().all(|it| it.last_error.is_none() && it.state != DestinationState::Down)
         && handler_errors::hidden(&public.0).is_empty()
+        && public.0.causes.iter().all(|cause| cause.kind != CauseKind::WebhooksRefused)
     {
         return Ok(public);
     }
@@ -268,9 +269,26 @@ fn overview(status: &WorkerStatus) -> String {
             writeln!(text, "Inbox {source}: {} pending ({consumption}){oldest}; {} dead.", inbox.pending, inbox.dead);
     }
     text.push_str(&handlers(status));
+    text.push_str(&arrivals(status));
     let table = connectors(status);
     if !table.is_empty() {
         let _ = writeln!(text, "{table}");
+    }
+    text
+}
+
+/// One line for each Source. Workers of earlier releases report no arrivals.
+fn arrivals(status: &WorkerStatus) -> String {
+    let mut text = String::new();
+    for source in status.sources.iter().filter(|source| !source.messages.is_empty()) {
+        let last = source.last_arrival_seconds_ago.map(|age| format!("the last one {} ago", duration(age as f64)));
+        let mut parts = vec![last.unwrap_or_else(|| "none yet".to_owned())];
+        parts.extend(source.lag.map(|lag| format!("{lag} waiting at the broker")));
+        let outcomes = source.outcomes();
+        if !outcomes.is_empty() {
+            parts.push(format!("since this worker started: {outcomes}"));
+        }
+        let _ = writeln!(text, "Arrivals of {}: {}.", source.name, parts.join("; "));
     }
     text
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuebox_core::{Fault, ports::Scope};
+use queuebox_core::{Fault, Uuid, ports::Scope};
 
 /// Why a message was not stored as it came: the label `reason` of `queuebox_inbox_rejections_total`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -26,9 +26,97 @@ impl Rejection {
     }
 }
 
+/// What became of a message that arrived: the label `outcome` of `queuebox_source_messages_total`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Arrival {
+    /// It is a new message of the inbox.
+    Stored,
+    /// The filter ignored it.
+    Filtered,
+    /// It was stored before.
+    Repeat,
+    /// Its key is known, but it may be another message, so it is kept as a new dead letter.
+    DoubtfulRepeat,
+    /// It cannot be used, and is kept as a new dead letter.
+    DeadLetter,
+    /// It is a webhook that was refused and not kept.
+    Refused,
+    /// It is a verified webhook that the worker has stopped trying to store.
+    GivenUp,
+}
+
+impl Arrival {
+    /// Every outcome.
+    pub const ALL: [Self; 7] = [
+        Self::Stored,
+        Self::Filtered,
+        Self::Repeat,
+        Self::DoubtfulRepeat,
+        Self::DeadLetter,
+        Self::Refused,
+        Self::GivenUp,
+    ];
+
+    /// The word of the label.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Stored => "stored",
+            Self::Filtered => "filtered",
+            Self::Repeat => "repeat",
+            Self::DoubtfulRepeat => "doubtful_repeat",
+            Self::DeadLetter => "dead_letter",
+            Self::Refused => "refused",
+            Self::GivenUp => "given_up",
+        }
+    }
+}
+
 /// Something that is counted.
 #[derive(Debug, Clone, PartialEq)]
 pub enum InboxEvent<'a> {
+    /// Sent once for each message: `queuebox_source_messages_total`.
+    Arrived {
+        /// Name of the source.
+        source: &'a str,
+        /// What became of the message.
+        outcome: Arrival,
+    },
+    /// The details of an [`Arrival::DoubtfulRepeat`].
+    DoubtfulRepeat {
+        /// Name of the source.
+        source: &'a str,
+        /// The dead letter.
+        id: Uuid,
+        /// A clause that says why it may be another message. It names fields, but no values.
+        difference: &'a str,
+    },
+    /// A webhook has passed `auth`, and was refused for its content.
+    WebhookRefused {
+        /// Name of the source.
+        source: &'a str,
+        /// What the sender was told.
+        reason: &'a str,
+        /// Whether the reason may contain a part of the body, so that only users with a login may see it.
+        quotes_body: bool,
+        /// Whether it is kept as a dead letter.
+        is_kept: bool,
+    },
+    /// The details of an [`Arrival::GivenUp`].
+    GivenUp {
+        /// Name of the source.
+        source: &'a str,
+        /// When the webhook was received, in microseconds since 1970.
+        received_at_us: i64,
+    },
+    /// A path or an expression of the manifest was applied to a message. None need follow the first match.
+    PathRead {
+        /// Name of the source.
+        source: &'a str,
+        /// The field of the manifest, such as `aggregateIdPath`.
+        field: &'static str,
+        /// Whether it found a value.
+        matched: bool,
+    },
     /// A message is stored and pending: `queuebox_inbox_messages_total{status="new"}`.
     Stored,
     /// It was stored before: `queuebox_inbox_messages_total{status="duplicate"}`.

@@ -17,6 +17,7 @@ pub mod pages;
 pub mod publish_time;
 pub mod rejected_webhooks;
 pub mod retention;
+pub mod source_activity;
 pub mod spans;
 pub mod tail;
 pub mod transform;

@@ -11,6 +11,8 @@ use prometheus::{
     Registry, core::Collector,
 };
 
+use crate::source_activity::SourceActivities;
+
 /// One row of the metrics table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MetricInfo {
@@ -69,11 +71,16 @@ metrics! {
     INBOX_REJECTIONS = "queuebox_inbox_rejections_total" "counter" ["reason"] "Received messages that were not stored: extraction_failed, transform_failed, storage_failed";
     WEBHOOKS_REJECTED = "queuebox_webhooks_rejected_total" "counter" ["source", "status"] "Webhooks that got an error, by HTTP status. The source is empty for 404";
     INBOX_FILTERED = "queuebox_inbox_filtered_total" "counter" ["source"] "Received messages that the filter ignored";
+    SOURCE_MESSAGES = "queuebox_source_messages_total" "counter" ["source", "outcome"] "Messages that arrived: stored, filtered, repeat, doubtful_repeat, dead_letter, refused (and not kept), given_up";
+    SOURCE_LAST_ARRIVAL = "queuebox_source_last_arrival_timestamp_seconds" "gauge" ["source"] "Time of the last message at any worker, in seconds since 1970. 0 = none is known";
+    SOURCE_SILENCE = "queuebox_source_silence_seconds" "gauge" ["source"] "Time since the last message, or since the start of the worker if none is known";
+    SOURCE_MAX_SILENCE = "queuebox_source_max_silence_seconds" "gauge" ["source"] "The maxSilence of a Source that sets it and is not paused";
+    SOURCE_LAG = "queuebox_source_lag_messages" "gauge" ["source"] "Messages that wait at the broker, for Kafka in this worker's partitions. Absent while unknown, and 0 for webhooks";
     SOURCE_GAPS = "queuebox_source_gaps_total" "counter" ["source"] "Times that a broker no longer had the place where the source left off, so that messages may be missing";
     INBOX_OLDEST = "queuebox_inbox_oldest_pending_age_seconds" "gauge" [] "Age of the oldest waiting inbox message";
     SOURCE_PENDING = "queuebox_inbox_source_pending" "gauge" ["source", "consumption"] "Waiting inbox messages";
     SOURCE_OLDEST = "queuebox_inbox_source_oldest_pending_age_seconds" "gauge" ["source"] "Age of the oldest waiting inbox message";
-    SOURCE_DEAD = "queuebox_inbox_source_dead" "gauge" ["source"] "Dead letters of the inbox, without cancelled messages";
+    SOURCE_DEAD = "queuebox_inbox_source_dead" "gauge" ["source"] "Dead letters of the inbox, without cancelled messages and doubtful repeats";
     PULL_MESSAGES = "queuebox_inbox_pull_messages" "gauge" ["source", "state"] "Messages of a pull Source that are due, scheduled, running, retrying, abandoned or held";
     PULL_OLDEST = "queuebox_inbox_pull_oldest_age_seconds" "gauge" ["source", "state"] "Longest time that a message of a pull Source has been in this state";
     SOURCE_UP = "queuebox_source_up" "gauge" ["source"] "1 = receiving. 0 = down, stalled, paused or without its secret";
@@ -142,6 +149,13 @@ pub struct Metrics {
     pub inbox_rejections: IntCounterVec,
     pub webhooks_rejected: IntCounterVec,
     pub inbox_filtered: IntCounterVec,
+    /// What is known of each Source besides its counters. A scrape sets the gauges from it.
+    pub sources: SourceActivities,
+    pub source_messages: IntCounterVec,
+    pub source_last_arrival: IntGaugeVec,
+    pub source_silence: GaugeVec,
+    pub source_max_silence: GaugeVec,
+    pub source_lag: IntGaugeVec,
     pub source_gaps: IntCounterVec,
     pub inbox_oldest: Gauge,
     pub source_pending: IntGaugeVec,
@@ -248,6 +262,12 @@ impl Metrics {
             inbox_rejections: to.counters(INBOX_REJECTIONS)?,
             webhooks_rejected: to.counters(WEBHOOKS_REJECTED)?,
             inbox_filtered: to.counters(INBOX_FILTERED)?,
+            sources: SourceActivities::default(),
+            source_messages: to.counters(SOURCE_MESSAGES)?,
+            source_last_arrival: to.int_gauges(SOURCE_LAST_ARRIVAL)?,
+            source_silence: to.gauges(SOURCE_SILENCE)?,
+            source_max_silence: to.gauges(SOURCE_MAX_SILENCE)?,
+            source_lag: to.int_gauges(SOURCE_LAG)?,
             source_gaps: to.counters(SOURCE_GAPS)?,
             inbox_oldest: to.gauge(INBOX_OLDEST)?,
             source_pending: to.int_gauges(SOURCE_PENDING)?,

@@ -4,6 +4,10 @@ use std::time::Duration;
 
 use queuebox_testkit::{self as testkit, Process, Proxy, ProxyMode};
 use serde_json::json;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
 
 use crate::support::{Kind, OutboxRow, PATIENCE, World, on_servers};
 
@@ -33,10 +37,37 @@ async fn start_waits_for_the_database(kind: Kind) {
     // A restart would not help. The process is alive, but accepts no traffic.
     assert_eq!(worker.get("/livez").await.status, 200);
     assert_eq!(worker.get("/readyz").await.status, 503);
+    // A proxy takes a refused connection to another worker, but passes an error status on to the sender.
+    assert!(TcpStream::connect(("127.0.0.1", worker.http)).await.is_err());
     proxy.set(ProxyMode::Pass);
     worker.ready().await;
     let id = world.db.insert(OutboxRow::new("order", 1)).await;
     world.db.wait_outbox(&id, "sent").await;
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn webhook_waits_for_the_start_if_health_has_the_same_port_on_postgres() {
+    let (world, proxy) = behind_a_proxy(Kind::Postgres).await;
+    proxy.set(ProxyMode::Refuse);
+    let (url, port) = (reqwest::Url::parse(&world.db.address).unwrap(), testkit::free_port());
+    let address = format!("jdbc:postgresql://127.0.0.1:{}{}", proxy.port(), url.path());
+    let config = json!({
+        "server": { "httpPort": port },
+        "database": { "url": address, "username": url.username(), "password": url.password().unwrap_or("none") },
+        "sources": { "shop": { "type": "http", "path": "/shop", "idempotencyKeyPath": "$.id", "topic": "shop" } },
+    });
+    std::fs::write(world.folder().join("queuebox.yml"), config.to_string()).unwrap();
+    let worker = crate::support::Worker::of(world.program(&["run", "--config", "queuebox.yml"]).spawn(), port, port);
+    let connect = async || TcpStream::connect(("127.0.0.1", port)).await.map_err(|_| worker.process.output());
+    let mut sender = testkit::eventually_ok("the port is open", PATIENCE, connect).await;
+    sender.write_all(b"POST /inbox/shop HTTP/1.0\r\nContent-Length: 8\r\n\r\n{\"id\":1}").await.unwrap();
+    assert_eq!(worker.get("/readyz").await.status, 503);
+    proxy.set(ProxyMode::Pass);
+    let mut response = String::new();
+    tokio::time::timeout(PATIENCE, sender.read_to_string(&mut response)).await.unwrap().unwrap();
+    assert!(response.contains(" 202 "), "{response}");
+    worker.process.terminate(PATIENCE).await;
     world.finish().await;
 }
 

@@ -6,13 +6,17 @@ use queuebox_core::{
     Fault, Uuid,
     ports::schema::{Hazard, HazardKind},
 };
-use queuebox_engine::worker::{SourceStall, WorkerState, watchdog::OutboxStall};
+use queuebox_engine::{
+    inbox_observer::{InboxEvent, InboxObserver},
+    metrics::Metrics,
+    worker::{SourceStall, WorkerState, watchdog::OutboxStall},
+};
 use tokio::time::Instant;
 
 use crate::tests::{MANIFESTS, World, working};
 
 /// The status of a worker in this state, and the components that are down. Its pod is ready in any case.
-async fn seen(change: fn(&mut WorkerState)) -> (WorkerStatus, Vec<String>) {
+async fn seen(change: impl Fn(&mut WorkerState) + Send + Sync + 'static) -> (WorkerStatus, Vec<String>) {
     let world = World::with(MANIFESTS, move || {
         let mut state = working();
         change(&mut state);
@@ -74,4 +78,68 @@ async fn hazard_is_named_and_is_unhealthy_only_if_it_blocks() {
     assert_eq!((kinds(&status), down), (vec![CauseKind::RowsHidden], vec!["outbox-poller".to_owned()]));
     let (status, down) = seen(|state| state.hazards = hazard(HazardKind::OtherTables, false)).await;
     assert_eq!((kinds(&status), down.len()), (vec![CauseKind::OtherTables], 0));
+}
+
+/// The status of a worker whose Sources have this activity. It is healthy in any case.
+async fn with_activity(metrics: &Metrics) -> WorkerStatus {
+    let sources = metrics.sources.clone();
+    let (status, down) = seen(move |state| state.sources = sources.snapshot()).await;
+    assert_eq!(down, [""; 0]);
+    status
+}
+
+#[tokio::test(start_paused = true)]
+async fn doubtful_repeats_and_refusals_are_named_for_a_day_without_their_content() {
+    let (metrics, source) = (Metrics::new("0").unwrap(), "orders");
+    metrics.observe(&InboxEvent::DoubtfulRepeat { source, id: Uuid::max(), difference: "$.total differs" });
+    for quotes_body in [false, true] {
+        metrics.observe(&InboxEvent::WebhookRefused { source, reason: "no number", quotes_body, is_kept: true });
+        assert_eq!(with_activity(&metrics).await.causes[0].reason.contains("no number"), !quotes_body);
+    }
+    tokio::time::advance(Duration::from_secs(23 * 3600)).await;
+    let status = with_activity(&metrics).await;
+    assert_eq!(kinds(&status), [CauseKind::WebhooksRefused, CauseKind::DoubtfulRepeats]);
+    assert!(status.causes[0].message.starts_with("2 refused webhooks of Source orders"));
+    for part in ["Source orders", "$.total differs", "--code doubtful_repeat", "spec.trustIdempotencyKey to true"] {
+        assert!(status.causes[1].message.contains(part), "{}", status.causes[1].message);
+    }
+    tokio::time::advance(Duration::from_secs(3600)).await;
+    assert_eq!(kinds(&with_activity(&metrics).await), []);
+}
+
+#[tokio::test]
+async fn period_to_redeliver_contains_all_webhooks_that_were_given_up() {
+    let (metrics, now) = (Metrics::new("0").unwrap(), jiff::Timestamp::now().as_second());
+    for seconds in [60, 600, 300] {
+        metrics
+            .observe(&InboxEvent::GivenUp { source: "orders", received_at_us: (now - seconds) * 1_000_000 + 900_000 });
+    }
+    let [from, to] = [600, 59].map(|seconds| jiff::Timestamp::from_second(now - seconds).unwrap());
+    let message = with_activity(&metrics).await.causes.remove(0).message;
+    assert!(
+        message.contains("3 webhooks of Source orders") && message.ends_with(&format!("from {from} to {to}")),
+        "{message}"
+    );
+}
+
+#[tokio::test]
+async fn path_is_named_only_if_it_has_never_matched() {
+    let metrics = Metrics::new("0").unwrap();
+    for (matched, messages, is_named) in [(false, 4, false), (false, 1, true), (true, 1, false), (false, 9, false)] {
+        for _ in 0..messages {
+            metrics.observe(&InboxEvent::PathRead { source: "orders", field: "aggregateIdPath", matched });
+        }
+        assert_eq!(kinds(&with_activity(&metrics).await) == [CauseKind::PathNeverMatches], is_named);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lag_is_named_if_it_is_large_and_lasts() {
+    let metrics = Metrics::new("0").unwrap();
+    for (lag, is_named) in [(70_000, false), (60_000, true), (20, false), (20, false), (5_000, false)] {
+        metrics.sources.with("orders", |activity| activity.set_lag(Some(lag)));
+        let status = with_activity(&metrics).await;
+        assert_eq!((status.sources[0].lag, kinds(&status) == [CauseKind::SourceLagging]), (Some(lag), is_named));
+        tokio::time::advance(Duration::from_secs(30)).await;
+    }
 }

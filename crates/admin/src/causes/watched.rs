@@ -101,8 +101,8 @@ pub(super) fn source_stalled(source: &checked::Source, state: &WorkerState) -> O
     Some(cause.since(Some(stall.since)).down(&[&format!("{}.{name}", source.connector.kind())]))
 }
 
-/// Anyone can send a wrong request, so this never makes a worker unhealthy. Failed inserts have a cause of their own,
-/// which ends with the next stored message.
+/// Anyone can send a wrong request, so this never makes a worker unhealthy. Failed inserts have causes of their own:
+/// one while they fail, and one for the webhooks that were given up.
 pub(super) fn webhooks_rejected(rejections: &Rejections) -> Option<Cause> {
     let Rejections { source, status, count, reason, last_at, .. } = rejections;
     let webhooks = if *count == 1 { "1 webhook".to_owned() } else { format!("{count} webhooks") };

@@ -6,7 +6,7 @@ use axum::{Extension, extract, response::Html};
 use maud::{Markup, html};
 use queuebox_api::{
     checked,
-    status::{CauseKind, DestinationState, SourceState},
+    status::{CauseKind, DestinationState, SourceState, SourceStatus},
 };
 use queuebox_core::{
     message::State,
@@ -219,10 +219,13 @@ fn destinations(
 }
 
 fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
-    let line = |source: &checked::Source| {
-        let kind = source.connector.kind();
-        let (tone, word) = match causes::source_state(source, causes).0 {
+    let line = |source: &SourceStatus| {
+        let is = |kind| causes.iter().any(|cause| cause.is(&[kind], &source.name));
+        let outcomes = source.outcomes();
+        let (tone, word) = match source.state {
             SourceState::Paused => (Tone::Quiet, "Paused"),
+            SourceState::Up if is(CauseKind::SourceSilent) => (Tone::Warning, "Silent"),
+            SourceState::Up if is(CauseKind::SourceLagging) => (Tone::Warning, "Behind"),
             SourceState::Up => (Tone::Good, "Receiving"),
             SourceState::Down | SourceState::Unknown => (Tone::Bad, "Down"),
         };
@@ -230,11 +233,14 @@ fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
         let (pending, dead) = backlog.fold((0, 0), |sum, backlog| (sum.0 + backlog.pending, sum.1 + backlog.dead));
         html! {
             tr {
-                th scope="row" { (source.name) span.kind { (kind) } }
+                th scope="row" { (source.name) span.kind { (source.kind) } }
                 td { (badge(tone, word)) }
+                td.number data-label="Last arrival" { @if let Some(seconds) = source.last_arrival_seconds_ago { (duration(seconds)) " ago" } @else { "–" } }
+                td.number data-label="At the broker" { @if let Some(lag) = source.lag { (number(lag)) } @else { "–" } }
                 td.number data-label="Waiting" { (counted(pending)) }
                 td.number data-label="Dead letters" { (counted(dead)) }
             }
+            @if !outcomes.is_empty() { tr.reason { td colspan="6" { "Since this worker started: " (outcomes) } } }
         }
     };
     html! {
@@ -242,8 +248,8 @@ fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
             section {
                 h2 { "Sources" }
                 table.lines {
-                    thead { tr { th scope="col" { "Name" } th scope="col" { "State" } th.number scope="col" { "Waiting" } th.number scope="col" { "Dead letters" } } }
-                    tbody { @for source in &console.parts.relay.sources { (line(source)) } }
+                    thead { tr { th scope="col" { "Name" } th scope="col" { "State" } th.number scope="col" { "Last arrival" } th.number scope="col" { "At the broker" } th.number scope="col" { "Waiting" } th.number scope="col" { "Dead letters" } } }
+                    tbody { @for source in &crate::status::sources(&console.parts, state, causes, &[]) { (line(source)) } }
                 }
             }
         }

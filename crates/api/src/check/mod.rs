@@ -22,6 +22,7 @@ mod relations;
 mod relay;
 pub(crate) mod source;
 pub(crate) mod structure;
+mod subscriptions;
 mod syntax;
 pub(crate) mod variables;
 

@@ -27,7 +27,7 @@ use crate::{
     checked::{self, Admin, Autoscaling, Database, Http, Inbox, Outbox, Retention, Route, WakeUp},
     secret::Reference,
     spec::RelaySpec,
-    value::DurationText,
+    value::{DurationText, format_size},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -163,6 +163,18 @@ impl Draft {
                 );
                 case.warning("spec.routes", what);
             }
+        }
+        let (body_max, payload_max) = (parts.inbox.max_body_bytes, parts.outbox.max_payload_bytes);
+        let forwarded = sources.iter().find(|it| it.consumption == Consumption::Push && it.connector.kind() == "http");
+        if let Some(source) = forwarded.filter(|_| body_max > payload_max) {
+            let what = format!(
+                "{} is more than outbox.maxPayloadSize ({}), so larger webhooks of Source {} are accepted and then become \
+                 dead letters; raise outbox.maxPayloadSize",
+                format_size(body_max),
+                format_size(payload_max),
+                source.name
+            );
+            case.warning("spec.inbox.maxBodySize", what);
         }
         if let Some(source) = pushing.filter(|_| parts.inbox.forwarding.is_none()) {
             case.warning(

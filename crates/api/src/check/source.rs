@@ -46,6 +46,11 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
     let transform = case.transform("spec.transform", spec.transform.as_ref());
     let filter = filter(case, spec.filter.as_ref());
     body::stored_headers(case, spec.stored_headers.as_deref().unwrap_or_default());
+    let max_silence = spec.max_silence.map(|silence| silence.0);
+    // Workers learn of each other's messages only after some seconds.
+    if max_silence.is_some_and(|silence| silence < Duration::from_secs(60)) {
+        case.error("spec.maxSilence", "must be at least 1m");
+    }
     Draft {
         relay: spec.relay_ref.name.clone(),
         http_path: spec.connector.http.as_ref().map(|it| it.path.clone()).filter(|path| !path.is_empty()),
@@ -67,6 +72,7 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
             scheduled_at_paths,
             transform,
             filter,
+            max_silence,
             connector,
         }),
     }

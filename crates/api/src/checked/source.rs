@@ -41,6 +41,8 @@ pub struct Source {
     pub transform: Option<Transform>,
     /// Drops messages by their headers.
     pub filter: Filter,
+    /// The time without a message after which it is reported.
+    pub max_silence: Option<Duration>,
     /// What it reads.
     pub connector: SourceConnector,
 }

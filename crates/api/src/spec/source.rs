@@ -89,6 +89,8 @@ pub struct SourceSpec {
     /// The received headers that are stored and forwarded: names, or their beginnings followed by *. Default all but
     /// credentials.
     pub stored_headers: Option<Vec<String>>,
+    /// Reports the Source in explain and in an alert when no message has arrived for this long. Default never.
+    pub max_silence: Option<DurationText>,
     /// Exactly one connector.
     #[serde(flatten)]
     pub connector: SourceConnectorSpec,

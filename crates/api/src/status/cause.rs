@@ -90,6 +90,22 @@ pub enum CauseKind {
     SourceStalled,
     /// An HTTP Source has rejected requests recently.
     WebhooksRejected,
+    /// An HTTP Source has refused webhooks for their content.
+    WebhooksRefused,
+    /// Webhooks could not be stored, so their sender must deliver them again.
+    WebhooksGivenUp,
+    /// Messages with a known key were kept as dead letters, because they may be other messages.
+    DoubtfulRepeats,
+    /// A path or an expression of a Source has never found a value.
+    PathNeverMatches,
+    /// No message has arrived within the `maxSilence` of a Source.
+    SourceSilent,
+    /// Many messages wait at the broker of a Source.
+    SourceLagging,
+    /// A broker has deleted messages that a Source had not read.
+    SourceGap,
+    /// A setting at the broker keeps messages from a Source.
+    SourceRestricted,
     /// A Destination is paused.
     DestinationPaused,
     /// A Destination cannot be reached.

@@ -14,7 +14,7 @@ mod comparison;
 mod earlier;
 mod flow;
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
@@ -310,6 +310,22 @@ pub struct SourceStatus {
     pub detail: Option<String>,
     /// Missing keys of Secrets that it needs.
     pub missing: Vec<String>,
+    /// Messages since the start of this worker, by the outcomes of `queuebox_source_messages_total`.
+    pub messages: BTreeMap<String, u64>,
+    /// The age of the last message at any worker, if one is known.
+    pub last_arrival_seconds_ago: Option<u64>,
+    /// Messages that wait at the broker, if it tells this worker.
+    pub lag: Option<u64>,
+}
+
+impl SourceStatus {
+    /// The outcomes that have occurred, such as `repeat 2, stored 15`.
+    pub fn outcomes(&self) -> String {
+        let occurred = self.messages.iter().filter(|(_, count)| **count > 0);
+        let words: Vec<String> =
+            occurred.map(|(outcome, count)| format!("{} {count}", outcome.replace('_', " "))).collect();
+        words.join(", ")
+    }
 }
 
 /// Whether a Source receives.

@@ -13,4 +13,5 @@ mod http_destinations;
 mod load;
 mod senders;
 mod single_file;
+mod sources;
 mod table;

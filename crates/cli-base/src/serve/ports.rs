@@ -1,25 +1,26 @@
 //! The two ports. They belong to the process, so they stay open through a reload.
+//!
+//! The data port refuses connections until the worker can store webhooks. A proxy then tries another worker, whereas an
+//! error status would reach a sender that may never repeat its webhook.
 
 use std::net::{IpAddr, SocketAddr};
 
 use anyhow::Context as _;
-use axum::{
-    Json,
-    http::{StatusCode, header},
-    middleware::map_response,
-    response::Response,
-};
 use queuebox_admin::StartupRouter;
 use queuebox_api::checked::Relay;
+use socket2::Socket;
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
+
+use super::shared_port::SharedPort;
+use crate::listen;
 
 pub(super) struct Ports {
     pub data: SocketAddr,
     pub management: SocketAddr,
     /// What the management port serves.
     pub startup: StartupRouter,
-    data_socket: std::net::TcpListener,
+    data_socket: Socket,
     /// Where the two listen if the manifest has no address.
     usual: IpAddr,
     asked: [(IpAddr, u16); 2],
@@ -30,12 +31,14 @@ impl Ports {
     /// Health checks work from here on, also while the start waits for the database.
     pub async fn open(relay: &Relay, usual: IpAddr) -> anyhow::Result<Self> {
         let asked = asked(relay, usual);
-        let data_socket = listen(asked[0], "http.port").await?.into_std()?;
-        let (startup, data) = (StartupRouter::default(), data_socket.local_addr()?);
+        let data_socket = listen::reserve(asked[0].into()).with_context(|| cannot_listen(asked[0], "http.port"))?;
+        let data = data_socket.local_addr()?.as_socket().context("the data port has no IP address")?;
+        let startup = StartupRouter::default();
         let (task, management) = if is_one_port(relay) {
             (None, data)
         } else {
-            let listener = listen(asked[1], "http.managementPort").await?;
+            let listener =
+                listen::bind(asked[1].into()).await.with_context(|| cannot_listen(asked[1], "http.managementPort"))?;
             let address = listener.local_addr()?;
             let task = queuebox_supervisor::spawn("management port", || false, serve(listener, startup.router()));
             (Some(AbortOnDropHandle::new(task)), address)
@@ -49,24 +52,21 @@ impl Ports {
     }
 
     /// One more handle of the data port.
-    pub fn data_listener(&self) -> std::io::Result<TcpListener> {
-        TcpListener::from_std(self.data_socket.try_clone()?)
+    pub fn data_socket(&self) -> std::io::Result<Socket> {
+        self.data_socket.try_clone()
     }
 
-    /// Responds with 503 on the data port until the result is dropped, so that senders are not left waiting.
-    pub fn refuse_while_starting(&self) -> std::io::Result<impl Sized + use<>> {
-        let refuse = || async {
-            (
-                StatusCode::SERVICE_UNAVAILABLE,
-                [(header::RETRY_AFTER, "1")],
-                Json(serde_json::json!({ "error": "Starting" })),
-            )
-        };
-        let router =
-            if self.management_task.is_some() { axum::Router::new().fallback(refuse) } else { self.startup.router() };
-        // A connection that stayed open would never reach the worker.
-        let close = map_response(|response: Response| async { ([(header::CONNECTION, "close")], response) });
-        Ok(AbortOnDropHandle::new(tokio::spawn(serve(self.data_listener()?, router.layer(close)))))
+    /// Accepts connections on a handle of the data port. Fails if another process has taken the port during the start.
+    pub fn open_data(&self, socket: Socket) -> anyhow::Result<TcpListener> {
+        listen::open(socket).with_context(|| cannot_listen(self.asked[0], "http.port"))
+    }
+
+    /// Opens the data port for health checks during the start, if there is no management port.
+    pub fn share_while_starting(&self) -> anyhow::Result<Option<SharedPort>> {
+        if self.management_task.is_some() {
+            return Ok(None);
+        }
+        Ok(Some(SharedPort::start(self.open_data(self.data_socket()?)?, self.data, self.startup.router())))
     }
 
     /// The data port closes with its last listener, so that senders are refused instead of left waiting. The management
@@ -93,9 +93,9 @@ async fn serve(listener: TcpListener, router: axum::Router) {
     }
 }
 
-async fn listen((address, port): (IpAddr, u16), field: &str) -> anyhow::Result<TcpListener> {
-    crate::listen::bind((address, port).into()).await.with_context(|| {
-        let other = field.replace("Port", "Address").replace("port", "address");
-        format!("cannot listen on {address}, port {port}; if the port is in use, choose another with Relay.spec.{field} or Relay.spec.{other}")
-    })
+fn cannot_listen((address, port): (IpAddr, u16), field: &str) -> String {
+    let other = field.replace("Port", "Address").replace("port", "address");
+    format!(
+        "cannot listen on {address}, port {port}; if the port is in use, choose another with Relay.spec.{field} or Relay.spec.{other}"
+    )
 }

@@ -37,7 +37,7 @@ pub(super) async fn prepare(options: &RunOptions, ports: &Ports) -> anyhow::Resu
 pub(super) async fn replace(old: Server, new: Prepared, ports: &Ports) -> anyhow::Result<Server> {
     let Server { working, serving } = old;
     working.stop().await;
-    let server = Server::launch(new, None, ports)?;
+    let server = Server::launch(new, None, ports, Vec::new())?;
     serving.port.hand_over();
     // Ends what follows the old worker, such as `queuebox tail`. Health checks already ask the new one.
     serving.ready.send_replace(Readiness::Stopping);

@@ -144,6 +144,7 @@ pub struct BrokerBacklog {
 /// - For the same reason, no message is given back while the inbox is down.
 /// - A message that the client library cannot parse reaches the intake all the same, and so do its neighbours.
 /// - A failed store is given back as contract 6.7 says; nothing is acknowledged past it.
+/// - If the broker shows that it has deleted unread messages, the source calls [`Intake::report_gap`].
 /// - `run` ends only when `stop` resolves, whatever the broker does, and then within a few seconds.
 #[async_trait]
 pub trait Source: Send + Sync + 'static {
@@ -169,6 +170,18 @@ pub trait Source: Send + Sync + 'static {
     /// Asks the broker what waits. `None` if that is not known now. The worker calls it every few seconds while the
     /// source is up and stores nothing, and may drop the future.
     async fn backlog(&self) -> Option<BrokerBacklog> {
+        None
+    }
+
+    /// How many messages the source is behind its broker, also while it is busy. `None` if that is not known now. The
+    /// worker calls it every few seconds, and may drop the future.
+    async fn lag(&self) -> Option<u64> {
+        Some(self.backlog().await?.waiting)
+    }
+
+    /// A setting at the broker that keeps messages from the source, and what to do about it. It is known after
+    /// [`examine`](Self::examine), and once the source has connected.
+    fn warning(&self) -> Option<String> {
         None
     }
 }

@@ -17,6 +17,7 @@ mod held_keys;
 mod lane_assignment;
 pub mod lease_manager;
 mod maintenance;
+mod source_history;
 mod source_lease;
 mod source_watch;
 mod waits;
@@ -56,6 +57,7 @@ use crate::{
     },
     rejected_webhooks::{RejectedWebhooks, Rejections},
     retention::{CleanupProblem, Retention, TableRetention},
+    source_activity::{DoubtfulRepeat, Recent, RefusedWebhook, SourceActivities, SourceActivity},
     spans::Tracer,
     tail::Tail,
 };
@@ -108,6 +110,8 @@ pub struct WorkerState {
     pub source_stalls: BTreeMap<String, SourceStall>,
     /// Webhooks that were rejected recently.
     pub rejections: Vec<Rejections>,
+    /// What each Source has received, by name.
+    pub sources: BTreeMap<String, SourceActivity>,
 }
 
 pub use held_keys::{HeldKey, HeldKeys};
@@ -137,6 +141,7 @@ struct Findings {
     forward_stall: watch::Sender<Option<Instant>>,
     source_stalls: SourceStalls,
     rejected: RejectedWebhooks,
+    sources: SourceActivities,
 }
 
 impl Findings {
@@ -147,6 +152,7 @@ impl Findings {
             outbox_stall: Default::default(),
             forward_stall: Default::default(),
             source_stalls: Default::default(),
+            sources: metrics.sources.clone(),
             rejected: RejectedWebhooks::new(metrics.webhooks_rejected.clone()),
         }
     }
@@ -209,6 +215,7 @@ impl WorkerView {
             forward_stall: *self.findings.forward_stall.borrow(),
             source_stalls: self.findings.source_stalls.borrow().clone(),
             rejections: self.findings.rejected.recent(),
+            sources: self.findings.sources.snapshot(),
         }
     }
 }
@@ -428,7 +435,14 @@ impl Worker {
         stop: BoxFuture<'static, ()>,
     ) -> impl Future<Output = ()> + Send + use<> {
         let (name, stalls) = (config.name.clone(), self.view.findings.source_stalls.clone());
-        source_watch::receive(name, source, self.intake(config), stalls, stop)
+        source_watch::receive(name, source, self.intake(config), stalls, self.metrics.sources.clone(), stop)
+    }
+
+    /// Shares the last arrival and the losses of these Sources with other workers and later ones, until `stop`.
+    pub fn share_history(&self, sources: Vec<String>, stop: &CancellationToken) -> JoinHandle<()> {
+        let saved = sources.into_iter().map(|source| (source, None)).collect();
+        let exchange = source_history::HistoryExchange { inbox: self.store.clone(), view: self.watch(), saved };
+        spawn_until("history of sources", stop, exchange.run(stop.clone()))
     }
 
     /// Where the data port reports the requests that it rejects.
@@ -563,6 +577,25 @@ impl InboxObserver for Metrics {
     fn observe(&self, event: &InboxEvent<'_>) {
         let count = |status: &str, rows: u64| self.inbox_messages.with_label_values(&[status]).inc_by(rows);
         match event {
+            InboxEvent::Arrived { source, outcome } => {
+                self.source_messages.with_label_values(&[*source, outcome.as_str()]).inc();
+                self.sources.with(source, |it| it.add_arrival(*outcome));
+            }
+            InboxEvent::DoubtfulRepeat { source, id, difference } => {
+                let repeat = DoubtfulRepeat { id: *id, difference: (*difference).to_owned() };
+                self.sources.with(source, |it| Recent::add(&mut it.doubtful_repeats, repeat));
+            }
+            &InboxEvent::WebhookRefused { source, reason, quotes_body, is_kept } => {
+                let refused = RefusedWebhook { reason: reason.to_owned(), quotes_body, is_kept };
+                self.sources.with(source, |it| Recent::add(&mut it.refusals, refused));
+            }
+            InboxEvent::GivenUp { source, received_at_us } => {
+                let received_at = jiff::Timestamp::from_microsecond(*received_at_us).unwrap_or_default();
+                self.sources.with(source, |it| it.history.add_lost(received_at));
+            }
+            InboxEvent::PathRead { source, field, matched } => {
+                self.sources.with(source, |it| it.add_path_result(field, *matched));
+            }
             InboxEvent::Stored => count("new", 1),
             InboxEvent::Duplicate => count("duplicate", 1),
             InboxEvent::Rejected(why) => self.inbox_rejections.with_label_values(&[why.as_str()]).inc(),

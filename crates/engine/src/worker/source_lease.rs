@@ -164,4 +164,13 @@ impl Source for LeasedSource {
         let is_reading = self.waiting.lock().is_none();
         if is_reading { self.source.backlog().await } else { None }
     }
+
+    async fn lag(&self) -> Option<u64> {
+        let is_reading = self.waiting.lock().is_none();
+        if is_reading { self.source.lag().await } else { None }
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.source.warning()
+    }
 }

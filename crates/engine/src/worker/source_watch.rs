@@ -1,4 +1,4 @@
-//! Notices a broker source that is connected and has a backlog, but stores nothing.
+//! Records the lag and the gaps of a broker source, and notices when it has a backlog but stores nothing.
 
 use std::{
     collections::BTreeMap,
@@ -24,11 +24,14 @@ use tokio::{
 };
 
 use super::watchdog::ticks;
+use crate::source_activity::{Recent, SourceActivities};
 
 /// From the start of one look to that of the next.
 const LOOK_EVERY: Duration = Duration::from_secs(3);
 /// A source is stalled when nothing has moved at this many looks in a row.
 const LOOKS: u32 = 6;
+/// How often the broker is asked for the lag.
+const LAG_EVERY: Duration = Duration::from_secs(10);
 /// Time limit for the broker.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
@@ -42,8 +45,10 @@ pub struct SourceStall {
 /// By name of the source.
 pub(super) type SourceStalls = watch::Sender<BTreeMap<String, SourceStall>>;
 
-/// Notes that a message may be acknowledged.
+/// Notes that a message may be acknowledged, and the gaps.
 struct WatchedIntake {
+    name: String,
+    activities: SourceActivities,
     intake: Arc<dyn Intake>,
     has_admitted: AtomicBool,
 }
@@ -72,6 +77,7 @@ impl Intake for WatchedIntake {
     }
 
     fn report_gap(&self, detail: &str) {
+        self.activities.with(&self.name, |it| Recent::add(&mut it.gaps, detail.to_owned()));
         self.intake.report_gap(detail);
     }
 }
@@ -82,12 +88,27 @@ pub(super) async fn receive(
     source: Arc<dyn Source>,
     intake: Arc<dyn Intake>,
     stalls: SourceStalls,
+    activities: SourceActivities,
     stop: BoxFuture<'static, ()>,
 ) {
-    let intake = Arc::new(WatchedIntake { intake, has_admitted: AtomicBool::new(false) });
+    let intake = Arc::new(WatchedIntake { name, activities, intake, has_admitted: AtomicBool::new(false) });
     tokio::select! {
         () = source.run(intake.clone(), stop) => {}
-        () = watch_source(&name, &*source, &intake.has_admitted, &stalls) => {}
+        () = watch_source(&intake.name, &*source, &intake.has_admitted, &stalls) => {}
+        () = watch_lag(&intake.name, &*source, &intake.activities) => {}
+    }
+}
+
+async fn watch_lag(name: &str, source: &dyn Source, activities: &SourceActivities) {
+    let mut ticks = ticks(LAG_EVERY);
+    loop {
+        ticks.tick().await;
+        let lag = timeout(ANSWER_MAX, source.lag()).await.ok().flatten();
+        let warning = source.warning();
+        activities.with(name, |activity| {
+            activity.set_lag(lag);
+            activity.warning = warning;
+        });
     }
 }
 
@@ -154,6 +175,10 @@ mod tests {
             Ok(None)
         }
 
+        async fn lag(&self) -> Option<u64> {
+            Some(70_000)
+        }
+
         async fn backlog(&self) -> Option<BrokerBacklog> {
             (self.backlog)(self.asked.fetch_add(1, Ordering::Relaxed))
         }
@@ -172,7 +197,14 @@ mod tests {
     async fn stalled(backlog: fn(u64) -> Option<BrokerBacklog>, pause: u64, admission: Admission) -> Vec<u32> {
         let broker = Arc::new(Broker { backlog, asked: AtomicU64::new(0), pause: Duration::from_secs(pause) });
         let (stalls, intake) = (SourceStalls::default(), Arc::new(Answering(admission)));
-        let task = tokio::spawn(receive("in".into(), broker, intake, stalls.clone(), Box::pin(std::future::pending())));
+        let task = tokio::spawn(receive(
+            "in".into(),
+            broker,
+            intake,
+            stalls.clone(),
+            SourceActivities::default(),
+            Box::pin(std::future::pending()),
+        ));
         let mut seconds = Vec::new();
         sleep(Duration::from_millis(500)).await;
         for second in 0..60 {
@@ -181,6 +213,16 @@ mod tests {
         }
         task.abort();
         seconds
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lag_is_recorded_while_messages_are_stored() {
+        let broker = Arc::new(Broker { backlog: |_| None, asked: AtomicU64::new(0), pause: Duration::from_secs(1) });
+        let (activities, intake) = (SourceActivities::default(), Arc::new(Answering(Admission::Duplicate)));
+        let never = Box::pin(std::future::pending());
+        let receiving = receive("in".into(), broker, intake, SourceStalls::default(), activities.clone(), never);
+        timeout(LAG_EVERY * 2, receiving).await.unwrap_err();
+        assert_eq!(activities.snapshot()["in"].lag, Some(70_000));
     }
 
     #[tokio::test(start_paused = true)]

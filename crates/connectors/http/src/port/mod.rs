@@ -81,6 +81,8 @@ pub struct Rejected<'a> {
     pub status: u16,
     /// Why, and what to do. It contains nothing of the request.
     pub reason: &'a str,
+    /// Whether the port had no memory left for it, so that nothing may be wrong with the request.
+    pub is_overload: bool,
 }
 
 impl Default for DataPortConfig {
@@ -198,7 +200,12 @@ impl DataPort {
             let (head, body) = request.into_parts();
             body::drain_in_background(&head, body, spelling);
             if let Some(route) = self.route(head.uri.path()).filter(|_| is_webhook(&head.method)) {
-                (self.config.on_rejected)(Rejected { source: Some(&route.source.name), status: 400, reason: &reason });
+                (self.config.on_rejected)(Rejected {
+                    source: Some(&route.source.name),
+                    status: 400,
+                    reason: &reason,
+                    is_overload: false,
+                });
             }
             return Answer::BadRequest(reason).response(None, self.is_refusing());
         }
@@ -223,7 +230,8 @@ impl DataPort {
 
     fn report(&self, source: Option<&str>, answer: &Answer) {
         if let Some((status, reason)) = answer.rejection() {
-            (self.config.on_rejected)(Rejected { source, status: status.as_u16(), reason: &reason });
+            let is_overload = matches!(answer, Answer::TooManyBytes);
+            (self.config.on_rejected)(Rejected { source, status: status.as_u16(), reason: &reason, is_overload });
         }
     }
 

@@ -38,9 +38,24 @@ impl DataPort {
         stop: impl Future<Output = ()> + Send,
         shutdown_delay: Duration,
     ) {
+        self.serve_with(Vec::new(), listener, stop, shutdown_delay).await;
+    }
+
+    /// Like [`serve`](Self::serve), and also serves connections that were `accepted` before this port existed.
+    pub async fn serve_with(
+        self: Arc<Self>,
+        accepted: Vec<TcpStream>,
+        listener: TcpListener,
+        stop: impl Future<Output = ()> + Send,
+        shutdown_delay: Duration,
+    ) {
         let closing = CancellationToken::new();
         let permits = Arc::new(Semaphore::new(self.config.connections_max));
         let mut connections = JoinSet::new();
+        for stream in accepted {
+            let Ok(permit) = permits.clone().acquire_owned().await else { break };
+            connections.spawn(self.clone().connection(stream, closing.clone(), permit));
+        }
         let drained = self.drained(stop, shutdown_delay);
         tokio::pin!(drained);
         loop {

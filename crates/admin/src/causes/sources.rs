@@ -1,0 +1,103 @@
+//! Causes about what a Source has received, or has missed.
+//!
+//! Senders and brokers bring them about, and a restart would cure none. So they make no worker unhealthy.
+
+use std::time::Duration;
+
+use queuebox_api::{checked, status::CauseKind};
+use queuebox_engine::source_activity::{DoubtfulRepeat, LostWebhooks, Recent, RefusedWebhook, SourceActivity};
+
+use super::{Cause, words};
+
+/// A large lag that lasts for less is a burst.
+const LAGGING: Duration = Duration::from_secs(30);
+
+pub(super) fn causes(source: &checked::Source, activity: &SourceActivity) -> Vec<Cause> {
+    let name = &source.name;
+    let mut found = Vec::new();
+    found.extend(activity.history.lost.map(|lost| given_up(name, lost)));
+    found.extend(activity.gaps.as_ref().map(|gaps| gap(name, gaps)));
+    found.extend(activity.warning.as_ref().map(|warning| restricted(name, warning)));
+    found.extend(activity.unmatched_paths().map(|(field, messages)| unmatched_path(name, field, messages)));
+    found.extend(activity.refusals.as_ref().map(|refusals| refused(name, refusals)));
+    found.extend(activity.doubtful_repeats.as_ref().map(|repeats| doubtful_repeats(name, repeats)));
+    found.extend(lagging(name, activity));
+    found.extend(silent(source, activity));
+    found.into_iter().map(|cause| cause.about(name).counted()).collect()
+}
+
+fn given_up(name: &str, lost: LostWebhooks) -> Cause {
+    let what = format!("At least {} of Source {name} not stored", count(lost.count, "webhook"));
+    // Fractions of seconds are cut off, and the period must still contain the last webhook.
+    let end = lost.last.checked_add(Duration::from_secs(1)).unwrap_or(lost.last);
+    let why = format!(
+        "the database took too long, or inbox.maxBytesInFlight was used up; unless the sender repeats them itself, have \
+         it redeliver what it sent from {:.0} to {end:.0}",
+        lost.first
+    );
+    Cause::new(CauseKind::WebhooksGivenUp, what, why)
+}
+
+fn gap(name: &str, gaps: &Recent<String>) -> Cause {
+    let why = format!("{}; have the sender publish the missing messages again", gaps.last);
+    Cause::new(CauseKind::SourceGap, summary(name, gaps, "gap"), why)
+}
+
+fn restricted(name: &str, warning: &str) -> Cause {
+    Cause::new(CauseKind::SourceRestricted, format!("Source {name} gets only some messages"), warning)
+}
+
+fn unmatched_path(name: &str, field: &str, messages: u64) -> Cause {
+    let why = format!(
+        "it has found no value in any of {messages} messages; compare it with a body, and correct or remove it"
+    );
+    Cause::new(CauseKind::PathNeverMatches, format!("spec.{field} of Source {name} never matches"), why)
+}
+
+fn refused(name: &str, refusals: &Recent<RefusedWebhook>) -> Cause {
+    let cure = if refusals.last.is_kept {
+        format!(
+            "It is kept as a dead letter: correct the manifest, then run `queuebox dead-letters replay --table inbox \
+             --source {name}`"
+        )
+    } else {
+        "It is not kept: correct the manifest or the sender, then have it redelivered".to_owned()
+    };
+    let why = format!("{}. {cure}", refusals.last.reason.trim_end_matches('.'));
+    Cause::new(CauseKind::WebhooksRefused, summary(name, refusals, "refused webhook"), why)
+}
+
+fn doubtful_repeats(name: &str, repeats: &Recent<DoubtfulRepeat>) -> Cause {
+    let DoubtfulRepeat { id, difference } = &repeats.last;
+    let why = format!(
+        "{difference} (message {id}). If these are different events, choose a key that differs for each, or set \
+         spec.idempotencyKeyFrom to None, and send the kept ones with `queuebox dead-letters replay --table inbox \
+         --source {name} --code doubtful_repeat`. If they are repeats, set spec.trustIdempotencyKey to true"
+    );
+    Cause::new(CauseKind::DoubtfulRepeats, summary(name, repeats, "doubtful repeat"), why)
+}
+
+fn lagging(name: &str, activity: &SourceActivity) -> Option<Cause> {
+    let lasted = activity.lagging_since?.elapsed();
+    let what = format!("Source {name} behind its broker for {}", words(lasted));
+    let why = format!(
+        "{} messages wait there; if that number grows, look at the load of the database and the workers",
+        activity.lag?
+    );
+    (lasted >= LAGGING).then(|| Cause::new(CauseKind::SourceLagging, what, why))
+}
+
+fn silent(source: &checked::Source, activity: &SourceActivity) -> Option<Cause> {
+    let max = source.max_silence.filter(|max| !source.paused && activity.silence() > *max)?;
+    let what = format!("Source {} silent for {}", source.name, words(activity.silence()));
+    let why = format!("spec.maxSilence is {}; check that the sender still sends, and to this address", words(max));
+    Some(Cause::new(CauseKind::SourceSilent, what, why))
+}
+
+fn summary<T>(name: &str, recent: &Recent<T>, noun: &str) -> String {
+    format!("{} of Source {name}, the last one {} ago", count(recent.count, noun), words(recent.last_at.elapsed()))
+}
+
+fn count(number: u64, noun: &str) -> String {
+    if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
+}

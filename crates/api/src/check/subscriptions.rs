@@ -1,0 +1,53 @@
+//! Warns of two Sources on one subscription. The broker gives each message to only one of them.
+
+use super::{Case, source::Draft};
+use crate::connectors::{SourceConnector, rabbitmq::RabbitMqLogin};
+
+pub(super) fn warn_of_shared(sources: &[(&Case<'_>, Draft)]) {
+    let checked = sources.iter().filter_map(|(case, draft)| Some((*case, draft.checked.as_ref()?)));
+    let receiving: Vec<_> = checked.filter(|(_, source)| !source.paused).collect();
+    for (index, (case, source)) in receiving.iter().enumerate() {
+        // In another namespace, the same host name or Secret may mean another broker.
+        let mut earlier =
+            receiving[..index].iter().filter(|(other, _)| other.object.namespace == case.object.namespace);
+        let twin = earlier.find_map(|(_, other)| Some((&other.name, shared(&source.connector, &other.connector)?)));
+        if let Some((name, (path, advice))) = twin {
+            case.warning(path, format!("Source {name} has it too, so each gets only a part of the messages; {advice}"));
+        }
+    }
+}
+
+/// The field that names the subscription of both, and what to do.
+fn shared(one: &SourceConnector, other: &SourceConnector) -> Option<(&'static str, &'static str)> {
+    match (one, other) {
+        (SourceConnector::Kafka(one), SourceConnector::Kafka(other)) => {
+            let is_shared = have_common_server(&one.cluster.bootstrap_servers, &other.cluster.bootstrap_servers)
+                && one.group_id == other.group_id
+                && one.topics.iter().any(|topic| other.topics.contains(topic));
+            is_shared.then_some(("spec.kafka.groupId", "give each its own group"))
+        }
+        (SourceConnector::Nats(one), SourceConnector::Nats(other)) => {
+            let is_shared = have_common_server(&one.servers.servers, &other.servers.servers)
+                && one.servers.domain == other.servers.domain
+                && one.stream == other.stream
+                && one.durable == other.durable;
+            is_shared.then_some(("spec.nats.durable", "give each its own durable, unless their accounts differ"))
+        }
+        (SourceConnector::RabbitMq(one), SourceConnector::RabbitMq(other)) => {
+            let is_same_broker = match (&one.login, &other.login) {
+                (RabbitMqLogin::Parts { url: one, .. }, RabbitMqLogin::Parts { url: other, .. }) => one == other,
+                (one, other) => one == other,
+            };
+            let is_shared = is_same_broker && one.queue_name == other.queue_name;
+            is_shared.then_some(("spec.rabbitmq.queueName", "give each its own queue, unless it is a stream"))
+        }
+        (SourceConnector::Sqs(one), SourceConnector::Sqs(other)) => {
+            (one.queue_url == other.queue_url).then_some(("spec.sqs.queueUrl", "give each its own queue"))
+        }
+        _ => None,
+    }
+}
+
+fn have_common_server(one: &str, other: &str) -> bool {
+    one.split(',').any(|server| other.split(',').any(|it| it.trim() == server.trim()))
+}
