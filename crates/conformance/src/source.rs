@@ -5,6 +5,8 @@
 //!
 //! A backend implements [`SourceHarness`] in its `tests/it` and expands [`source_tests!`](crate::source_tests).
 
+mod log;
+
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
@@ -20,6 +22,10 @@ use queuebox_core::{
 };
 use tokio::{sync::watch, task::JoinHandle};
 
+pub use self::log::{
+    LOG_MESSAGE_BYTES, LogHarness, log_that_was_created_again_is_reported,
+    messages_deleted_behind_a_slow_source_are_reported, messages_deleted_during_a_stop_are_reported_once,
+};
 pub use crate::destination::{HANG, Trouble, bounded, until};
 
 /// The bound on unacknowledged messages that the harness gives its sources.
@@ -82,7 +88,7 @@ pub trait SourceHarness: Sized + Send + Sync + 'static {
     fn capabilities(&self) -> Capabilities;
 }
 
-/// Expands the whole suite into tests for one harness type.
+/// Expands the whole suite into tests for one harness type. Add `log` for a [`LogHarness`].
 ///
 /// ```ignore
 /// mod source_contract { queuebox_conformance::source_tests!(super::KafkaHarness); }
@@ -110,6 +116,14 @@ macro_rules! source_tests {
             a_cut_connection_is_made_again
             a_broker_that_was_away_is_used_again
             a_removed_object_is_named_and_used_again
+        );
+    };
+    ($harness:ty, log) => {
+        $crate::source_tests!($harness);
+        $crate::source_tests!(@each $harness;
+            messages_deleted_during_a_stop_are_reported_once
+            messages_deleted_behind_a_slow_source_are_reported
+            log_that_was_created_again_is_reported
         );
     };
     (@each $harness:ty; $($name:ident)*) => {
@@ -562,6 +576,7 @@ pub async fn messages_wait_at_the_broker_until_the_inbox_is_writable<H: SourceHa
     running.intake.holds(1).await;
     let waiting = || async { running.source.backlog().await.map_or(0, |backlog| backlog.waiting) };
     until("a backlog", || async { (waiting().await >= UNACKNOWLEDGED_MAX as u64).then_some(()) }).await;
+    until("a lag", || async { running.source.lag().await.filter(|lag| *lag >= UNACKNOWLEDGED_MAX as u64) }).await;
     running.intake.release();
     running.intake.stores(UNACKNOWLEDGED_MAX * 2).await;
     until("no backlog", || async { (waiting().await == 0).then_some(()) }).await;

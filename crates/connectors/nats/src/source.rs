@@ -12,6 +12,7 @@
 //! than that are unacknowledged. Each pull ends by itself after [`PULL_WAIT`], so that a server that has forgotten it
 //! costs only seconds. A source with one reader has another loop, which is [`ordered`].
 
+mod gaps;
 mod ordered;
 mod raw;
 mod recovery;
@@ -42,7 +43,7 @@ use queuebox_core::{
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use self::recovery::Found;
+use self::{gaps::GapWatch, recovery::Found};
 use crate::{
     config::{CONNECT_TIMEOUT, SourceConfig},
     fault::{Error, classify},
@@ -74,6 +75,8 @@ pub struct NatsSource {
     health: Health,
     /// The durable, while it is read.
     reading: Mutex<Option<Consumer<pull::Config>>>,
+    /// Names a filter of the durable that the manifest lacks.
+    warning: Mutex<Option<String>>,
 }
 
 /// What one connection leaves to the next.
@@ -103,7 +106,12 @@ struct Pull {
 impl NatsSource {
     /// Creates a source that connects when it runs.
     pub fn new(config: SourceConfig) -> Self {
-        Self { health: Health::of("stream", &config.stream), config, reading: Mutex::default() }
+        Self {
+            health: Health::of("stream", &config.stream),
+            config,
+            reading: Mutex::default(),
+            warning: Mutex::default(),
+        }
     }
 
     fn failed(&self, reason: impl ToString) -> End<Error> {
@@ -178,6 +186,7 @@ impl NatsSource {
     async fn receive(
         &self,
         link: &Link,
+        gaps: &GapWatch<'_>,
         intake: &Arc<dyn Intake>,
         stop: &CancellationToken,
         backoff: &mut Backoff,
@@ -190,6 +199,10 @@ impl NatsSource {
                 Err(error) => return End::Failed(error),
             },
         };
+        // The first pull moves the durable past a gap.
+        if stop.run_until_cancelled(gaps.check()).await.is_none() {
+            return End::Stopped;
+        }
         *self.reading.lock() = Some(consumer.clone());
         attempts.has_pulled = true;
         if self.has_one_reader() {
@@ -355,11 +368,31 @@ impl NatsSource {
 
     /// An error if the durable exists but is not suitable.
     async fn has_durable(&self, stream: &Stream) -> Result<bool, Error> {
+        *self.warning.lock() = None;
         match stream.consumer_info(&self.config.durable).await {
-            Ok(info) => self.check(&info.config).map(|()| true).map_err(|reason| self.error(reason)),
+            Ok(info) => {
+                self.check(&info.config).map_err(|reason| self.error(reason))?;
+                self.warn_of_filter(stream, &info.config);
+                Ok(true)
+            }
             Err(error) if error.kind() == ConsumerInfoErrorKind::NotFound => Ok(false),
             Err(error) => Err(self.error(error)),
         }
+    }
+
+    /// A durable keeps its filter when `filterSubject` is removed from the manifest.
+    fn warn_of_filter(&self, stream: &Stream, found: &jetstream::consumer::Config) {
+        if self.config.filter_subject.is_some() || has_all_subjects(found, &stream.cached_info().config) {
+            return;
+        }
+        let warning = format!(
+            "durable \"{}\" delivers only {}, but the manifest has no filter; set nats.filterSubject, remove the filter \
+             from the durable, or choose a new nats.durable",
+            self.config.durable,
+            filters(found).join(", ")
+        );
+        tracing::warn!(stream = self.config.stream, "{warning}");
+        *self.warning.lock() = Some(warning);
     }
 
     fn no_stream(&self, link: &Link, error: &GetStreamError) -> Error {
@@ -423,6 +456,18 @@ impl NatsSource {
         tracing::info!(stream = %self.config.stream, durable = %self.config.durable, "created the durable consumer");
         Ok(made)
     }
+}
+
+/// The subjects to which a durable is limited.
+fn filters(durable: &jetstream::consumer::Config) -> Vec<&str> {
+    let all = durable.filter_subjects.iter().chain([&durable.filter_subject]);
+    all.map(String::as_str).filter(|filter| !matches!(*filter, "" | ">")).collect()
+}
+
+/// Whether the filters of a durable, if any, name every subject of its stream.
+fn has_all_subjects(durable: &jetstream::consumer::Config, stream: &jetstream::stream::Config) -> bool {
+    let (filters, subjects) = (filters(durable), &stream.subjects);
+    filters.is_empty() || (!subjects.is_empty() && subjects.iter().all(|subject| filters.contains(&subject.as_str())))
 }
 
 /// A third of the time after which the server would deliver a message again.
@@ -578,8 +623,10 @@ impl Receive for Receiver<'_> {
         backoff: &mut Backoff,
         attempts: &mut Attempts,
     ) -> End<Error> {
+        let gaps = GapWatch::new(&self.0.config, &link, intake.as_ref());
         let end = tokio::select! {
-            end = self.0.receive(&link, intake, stop, backoff, attempts) => end,
+            never = gaps.keep_checking() => match never {},
+            end = self.0.receive(&link, &gaps, intake, stop, backoff, attempts) => end,
             () = link.lost() => self.0.failed("the connection was lost"),
         };
         *self.0.reading.lock() = None;
@@ -619,6 +666,10 @@ impl Source for NatsSource {
         };
         let exists = examining.await.map_err(|error| classify(&error))?;
         Ok((!exists).then(|| format!("durable \"{}\" does not exist yet; a worker creates it", self.config.durable)))
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.warning.lock().clone()
     }
 
     /// Without unacknowledged messages: those of a worker that crashed are reserved for it until `ackWait` is over.

@@ -44,7 +44,7 @@ use crate::{
     fault::{Error, classify},
     frames::UNDECODABLE,
     link::{Link, words},
-    stream::Position,
+    stream::{self, Position},
     throttle::Throttle,
     values,
 };
@@ -111,6 +111,7 @@ impl RabbitSource {
                 Ok(batch) => {
                     let begin = held.len();
                     if subscription.is_stream {
+                        Box::pin(self.report_gap_before(&batch, intake.as_ref())).await;
                         position = batch.iter().rev().find_map(Position::of).or(position);
                         position.iter().for_each(|position| self.backlog.read_up_to(position.offset));
                     }
@@ -165,6 +166,23 @@ impl RabbitSource {
                 self.health.cannot_store(pause, &fault);
                 sleep(pause).await;
             }
+        }
+    }
+
+    /// Reports the first offsets that a stream has left out, if it has deleted them. It also leaves out the entries in which
+    /// other clients store their positions, but then it still has the message before them.
+    async fn report_gap_before(&self, batch: &[Delivery], intake: &dyn Intake) {
+        let offsets: Vec<i64> =
+            self.backlog.last_read().into_iter().chain(batch.iter().filter_map(stream::offset)).collect();
+        let Some(&[before, after]) = offsets.windows(2).find(|pair| pair[1] > pair[0] + 1) else { return };
+        let Ok(name) = self.queue() else { return };
+        if !self.backlog.still_has(name, before).await {
+            intake.report_gap(&format!(
+                "stream \"{}\" has deleted the offsets {} to {} before they were read; going on with its oldest message",
+                self.config.queue,
+                before + 1,
+                after - 1
+            ));
         }
     }
 
@@ -424,6 +442,10 @@ impl Source for RabbitSource {
             Err(reason) => reason,
         };
         Err(classify(&self.lost(reason)))
+    }
+
+    async fn lag(&self) -> Option<u64> {
+        self.backlog.lag(self.queue().ok()?).await
     }
 
     async fn backlog(&self) -> Option<BrokerBacklog> {

@@ -50,6 +50,11 @@ pub(crate) fn at(offset: i64) -> FieldTable {
     arguments(AMQPValue::LongLongInt(offset))
 }
 
+/// The same for the last chunk, which has the messages that the broker has written together most recently.
+pub(crate) fn at_last_chunk() -> FieldTable {
+    arguments(AMQPValue::LongString("last".into()))
+}
+
 fn arguments(offset: AMQPValue) -> FieldTable {
     let mut arguments = FieldTable::default();
     arguments.insert(OFFSET.into(), offset);

@@ -217,6 +217,10 @@ impl Source for SqsSource {
         self.queue.waiting().await.map(|_| None).map_err(|error| error.without_messages().fault(&self.queue.target))
     }
 
+    async fn lag(&self) -> Option<u64> {
+        self.queue.waiting().await.ok()
+    }
+
     async fn backlog(&self) -> Option<BrokerBacklog> {
         // SQS also counts the messages of a FIFO queue that wait behind one that another process has.
         if self.queue.target.is_fifo() {

@@ -26,6 +26,7 @@ use self::batches::Assigned;
 use super::{
     group::{Event, Group},
     health::Health,
+    known_topics::KnownTopics,
     properties::consumer_properties,
     topics::Wrong,
 };
@@ -177,7 +178,8 @@ impl<'w> Session<'w> {
         }
         let (mut native, fingerprint) = properties(&worker.config.cluster).map_err(|fault| fault.to_string())?;
         consumer_properties(&mut native, &worker.config);
-        let group = Group::new(&worker.config, &worker.runtime);
+        let known = KnownTopics::new(worker.config.clone(), worker.intake.clone(), worker.runtime.clone());
+        let group = Group::new(&worker.config, &worker.runtime, Some(known));
         let mut consumer: BaseConsumer<Group> = native.create_with_context(group).map_err(|error| reason_of(&error))?;
         let kicked = Arc::new(AtomicBool::new(false));
         consumer.set_nonempty_callback(kick(&kicked, &worker.wake));
@@ -287,8 +289,11 @@ impl<'w> Session<'w> {
                 Event::Reset(text) => self.worker.intake.report_gap(&format!(
                     "Kafka no longer has the offset where the group left off; going on at the oldest record ({text})"
                 )),
-                Event::Unpinned(error) => {
-                    let reason = format!("cannot find the latest offsets: {}", reason_of(&error));
+                Event::OffsetsLost(topic) => self.worker.intake.report_gap(&format!(
+                    "topic {topic:?} was created again, or the offsets of the group were deleted; going on at the oldest record"
+                )),
+                Event::Unpinned(reason) => {
+                    let reason = format!("cannot find the latest offsets: {reason}");
                     return Some(End::Failed(self.because(reason)));
                 }
                 Event::Complaint(code, text) => match self.topic_of(code, &text) {

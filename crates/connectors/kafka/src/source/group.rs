@@ -2,6 +2,7 @@
 //! own thread, inside a poll, and only record events for [`super::consumer`].
 
 use std::{
+    collections::BTreeSet,
     error::Error,
     mem,
     sync::{
@@ -21,9 +22,11 @@ use rdkafka::{
 };
 use tokio::runtime::Handle;
 
+use super::known_topics::KnownTopics;
 use crate::{
     client::log,
     config::{OffsetReset, SourceConfig},
+    fault::reason_of,
     token::{self, Tokens, plain_reason},
 };
 
@@ -45,7 +48,9 @@ pub(super) enum Event {
     /// Kafka no longer has the offset of a partition, so the library goes on at the oldest record. With its own words.
     Reset(String),
     /// It is unknown where `latest` begins, so the assigned partitions must not be read.
-    Unpinned(KafkaError),
+    Unpinned(String),
+    /// The group had offsets in this topic, and has none now.
+    OffsetsLost(String),
     /// An error. The library keeps trying.
     Complaint(RDKafkaErrorCode, String),
 }
@@ -53,6 +58,8 @@ pub(super) enum Event {
 /// The context of the consumer.
 pub(super) struct Group {
     reset: OffsetReset,
+    /// `None` for a consumer that never joins its group.
+    known: Option<Arc<KnownTopics>>,
     pub(super) tokens: Option<Arc<Tokens>>,
     events: Mutex<Vec<Event>>,
     /// Counts all callbacks.
@@ -60,9 +67,9 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub(super) fn new(config: &SourceConfig, runtime: &Handle) -> Self {
+    pub(super) fn new(config: &SourceConfig, runtime: &Handle, known: Option<Arc<KnownTopics>>) -> Self {
         let tokens = Tokens::of(&config.cluster, runtime);
-        Self { reset: config.auto_offset_reset, tokens, events: Mutex::default(), calls: AtomicU64::new(0) }
+        Self { reset: config.auto_offset_reset, known, tokens, events: Mutex::default(), calls: AtomicU64::new(0) }
     }
 
     /// The events since the last call, in order.
@@ -112,12 +119,12 @@ impl ConsumerContext for Group {
     fn pre_rebalance(&self, consumer: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
         match rebalance {
             Rebalance::Revoke(partitions) => self.push(Event::Revoked(places(partitions))),
-            Rebalance::Assign(partitions) if self.reset == OffsetReset::Latest => {
-                if let Err(error) = pin_latest(consumer, partitions) {
-                    self.push(Event::Unpinned(error));
-                }
-            }
-            Rebalance::Assign(_) | Rebalance::Error(_) => {}
+            Rebalance::Assign(partitions) => match self.pin_begins(consumer, partitions) {
+                Ok(()) => {}
+                Err(reason) if self.reset == OffsetReset::Latest => self.push(Event::Unpinned(reason)),
+                Err(reason) => tracing::warn!(reason, "cannot check whether a topic was created again"),
+            },
+            Rebalance::Error(_) => {}
         }
     }
 
@@ -131,7 +138,7 @@ impl ConsumerContext for Group {
 
     fn commit_callback(&self, result: KafkaResult<()>, offsets: &TopicPartitionList) {
         self.called();
-        let Err(error) = result else { return };
+        let Err(error) = result else { return self.note_committed(offsets) };
         let code = error.rdkafka_error_code().unwrap_or(RDKafkaErrorCode::Unknown);
         match code {
             RDKafkaErrorCode::NoOffset => {}
@@ -153,33 +160,78 @@ fn places(partitions: &TopicPartitionList) -> Vec<Place> {
     partitions.elements().iter().map(|element| (element.topic().to_owned(), element.partition())).collect()
 }
 
-/// With `latest`, a group without a committed offset starts at the end of the partition. The library's own setting would
-/// do so again after each restart, and also when Kafka has deleted the committed offset, and skip records each time. So
-/// the library always uses `earliest`, and the end offset is committed before the first fetch.
-///
-/// A partition that was added to a topic that the group knows is read from its beginning, since all its records are
-/// new. To distinguish the two cases, the first member commits the end offsets of the whole topic.
-fn pin_latest(consumer: &BaseConsumer<Group>, assigned: &TopicPartitionList) -> KafkaResult<()> {
-    let committed = consumer.committed_offsets(assigned.clone(), ASK_MAX)?;
-    let mut topics: Vec<String> = uncommitted(&committed).into_iter().map(|(topic, _)| topic).collect();
-    topics.sort();
-    topics.dedup();
-    let mut begins = TopicPartitionList::new();
-    for topic in topics {
-        add_begins(consumer, &topic, &mut begins)?;
-    }
-    if begins.count() > 0
-        && let Err(error) = consumer.commit(&begins, CommitMode::Sync)
-    {
+impl Group {
+    /// With `latest`, a group without a committed offset starts at the end of the partition. The library's own setting would
+    /// do so again after each restart, and also when Kafka has deleted the committed offset, and skip records each time. So
+    /// the library always uses `earliest`, and the end offset is committed before the first fetch.
+    ///
+    /// A partition that was added to a topic that the group knows is read from its beginning, since all its records are
+    /// new. To distinguish the two cases, the first member commits the end offsets of the whole topic.
+    /// A topic that has lost its offsets is read from its beginning too.
+    fn pin_begins(&self, consumer: &BaseConsumer<Self>, assigned: &TopicPartitionList) -> Result<(), String> {
+        if assigned.count() == 0 {
+            return Ok(());
+        }
+        let committed = consumer.committed_offsets(assigned.clone(), ASK_MAX).map_err(|error| reason_of(&error))?;
+        self.note_committed(&committed);
+        let topics: BTreeSet<String> = uncommitted(&committed).into_iter().map(|(topic, _)| topic).collect();
+        let mut begins = TopicPartitionList::new();
+        for topic in topics {
+            self.add_begins(consumer, &topic, &mut begins)?;
+        }
+        if begins.count() == 0 {
+            return Ok(());
+        }
+        let Err(error) = consumer.commit(&begins, CommitMode::Sync) else {
+            self.note_committed(&begins);
+            return Ok(());
+        };
         tracing::debug!(%error, "the first offsets of the group are not committed yet");
         // The library starts at the offsets of this list.
         for begin in begins.elements() {
             if let Some(mut partition) = assigned.find_partition(begin.topic(), begin.partition()) {
-                partition.set_offset(begin.offset())?;
+                partition.set_offset(begin.offset()).map_err(|error| reason_of(&error))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the start offsets of the partitions of a topic that have no committed offset.
+    fn add_begins(
+        &self,
+        consumer: &BaseConsumer<Self>,
+        topic: &str,
+        begins: &mut TopicPartitionList,
+    ) -> Result<(), String> {
+        let committed = committed_in(consumer, topic).map_err(|error| reason_of(&error))?;
+        let has_offsets = uncommitted(&committed).len() < committed.count();
+        let has_lost_offsets = match &self.known {
+            Some(known) if !has_offsets => known.contains(topic)?,
+            _ => false,
+        };
+        if has_lost_offsets {
+            // With `earliest` too the beginning is committed, so that the loss is reported once.
+            self.push(Event::OffsetsLost(topic.to_owned()));
+        } else if self.reset == OffsetReset::Earliest {
+            return Ok(());
+        }
+        for (_, partition) in uncommitted(&committed) {
+            let (oldest, end) =
+                consumer.fetch_watermarks(topic, partition, ASK_MAX).map_err(|error| reason_of(&error))?;
+            let begin = if has_offsets || has_lost_offsets { oldest } else { end };
+            begins.add_partition_offset(topic, partition, Offset::Offset(begin)).map_err(|error| reason_of(&error))?;
+        }
+        Ok(())
+    }
+
+    fn note_committed(&self, offsets: &TopicPartitionList) {
+        let Some(known) = &self.known else { return };
+        for element in offsets.elements() {
+            if matches!(element.offset(), Offset::Offset(_)) && element.error().is_ok() {
+                known.add(element.topic());
             }
         }
     }
-    Ok(())
 }
 
 fn uncommitted(committed: &TopicPartitionList) -> Vec<Place> {
@@ -188,18 +240,12 @@ fn uncommitted(committed: &TopicPartitionList) -> Vec<Place> {
     open.map(|element| (element.topic().to_owned(), element.partition())).collect()
 }
 
-/// Start offsets of the partitions of a topic that have no committed offset.
-fn add_begins(consumer: &BaseConsumer<Group>, topic: &str, begins: &mut TopicPartitionList) -> KafkaResult<()> {
+/// The offsets of the group in all partitions of a topic.
+fn committed_in(consumer: &BaseConsumer<Group>, topic: &str) -> KafkaResult<TopicPartitionList> {
     let metadata = consumer.fetch_metadata(Some(topic), ASK_MAX)?;
     let mut all = TopicPartitionList::new();
     for partition in metadata.topics().iter().flat_map(|found| found.partitions()) {
         all.add_partition(topic, partition.id());
     }
-    let committed = consumer.committed_offsets(all, ASK_MAX)?;
-    let is_known = uncommitted(&committed).len() < committed.count();
-    for (topic, partition) in uncommitted(&committed) {
-        let (oldest, end) = consumer.fetch_watermarks(&topic, partition, ASK_MAX)?;
-        begins.add_partition_offset(&topic, partition, Offset::Offset(if is_known { oldest } else { end }))?;
-    }
-    Ok(())
+    consumer.committed_offsets(all, ASK_MAX)
 }

@@ -7,21 +7,32 @@ use queuebox_core::{ports::source::SourceHealth, redact::redact};
 #[derive(Debug)]
 pub(super) struct Health {
     state: queuebox_connect::Health,
-    /// Records that waited at the last check, unless something was stored since.
+    /// Records that waited at the last check.
     lag: Mutex<Option<u64>>,
+    /// The same, unless something was stored since.
+    backlog: Mutex<Option<u64>>,
 }
 
 impl Health {
     pub(super) fn new(why: String) -> Self {
-        Self { state: queuebox_connect::Health::new(&why), lag: Mutex::default() }
+        Self { state: queuebox_connect::Health::new(&why), lag: Mutex::default(), backlog: Mutex::default() }
     }
 
     pub(super) fn lag(&self) -> Option<u64> {
         *self.lag.lock()
     }
 
+    pub(super) fn backlog(&self) -> Option<u64> {
+        *self.backlog.lock()
+    }
+
     pub(super) fn set_lag(&self, lag: Option<u64>) {
         *self.lag.lock() = lag;
+        *self.backlog.lock() = lag;
+    }
+
+    pub(super) fn forget_backlog(&self) {
+        *self.backlog.lock() = None;
     }
 
     pub(super) fn get(&self) -> SourceHealth {

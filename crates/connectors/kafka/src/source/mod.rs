@@ -12,6 +12,7 @@
 mod consumer;
 mod group;
 mod health;
+mod known_topics;
 mod lag;
 mod partition;
 mod properties;
@@ -126,6 +127,10 @@ impl Source for KafkaSource {
     }
 
     async fn backlog(&self) -> Option<BrokerBacklog> {
-        self.health.lag().map(|waiting| BrokerBacklog { waiting, position: None })
+        self.health.backlog().map(|waiting| BrokerBacklog { waiting, position: None })
+    }
+
+    async fn lag(&self) -> Option<u64> {
+        self.health.lag()
     }
 }

@@ -5,7 +5,7 @@ use crate::{client::overrides, config::SourceConfig};
 pub(super) fn consumer_properties(native: &mut rdkafka::ClientConfig, config: &SourceConfig) {
     for (property, value) in [
         ("group.id", config.group_id.as_str()),
-        // `latest` is the work of `group::pin_latest`.
+        // `latest` is the work of `Group::pin_begins`.
         ("auto.offset.reset", "earliest"),
         // The source marks what is done. The library commits it every half second, before it gives a partition away,
         // and at its end.

@@ -18,7 +18,7 @@ pub(super) fn received(record: &BorrowedMessage<'_>) -> Received {
     let mut received = Received {
         body: Bytes::copy_from_slice(record.payload().unwrap_or_default()),
         headers,
-        record_key: record.key().filter(|key| !key.is_empty()).map(text),
+        record_key: record.key().filter(|key| !key.is_empty()).map(key_text),
         published_at_us: record.timestamp().to_millis().filter(|ms| *ms >= 0).map(|ms| ms.saturating_mul(1000)),
         position: Some(format!("{}/{}/{}", record.topic(), record.partition(), record.offset())),
         undecodable: problem.or(is_tombstone.then(|| TOMBSTONE.to_owned())),
@@ -46,7 +46,16 @@ fn headers<'r>(
 
 /// Bytes as contract 6.3 says: as text when they are UTF-8, else `base64:` and the encoding.
 fn text(bytes: &[u8]) -> String {
-    std::str::from_utf8(bytes).map_or_else(|_| format!("base64:{}", STANDARD.encode(bytes)), str::to_owned)
+    std::str::from_utf8(bytes).map_or_else(|_| encoded(bytes), str::to_owned)
+}
+
+/// The bytes of a number are often valid UTF-8, but no key of the inbox may contain U+0000.
+fn key_text(key: &[u8]) -> String {
+    if key.contains(&0) { encoded(key) } else { text(key) }
+}
+
+fn encoded(bytes: &[u8]) -> String {
+    format!("base64:{}", STANDARD.encode(bytes))
 }
 
 #[cfg(test)]
@@ -67,5 +76,7 @@ mod tests {
     fn bytes_that_are_no_text_are_encoded() {
         assert_eq!(text("grün".as_bytes()), "grün");
         assert_eq!(text(&[0xff, 0x00]), "base64:/wA=");
+        assert_eq!(key_text(b"order-7"), "order-7");
+        assert_eq!(key_text(&7_i64.to_be_bytes()), "base64:AAAAAAAAAAc=");
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn check_leaders(consumer: &BaseConsumer<Group>) -> Result<(), Wrong>
 pub(super) fn examine(config: &SourceConfig) -> Result<(), String> {
     let (mut native, _) = properties(&config.cluster).map_err(|fault| fault.to_string())?;
     consumer_properties(&mut native, config);
-    let group = Group::new(config, &Handle::current());
+    let group = Group::new(config, &Handle::current(), None);
     let owner = DropElsewhere::new(native.create_with_context(group).map_err(|error| reason_of(&error))?);
     let Some(consumer): Option<&BaseConsumer<Group>> = owner.get() else { return Ok(()) };
     if let Some(tokens) = &consumer.context().tokens {

@@ -133,10 +133,17 @@ impl SourceHarness for Harness {
     }
 }
 
+#[async_trait]
+impl source::LogHarness for Harness {
+    async fn delete_first(&self, count: u32) {
+        self.direct.delete_records(&self.topic, count.into()).await;
+    }
+}
+
 mod destination_contract {
     queuebox_conformance::destination_tests!(super::Harness, broker with objects);
 }
 
 mod source_contract {
-    queuebox_conformance::source_tests!(super::Harness);
+    queuebox_conformance::source_tests!(super::Harness, log);
 }

@@ -6,6 +6,7 @@ use queuebox_conformance::{
     destination::until,
     source::{FakeIntake, Running},
 };
+use queuebox_core::ports::Intake;
 use queuebox_kafka::{KafkaSource, OffsetReset, SourceConfig};
 use queuebox_testkit::unique;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -56,4 +57,33 @@ async fn markers_of_transactions_are_no_backlog() {
     running.intake.stores(1).await;
     until("the lag is 0", || async { running.source.backlog().await.filter(|backlog| backlog.waiting == 0) }).await;
     running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn latest_reads_a_topic_that_was_created_again_from_its_start_but_not_an_added_one() {
+    let world = world().await;
+    let direct = world.direct();
+    let (topic, added) = (direct.new_topic(1, &[]).await, direct.new_topic(1, &[]).await);
+    let (group, intake) = (unique("qb-"), FakeIntake::new());
+    let start = |topics: &[&str]| {
+        let config =
+            SourceConfig { auto_offset_reset: OffsetReset::Latest, ..source(world.cluster(), &group, topics, 100) };
+        Running::start(Arc::new(KafkaSource::new(config)), intake.clone())
+    };
+    let running = start(&[&topic]);
+    until("the topic is known", || async { intake.position().await.unwrap() }).await;
+    running.stop().await;
+
+    direct.remove_topic(&topic).await;
+    direct.make_topic(&topic, 1, &[]).await;
+    until("the offsets are gone", || async { (direct.committed(&group, &topic).await == [None]).then_some(()) }).await;
+    direct.produce(&topic, numbered(0, 0..30)).await;
+    direct.produce(&added, numbered(0, 30..40)).await;
+    let running = start(&[&topic, &added]);
+    intake.stores(30).await;
+    until("the end is committed", || async { (direct.committed(&group, &added).await == [Some(10)]).then_some(()) })
+        .await;
+    running.stop().await;
+    assert_eq!(intake.stored(), (0..30).map(|n| body(0, n)).collect());
+    assert!(intake.gaps()[0].contains(&topic));
 }

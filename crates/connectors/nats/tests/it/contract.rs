@@ -6,7 +6,7 @@ use async_nats::HeaderMap;
 use async_trait::async_trait;
 use queuebox_conformance::{
     destination::{Arrived, CANARY, DestinationHarness, TIMEOUT, Trouble, Which},
-    source::{self, Outgoing, SourceHarness, UNACKNOWLEDGED_MAX},
+    source::{self, LogHarness, Outgoing, SourceHarness, UNACKNOWLEDGED_MAX},
 };
 use queuebox_core::ports::{Destination, Source};
 use queuebox_nats::{DestinationConfig, Login, NatsDestination, NatsSource, Secret, SourceConfig};
@@ -21,7 +21,7 @@ mod destination_contract {
 }
 
 mod source_contract {
-    queuebox_conformance::source_tests!(super::NatsHarness);
+    queuebox_conformance::source_tests!(super::NatsHarness, log);
 }
 
 /// A stream of its own.
@@ -153,5 +153,13 @@ impl SourceHarness for NatsHarness {
 
     fn capabilities(&self) -> source::Capabilities {
         source::Capabilities { byte_headers: false, stops_at_a_failure: false }
+    }
+}
+
+#[async_trait]
+impl LogHarness for NatsHarness {
+    async fn delete_first(&self, count: u32) {
+        let stream = self.direct.context.get_stream(&self.name).await.unwrap();
+        stream.purge().sequence(u64::from(count) + 1).await.unwrap();
     }
 }

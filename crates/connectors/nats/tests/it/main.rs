@@ -9,6 +9,7 @@ mod domains;
 mod idle_pull_subscription;
 mod login;
 mod max_payload;
+mod missed_messages;
 mod passwords;
 mod refusals;
 mod undecodable;

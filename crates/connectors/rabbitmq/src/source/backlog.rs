@@ -6,7 +6,7 @@ use futures::StreamExt;
 use lapin::{
     Channel,
     options::{BasicAckOptions, BasicCancelOptions, BasicConsumeOptions, BasicQosOptions},
-    types::ShortString,
+    types::{FieldTable, ShortString},
 };
 use parking_lot::Mutex;
 use queuebox_core::ports::source::BrokerBacklog;
@@ -53,6 +53,34 @@ impl Backlog {
         self.0.lock().next_offset = Some(offset + 1);
     }
 
+    /// All messages of a queue. Of a stream, the unread ones up to the first of its last chunk.
+    pub(super) async fn lag(&self, name: ShortString) -> Option<u64> {
+        let state = self.0.lock().clone();
+        let channel = state.channel.as_ref()?;
+        let count = look_up(channel, name.clone()).await.ok()?.message_count();
+        let waiting = match state.next_offset {
+            None => count.into(),
+            Some(_) if state.held == 0 && state.count_at_end == Some(count) => 0,
+            Some(next) => {
+                let last = first_offset(channel, name, stream::at_last_chunk()).await.ok()??;
+                u64::try_from(last + 1 - next).unwrap_or(0)
+            }
+        };
+        Some(state.held + waiting)
+    }
+
+    /// Whether the stream shows that it still has the message at `offset`.
+    pub(super) async fn still_has(&self, name: ShortString, offset: i64) -> bool {
+        let Some(channel) = self.0.lock().channel.clone() else { return false };
+        let found = timeout(BUSY_WAIT + PROBE_WAIT, first_offset(&channel, name, stream::at(offset))).await;
+        matches!(found, Ok(Ok(Some(found))) if found <= offset)
+    }
+
+    /// The offset of the last message that was read from a stream.
+    pub(super) fn last_read(&self) -> Option<i64> {
+        self.0.lock().next_offset.filter(|next| *next > 0).map(|next| next - 1)
+    }
+
     pub(super) async fn ask(&self, name: ShortString) -> Option<BrokerBacklog> {
         let state = self.0.lock().clone();
         let of = |waiting: u32| BrokerBacklog { waiting: state.held + u64::from(waiting), position: None };
@@ -70,7 +98,8 @@ impl Backlog {
             None => Some(BrokerBacklog { position: (queue.consumer_count() > 1).then_some(count.into()), ..of(count) }),
             Some(_) if state.count_at_end == Some(count) => Some(of(0)),
             Some(offset) => {
-                let has_more = has_message_at(state.channel.as_ref()?, name, offset).await.ok()?;
+                let has_more =
+                    first_offset(state.channel.as_ref()?, name, stream::at(offset)).await.ok()? >= Some(offset);
                 self.0.lock().count_at_end = (!has_more).then_some(count);
                 Some(of(has_more.into()))
             }
@@ -78,16 +107,17 @@ impl Backlog {
     }
 }
 
+/// The offset of the first message that a subscription with the arguments `from` gets.
+///
 /// A stream counts read messages too, so only reading it shows whether more follow. That takes none away.
-async fn has_message_at(channel: &Channel, stream: ShortString, offset: i64) -> lapin::Result<bool> {
+async fn first_offset(channel: &Channel, stream: ShortString, from: FieldTable) -> lapin::Result<Option<i64>> {
     channel.basic_qos(1, BasicQosOptions::default()).await?;
-    let mut consumer =
-        channel.basic_consume(stream, "".into(), BasicConsumeOptions::default(), stream::at(offset)).await?;
+    let mut consumer = channel.basic_consume(stream, "".into(), BasicConsumeOptions::default(), from).await?;
     let first = timeout(PROBE_WAIT, consumer.next()).await.ok().flatten().transpose()?;
     channel.basic_cancel(consumer.tag(), BasicCancelOptions::default()).await?;
-    let Some(first) = first else { return Ok(false) };
+    let Some(first) = first else { return Ok(None) };
     first.ack(BasicAckOptions::default()).await?;
-    Ok(stream::offset(&first) >= Some(offset))
+    Ok(stream::offset(&first))
 }
 
 #[cfg(test)]

@@ -40,7 +40,7 @@ impl RabbitSource {
             return self.consume_queue(link).await;
         };
         let Some(saved) = saved else { return Ok(subscription) };
-        if self.resume(link, &mut subscription, &saved, intake).await? {
+        if self.resume(link, &mut subscription, &saved).await? {
             return Ok(subscription);
         }
         intake.save_position("").await.map_err(|fault| format!("cannot reset the saved position: {fault}"))?;
@@ -119,13 +119,7 @@ impl RabbitSource {
 
     /// Skips the message at `saved`, which is stored already. `false` if the stream has another one there, or ends
     /// before it.
-    async fn resume(
-        &self,
-        link: &Link,
-        subscription: &mut Subscription,
-        saved: &Position,
-        intake: &dyn Intake,
-    ) -> Result<bool, String> {
+    async fn resume(&self, link: &Link, subscription: &mut Subscription, saved: &Position) -> Result<bool, String> {
         let first = match timeout(RESUME_WAIT, subscription.next()).await {
             Ok(first) => Some(first?),
             Err(_) => {
@@ -135,18 +129,9 @@ impl RabbitSource {
             }
         };
         let Some(first) = first else { return Ok(false) };
-        match stream::offset(&first) {
-            Some(offset) if offset <= saved.offset => {
-                link.within(CONNECT_TIMEOUT, first.ack(BasicAckOptions::default())).await?;
-                return Ok(Position::of(&first).as_ref() == Some(saved));
-            }
-            Some(offset) if offset > saved.offset + 1 => intake.report_gap(&format!(
-                "stream \"{}\" has deleted the offsets {} to {} before they were read; going on with its oldest message",
-                self.config.queue,
-                saved.offset + 1,
-                offset - 1
-            )),
-            _ => {}
+        if stream::offset(&first).is_some_and(|offset| offset <= saved.offset) {
+            link.within(CONNECT_TIMEOUT, first.ack(BasicAckOptions::default())).await?;
+            return Ok(Position::of(&first).as_ref() == Some(saved));
         }
         subscription.peeked = Some(first);
         Ok(true)

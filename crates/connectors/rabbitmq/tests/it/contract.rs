@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures::StreamExt;
 use lapin::{
     BasicProperties,
-    options::BasicPublishOptions,
+    options::{BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, QueueDeclareOptions},
     types::{AMQPValue, FieldTable, LongString, ShortString},
 };
 use queuebox_conformance::{
@@ -26,7 +27,7 @@ mod destination_contract {
 }
 
 mod source_contract {
-    queuebox_conformance::source_tests!(super::RabbitHarness);
+    queuebox_conformance::source_tests!(super::RabbitHarness, log);
 }
 
 /// A virtual host with a queue and an exchange that leads to it.
@@ -161,5 +162,43 @@ impl SourceHarness for RabbitHarness {
 
     fn capabilities(&self) -> source::Capabilities {
         source::Capabilities { byte_headers: true, stops_at_a_failure: false }
+    }
+}
+
+#[async_trait]
+impl source::LogHarness for RabbitHarness {
+    async fn make_log(&self) {
+        self.client.delete_queue(QUEUE).await;
+        let mut arguments = FieldTable::default();
+        arguments.insert("x-queue-type".into(), AMQPValue::LongString("stream".into()));
+        let message_bytes = i64::try_from(source::LOG_MESSAGE_BYTES).unwrap();
+        arguments.insert("x-stream-max-segment-size-bytes".into(), AMQPValue::LongLongInt(2 * message_bytes));
+        arguments.insert("x-max-length-bytes".into(), AMQPValue::LongLongInt(20 * message_bytes));
+        let durable = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
+        let channel = self.client.connection().create_channel().await.unwrap();
+        channel.queue_declare(QUEUE.into(), durable, arguments).await.unwrap();
+    }
+
+    /// Each message is confirmed before the next one, because a stream deletes only whole chunks.
+    async fn append(&self, messages: Vec<Outgoing>) {
+        for message in messages {
+            self.client.publish(QUEUE, &message.body, BasicProperties::default()).await;
+        }
+    }
+
+    /// The limit of the stream deletes them.
+    async fn delete_first(&self, count: u32) {
+        source::until("the stream has deleted its oldest messages", || async {
+            let channel = self.client.connection().create_channel().await.unwrap();
+            channel.basic_qos(1, BasicQosOptions::default()).await.unwrap();
+            let mut from = FieldTable::default();
+            from.insert("x-stream-offset".into(), AMQPValue::LongString("first".into()));
+            let mut consumer =
+                channel.basic_consume(QUEUE.into(), "".into(), BasicConsumeOptions::default(), from).await.ok()?;
+            let oldest = consumer.next().await?.ok()?;
+            let offset = oldest.properties.headers().as_ref()?.inner().get("x-stream-offset")?.as_long_long_int()?;
+            (offset >= i64::from(count)).then_some(())
+        })
+        .await;
     }
 }

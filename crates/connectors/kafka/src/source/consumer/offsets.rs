@@ -16,7 +16,7 @@ const SEEK_MAX: Duration = Duration::from_secs(2);
 impl Session<'_> {
     pub(super) fn answered(&mut self, assignment: u64, taken: &[bool], reason: &str) {
         let Some(assigned) = self.partitions.iter_mut().find(|found| found.assignment == assignment) else { return };
-        self.worker.health.set_lag(None);
+        self.worker.health.forget_backlog();
         let verdict = assigned.progress.finish(taken, Instant::now());
         let place = assigned.place.clone();
         if verdict.back_to.is_some() {
