@@ -104,6 +104,39 @@ tests:
           - {labels: '{alertname="QueueBoxCrashes"}', value: 1}
           - {labels: '{alertname="QueueBoxSourceGap"}', value: 1}
           - {labels: '{alertname="QueueBoxWebhooksRejected"}', value: 1}
+  - name: outcomes that need a user, also before the first scrape
+    interval: 1m
+    input_series:
+      - *leader
+      - {series: 'queuebox_uptime_seconds', values: 10+60x130}
+      - {series: 'queuebox_source_messages_total{source="in",outcome="repeat"}', values: 0+5x130}
+      - {series: 'queuebox_source_messages_total{source="in",outcome="given_up"}', values: 3x130}
+      - {series: 'queuebox_source_messages_total{source="in",outcome="doubtful_repeat"}', values: 0x64 1x65}
+    promql_expr_test:
+      - {eval_time: 0m, expr: *firing, exp_samples: [{labels: '{alertname="QueueBoxWebhooksGivenUp"}', value: 1}]}
+      - {eval_time: 64m, expr: *firing, exp_samples: []}
+      - {eval_time: 65m, expr: *firing, exp_samples: [{labels: '{alertname="QueueBoxDoubtfulRepeats"}', value: 1}]}
+  - name: a source is silent if it has a limit and no worker has got a message
+    interval: 1m
+    input_series:
+      - *leader
+      - {series: 'queuebox_source_silence_seconds{source="in",pod="a"}', values: 9000+60x20}
+      - {series: 'queuebox_source_silence_seconds{source="in",pod="b"}', values: 0+60x20}
+      - {series: 'queuebox_source_max_silence_seconds{source="in",pod="a"}', values: 600x20}
+      - {series: 'queuebox_source_silence_seconds{source="rare",pod="a"}', values: 9000+60x20}
+    promql_expr_test:
+      - {eval_time: 10m, expr: *firing, exp_samples: []}
+      - {eval_time: 12m, expr: *firing, exp_samples: [{labels: '{alertname="QueueBoxSourceSilent"}', value: 1}]}
+  - name: a lag that grows, but not a burst or a small one
+    interval: 1m
+    input_series:
+      - *leader
+      - {series: 'queuebox_source_lag_messages{source="slow"}', values: 0x19 200+200x30}
+      - {series: 'queuebox_source_lag_messages{source="burst"}', values: 0x9 90000-1000x40}
+      - {series: 'queuebox_source_lag_messages{source="small"}', values: 0+1x50}
+    promql_expr_test:
+      - {eval_time: 31m, expr: *firing, exp_samples: []}
+      - {eval_time: 41m, expr: *firing, exp_samples: [{labels: '{alertname="QueueBoxSourceLagGrows"}', value: 1}]}
   - name: an idle worker does not hide a destination that is down, but one that delivers does
     interval: 1m
     input_series:

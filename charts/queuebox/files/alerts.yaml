@@ -202,6 +202,51 @@ groups:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxwebhooksrejected
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} rejects webhooks with {{ $labels.status }}"
           description: "Many senders don't repeat them. `kubectl queuebox explain {{ $labels.relay }}` or the log names the reason."
+      - alert: QueueBoxWebhooksGivenUp
+        expr: |
+          sum by (namespace, relay, source) (
+            (queuebox_source_messages_total{outcome="given_up"} and ignoring (source, outcome) queuebox_uptime_seconds < 3600)
+            or increase(queuebox_source_messages_total{outcome="given_up"}[1h])
+          ) > 0
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxwebhooksgivenup
+          summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} could not store webhooks"
+          description: "`kubectl queuebox explain {{ $labels.relay }}` names the period that the sender must redeliver."
+      - alert: QueueBoxDoubtfulRepeats
+        expr: |
+          sum by (namespace, relay, source) (
+            (queuebox_source_messages_total{outcome="doubtful_repeat"} and ignoring (source, outcome) queuebox_uptime_seconds < 3600)
+            or increase(queuebox_source_messages_total{outcome="doubtful_repeat"}[1h])
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdoubtfulrepeats
+          summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} gets messages with a known key that may be new events"
+          description: "They are kept, but not delivered. `kubectl queuebox explain {{ $labels.relay }}` names the fields that differ. Choose a key that differs for each event and replay the code doubtful_repeat, or set trustIdempotencyKey."
+      - alert: QueueBoxSourceSilent
+        expr: |
+          min by (namespace, relay, source) (queuebox_source_silence_seconds)
+          > max by (namespace, relay, source) (queuebox_source_max_silence_seconds)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxsourcesilent
+          summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} has received nothing for {{ $value | humanizeDuration }}"
+          description: "That is more than its maxSilence. Check that the sender still sends, and to this address."
+      # It compares the lowest values, so that bursts that are worked off do not count.
+      - alert: QueueBoxSourceLagGrows
+        expr: |
+          max by (namespace, relay, source) (
+            (min_over_time(queuebox_source_lag_messages[5m]) > 100)
+            > min_over_time(queuebox_source_lag_messages[5m] offset 10m)
+          )
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxsourcelaggrows
+          summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} falls behind its broker, where {{ $value }} messages wait"
+          description: "Messages arrive faster than they are stored. The broker may delete them before they are read."
       - alert: QueueBoxInboxLate
         expr: max by (namespace, relay, source) (queuebox_inbox_source_oldest_pending_age_seconds) > 600 unless max by (namespace, relay, source) (queuebox_inbox_pull_oldest_age_seconds{state="due"}) <= 600
         for: 5m
