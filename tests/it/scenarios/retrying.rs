@@ -60,6 +60,33 @@ async fn handlers_are_visible(kind: Kind) {
     world.finish().await;
 }
 
+async fn explain_names_the_message_that_others_wait_for(kind: Kind) {
+    let world = pulling(kind).await;
+    let db = &world.db;
+    receive(db, "tasks", &[None; 7]).await;
+    let rows = claim(db, "tasks", 7).await;
+    // The oldest messages have neither the lowest nor the highest id of their states.
+    let mut ids: Vec<_> = rows.iter().map(|row| text(row, "id")).collect();
+    ids.sort_unstable();
+    db.execute(&format!("UPDATE inbox SET lease_expires_at = {}", db.in_seconds(3600))).await;
+    for (id, change, seconds) in [
+        (ids[1], "claimed_at", -3600),
+        (ids[3], "lease_expires_at", -60),
+        (ids[4], "lease_expires_at", -7200),
+        (ids[5], "lease_expires_at", -60),
+        // A worker has postponed this one.
+        (ids[6], "claim_token = NULL, claimed_at = NULL, crashes = 2, scheduled_at", -60),
+    ] {
+        db.execute(&format!("UPDATE inbox SET {change} = {} WHERE id = '{id}'", db.in_seconds(seconds))).await;
+    }
+    let worker = world.start().await;
+    let slow = format!("it has message {}", ids[1]);
+    let busy = format!("message {} has been running the longest", ids[1]);
+    let abandoned = format!("the oldest is message {}", ids[4]);
+    said(&world, &worker, "explain", &[&slow, &busy, &abandoned, "1 due and 3 running"]).await;
+    world.finish().await;
+}
+
 #[tokio::test]
 async fn explain_calls_no_error_hidden_that_it_reads_from_the_database() {
     let world = pulling(Kind::Sqlite).await.relay(json!({ "admin": null }));
@@ -184,12 +211,14 @@ async fn the_console_tries_now_and_gives_up_on_postgres() {
 }
 
 on_every_database!(
+    explain_names_the_message_that_others_wait_for,
     handlers_are_visible,
     retention_spares_a_dead_letter_that_an_aggregate_waits_for,
     a_pulled_message_keeps_its_place_until_it_is_given_up,
     a_key_goes_on_without_waiting_for_the_next_attempt
 );
 on_sqlserver!(
+    explain_names_the_message_that_others_wait_for,
     handlers_are_visible,
     retention_spares_a_dead_letter_that_an_aggregate_waits_for,
     a_pulled_message_keeps_its_place_until_it_is_given_up,

@@ -26,6 +26,8 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
     let PullBacklog { due, running, retrying, abandoned, held, blocking, .. } = *backlog;
     let age = |messages: Messages| Duration::from_micros(messages.oldest_age_us.unsigned_abs());
     let since = |messages: Messages| counted_at.checked_sub(age(messages));
+    let oldest =
+        |messages: Messages| messages.example.map_or_else(|| "a message".to_owned(), |id| format!("message {id}"));
     let mut found = Vec::new();
     if let Some(id) = retrying.example {
         let error = last_error(backlog).unwrap_or_else(|| "none is stored".to_owned());
@@ -33,7 +35,10 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
         found.push(Cause::new(CauseKind::HandlerFailing, format!("Handler of source {source} failing"), why));
     }
     if age(running) >= SLOW {
-        let why = "its worker is alive and its aggregate waits; if it hangs, restart the worker and limit the time of handlers";
+        let why = format!(
+            "it has {}, its worker is alive and its aggregate waits; if it hangs, restart the worker and limit the time of handlers",
+            oldest(running)
+        );
         found.push(
             Cause::new(CauseKind::HandlerSlow, format!("Handler of source {source} running"), why)
                 .since(since(running)),
@@ -41,7 +46,11 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
     }
     if age(abandoned) >= LATE {
         let what = format!("Inbox messages of source {source} abandoned");
-        let why = format!("{} claimed by a worker that has ended, and no other worker has taken over", abandoned.count);
+        let why = format!(
+            "{} claimed by a worker that has ended, and no other worker has taken over; the oldest is {}",
+            abandoned.count,
+            oldest(abandoned)
+        );
         found.push(Cause::new(CauseKind::InboxAbandoned, what, why).since(since(abandoned)));
     }
     if let Some(id) = blocking.example {
@@ -53,9 +62,11 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
     if age(due) >= LATE {
         let why = match running.count {
             0 => format!("{} due, and no worker has pulled them yet", due.count),
-            running => {
-                format!("{} due and {running} running; the workers are busy, or their aggregates are", due.count)
-            }
+            count => format!(
+                "{} due and {count} running; the workers are busy, or their aggregates are; {} has been running the longest",
+                due.count,
+                oldest(running)
+            ),
         };
         let what = format!("Inbox messages of source {source} not collected");
         found.push(Cause::new(CauseKind::InboxNotCollected, what, why).since(since(due)));

@@ -11,7 +11,8 @@ use crate::{
     template::fill,
 };
 
-/// Each part has an index and a bound of its own, so that a large backlog hides no failure.
+/// Each part has an index and a bound of its own, so that a large backlog hides no failure. A message that holds its
+/// aggregate after crashes was only postponed by a worker that runs another such message, so it counts as due.
 const COUNT: &str = "
 SELECT u.kind, u.has_failed, COUNT(*), {as_time {now}}, {as_time MIN(u.since)}, {as_time MIN(u.created_at)}, MIN(u.id) FROM (
 SELECT * FROM (
@@ -24,9 +25,11 @@ UNION ALL SELECT * FROM (
     SELECT {word later} AS kind, i.{i.created_at} AS since, {columns}
       {pending_rows} {word pending} AND i.{i.scheduled_at} > {now} ORDER BY i.{i.scheduled_at} {limit {bound}}) later
 UNION ALL SELECT * FROM (
-    SELECT CASE WHEN {holds} THEN {word later} WHEN i.{i.lease_expires_at} > {now} THEN {word running}
+    SELECT CASE WHEN {holds} AND i.{i.crashes} > 0 THEN {word due} WHEN {holds} THEN {word later}
+                WHEN i.{i.lease_expires_at} > {now} THEN {word running}
                 WHEN i.{i.claim_token} IS NULL THEN {word due} ELSE {word abandoned} END AS kind,
-           CASE WHEN i.{i.lease_expires_at} > {now} THEN i.{i.claimed_at} ELSE i.{i.lease_expires_at} END AS since, {columns}
+           CASE WHEN {holds} THEN i.{i.scheduled_at} WHEN i.{i.lease_expires_at} > {now} THEN i.{i.claimed_at}
+                ELSE i.{i.lease_expires_at} END AS since, {columns}
       {rows} {word processing} ORDER BY i.{i.lease_expires_at} {limit {bound}}) claimed
 UNION ALL SELECT * FROM (
     SELECT {word blocking} AS kind, i.{i.created_at} AS since, {columns}
@@ -40,6 +43,10 @@ const COLUMNS: &str = "CASE WHEN i.{i.attempt} > 0 THEN 1 ELSE 0 END AS has_fail
 const HOLDS: &str = "i.{i.claim_token} IS NULL AND i.{i.lease_expires_at} > {now}";
 
 const LAST_ERROR: &str = "SELECT {readable i.{i.last_error}} FROM {inbox} i {unlocked} WHERE i.{i.id} = {?}";
+
+/// The claimed message that has been running, or abandoned, for the longest time.
+const OLDEST_CLAIM: &str = "SELECT {as_text i.{i.id}} {rows} {word processing} AND i.{i.claim_token} IS NOT NULL
+    AND i.{i.lease_expires_at} {which} {limit 1}";
 
 /// Implements [`Inbox::pull_backlog`](queuebox_core::ports::Inbox::pull_backlog).
 ///
@@ -73,6 +80,18 @@ pub async fn count<P: Portable>(store: &P, source: &str, bound: u64) -> Result<P
         }
         if has_failed && kind != "blocking" {
             backlog.retrying.add(Messages { oldest_age_us: received_age_us, ..messages });
+        }
+    }
+    for (messages, which) in [
+        (&mut backlog.running, "> {now} ORDER BY i.{i.claimed_at}"),
+        (&mut backlog.abandoned, "<= {now} ORDER BY i.{i.lease_expires_at}"),
+    ] {
+        if messages.count > 1 {
+            let text = fill(OLDEST_CLAIM, &[("rows", ROWS), ("index", ""), ("which", which)]);
+            let mut statement = Statement::default();
+            statement.push::<P>(&text, [Value::Text(source.to_owned())]);
+            let oldest = store.rows(Texts, statement).await?.pop().flatten();
+            messages.example = oldest.and_then(|id| id.parse().ok()).or(messages.example);
         }
     }
     if let Some(id) = backlog.retrying.example {
