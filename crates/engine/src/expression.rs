@@ -124,24 +124,36 @@ impl CompileError {
 #[error("{sentence}")]
 pub struct EvaluationError {
     sentence: String,
-    is_too_large: bool,
+    exceeded: Option<Exceeded>,
+}
+
+/// The resource that an evaluation ran out of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Exceeded {
+    Memory,
+    Time,
 }
 
 impl EvaluationError {
     /// An error with this sentence.
     pub fn new(sentence: impl Into<String>) -> Self {
-        Self { sentence: sentence.into(), is_too_large: false }
+        Self { sentence: sentence.into(), exceeded: None }
     }
 
     fn too_large(what: &str, max: u64) -> Self {
         let advice = "give the worker more memory, or send a smaller message";
         let sentence = format!("{what} more than {} MiB, which is the limit of this worker: {advice}", max >> 20);
-        Self { sentence, is_too_large: true }
+        Self { sentence, exceeded: Some(Exceeded::Memory) }
     }
 
     /// The message does not fit into the memory of the worker, so another try would end alike.
     pub fn is_too_large(&self) -> bool {
-        self.is_too_large
+        self.exceeded == Some(Exceeded::Memory)
+    }
+
+    /// The evaluation ran out of time, so another try may succeed when the machine is less busy.
+    pub fn is_too_slow(&self) -> bool {
+        self.exceeded == Some(Exceeded::Time)
     }
 }
 
@@ -261,7 +273,8 @@ impl Expression {
         drop(cancel_on_drop);
         match tokio::time::timeout(ENDS_WITHIN, task).await {
             Ok(Ok(Ok(result))) => Ok(result),
-            Ok(Ok(Err(own))) if own.is_too_large => Err(own),
+            // A cancelled evaluation ends as too slow. Any other error is its own, and would come on a quiet machine too.
+            Ok(Ok(Err(own))) if !own.is_too_slow() => Err(own),
             _ => Err(error),
         }
     }
@@ -327,7 +340,8 @@ fn crashed() -> EvaluationError {
 }
 
 fn too_slow(bounds: Bounds) -> EvaluationError {
-    EvaluationError::new(format!("the expression took longer than {}ms", bounds.timeout.as_millis()))
+    let sentence = format!("the expression took longer than {}ms", bounds.timeout.as_millis());
+    EvaluationError { sentence, exceeded: Some(Exceeded::Time) }
 }
 
 fn evaluate(

@@ -283,8 +283,8 @@ async fn a_caller_waits_until_its_evaluation_has_ended() {
             while !cancel.is_cancelled() {
                 std::thread::sleep(Duration::from_millis(1));
             }
-            Err(EvaluationError::new("cancelled"))
+            Err(EvaluationError::new("late"))
         })
         .await;
-    assert_eq!((result, expression.slots.available_permits()), (Err(too_slow(bounds)), slots));
+    assert_eq!((result, expression.slots.available_permits()), (Err(EvaluationError::new("late")), slots));
 }
