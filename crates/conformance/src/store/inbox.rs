@@ -730,7 +730,7 @@ async fn drop_after<F: Future>(polls: usize, call: F) {
 /// What the intake needs to tell a repeat from a key conflict, and to store and replay the dead letter of one.
 pub async fn a_stored_message_is_found_by_its_key<H: StoreHarness>() {
     let w = World::<H>::start().await;
-    let (payload, headers) = (r#"{"id":7,"status":"créé 😀"}"#, r#"{"digest":"sha256:00"}"#);
+    let (payload, headers) = (r#"{"id":7,"status":"créé 😀"}"#, r#"{"a":"b","x-queuebox-body-digest":"sha256:00"}"#);
     let first = NewInboxRow { payload: payload.into(), headers: headers.into(), ..message("s", "Ké") };
     let first = admit_one(&w, first).await;
     let conflict = NewInboxRow { dead: Some("key_conflict: e".into()), ..message("s", "Ké:sha256:01") };
@@ -744,6 +744,11 @@ pub async fn a_stored_message_is_found_by_its_key<H: StoreHarness>() {
     for (source, key) in [("other", "Ké"), ("s", "ké"), ("s", "Ke")] {
         assert_eq!(w.store.stored_message(source, key).await.unwrap(), None, "{source} {key}");
     }
+
+    let digests = w.store.stored_digests("s", &["Ké", "ké", "Ké:sha256:01"]).await.unwrap();
+    assert!(digests.iter().all(|it| it.key == "Ké" && it.digest == "sha256:00"), "{digests:?}");
+    w.store.erase(queuebox_core::ports::Scope::Inbox, &[first], "ada").await.unwrap();
+    assert!(!stored.is_erased && w.store.stored_message("s", "Ké").await.unwrap().unwrap().is_erased);
 
     let moved = w.store.requeue(queuebox_core::ports::Scope::Inbox, &[conflict], &[State::Dead]).await.unwrap();
     assert_eq!((moved, push_ids(&waiting(&w, &w.owner().await).await)), (vec![conflict], vec![conflict]));

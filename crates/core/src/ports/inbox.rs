@@ -32,6 +32,17 @@ pub struct StoredMessage {
     pub payload: String,
     /// The same for `headers`.
     pub headers: String,
+    /// A user has removed its content.
+    pub is_erased: bool,
+}
+
+/// The [digest](super::erasure::BODY_DIGEST) that a stored message has in its headers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredDigest {
+    /// The idempotency key of the message.
+    pub key: String,
+    /// The value of the header.
+    pub digest: String,
 }
 
 /// What became of forwards.
@@ -117,6 +128,12 @@ pub trait Inbox: Send + Sync + 'static {
 
     /// The message that made another one a [duplicate](Admitted::Duplicate). `None` if it was deleted since.
     async fn stored_message(&self, source: &str, key: &str) -> Result<Option<StoredMessage>, Fault>;
+
+    /// The digests of the messages that have one of `keys`, of which there are at most 500. This only saves a call of
+    /// [`Inbox::stored_message`] for each true repeat, so a store may leave any out.
+    async fn stored_digests(&self, _source: &str, _keys: &[&str]) -> Result<Vec<StoredDigest>, Fault> {
+        Ok(Vec::new())
+    }
 
     /// Due pending push rows of `lanes` in the order `scheduled_at, created_at, id`, without those in `exclude`.
     async fn waiting(&self, fence: &Fence, lanes: LaneSet, limit: u32, exclude: &[Uuid])

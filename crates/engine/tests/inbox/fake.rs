@@ -168,7 +168,7 @@ impl Inbox for FakeInbox {
     }
 
     async fn prove_writable(&self) -> Result<(), Fault> {
-        Ok(())
+        lock(&self.on_admit).as_ref().map_or(Ok(()), |hook| hook(&[]))
     }
 
     async fn position(&self, _: &str) -> Result<Option<String>, Fault> {
@@ -258,6 +258,7 @@ impl Inbox for FakeInbox {
             id: row.id,
             payload: String::from_utf8_lossy(&row.payload).into_owned(),
             headers: row.headers.clone(),
+            is_erased: false,
         }))
     }
 
@@ -469,6 +470,8 @@ impl InboxObserver for Counted {
             InboxEvent::Rejected(rejection) => rejection.as_str().to_owned(),
             InboxEvent::ForwardFailed { fault } => format!("forward failed: {}", fault.code),
             InboxEvent::Cleaned { table, .. } => format!("cleaned {table:?}"),
+            InboxEvent::Arrived { outcome, .. } => format!("source: {outcome:?}"),
+            InboxEvent::PathRead { .. } | InboxEvent::WebhookRefused { .. } => format!("source: {event:?}"),
             other => format!("{other:?}"),
         });
     }
@@ -479,7 +482,8 @@ impl Counted {
         lock(&self.0).iter().filter(|event| event.starts_with(of)).count()
     }
 
+    /// The events of the whole inbox, without those that describe one source.
     pub fn all(&self) -> Vec<String> {
-        lock(&self.0).clone()
+        lock(&self.0).iter().filter(|event| !event.starts_with("source: ")).cloned().collect()
     }
 }

@@ -12,7 +12,7 @@ use queuebox_core::{
     message::{Forward, NewInboxRow, PushRow},
     ports::{
         Admitted, Fence, Inbox,
-        inbox::{Forwarded, SourceBacklog, StoredMessage},
+        inbox::{Forwarded, SourceBacklog, StoredDigest, StoredMessage},
         pull::PullBacklog,
     },
 };
@@ -67,7 +67,8 @@ SELECT r.id, r.source, r.idempotency_key, r.aggregate_id, r.event_type, r.correl
            payload LONGTEXT CHARACTER SET utf8mb4 PATH '$[15]')) r";
 
 const STORED_MESSAGE: &str = "
-SELECT i.{i.id}, i.{i.payload}, i.{i.headers} FROM {inbox} i WHERE i.{i.source} = ? AND i.{i.idempotency_key} = ?";
+SELECT i.{i.id}, i.{i.payload}, i.{i.headers}, i.{i.last_error}
+  FROM {inbox} i WHERE i.{i.source} = ? AND i.{i.idempotency_key} = ?";
 
 /// What stands under these keys, by the columns' own idea of equality.
 const STORED: &str = "
@@ -314,6 +315,10 @@ impl Inbox for MysqlStore {
 
     async fn save_position(&self, source: &str, position: &str) -> Result<(), Fault> {
         Ok(self.write_position(source, position).await?)
+    }
+
+    async fn stored_digests(&self, source: &str, keys: &[&str]) -> Result<Vec<StoredDigest>, Fault> {
+        queuebox_sql::digests::read(self, source, keys).await
     }
 
     async fn stored_message(&self, source: &str, key: &str) -> Result<Option<StoredMessage>, Fault> {

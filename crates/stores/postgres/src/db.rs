@@ -445,6 +445,13 @@ impl Args {
         Self::default()
     }
 
+    /// None yet, with room for this many bytes. A buffer that has to grow after a large payload doubles.
+    pub fn with_capacity(bytes: usize) -> Self {
+        let mut args = Self::default();
+        sqlx::Arguments::reserve(&mut args.inner, 0, bytes);
+        args
+    }
+
     /// The next one.
     #[must_use]
     pub fn bind<'q, T: sqlx::Encode<'q, Postgres> + sqlx::Type<Postgres>>(mut self, value: T) -> Self {

@@ -12,7 +12,8 @@ use queuebox_core::{
     message::{Forward, NewInboxRow, PushRow},
     ports::{
         Admitted, Fence, Inbox,
-        inbox::{AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
+        erasure::BODY_DIGEST,
+        inbox::{AdmittedAndForwarded, Forwarded, SourceBacklog, StoredDigest, StoredMessage},
         pull::PullBacklog,
     },
 };
@@ -23,6 +24,9 @@ use queuebox_sql::{
 
 /// Rows that the backlog looks at for each row that it may count per source.
 const BACKLOG_FACTOR: i64 = 16;
+
+/// Room for the parameters of a row besides its payload and its headers.
+const OTHER_COLUMNS_BYTES: usize = 2048;
 
 const ADMIT: &str = "
 WITH {received}, {store input}
@@ -66,8 +70,13 @@ pub(crate) const STORE: &str = r#"stored AS (
 const NO_ROWS: &str = "INSERT INTO {inbox} ({i.source}) SELECT NULL WHERE false";
 
 const STORED_MESSAGE: &str = "
-SELECT i.{i.id}, i.{i.payload}::text, i.{i.headers}::text
+SELECT i.{i.id}, i.{i.payload}::text, i.{i.headers}::text, i.{i.last_error}::text
   FROM {inbox} i WHERE i.{i.source} = $1 AND i.{i.idempotency_key} = $2";
+
+/// The subquery makes one lookup in the unique index for each key, whatever the statistics say.
+const STORED_DIGESTS: &str = "
+SELECT k.key, (SELECT i.{i.headers}::jsonb ->> $3::text FROM {inbox} i WHERE i.{i.source} = $1 AND i.{i.idempotency_key} = k.key)
+  FROM unnest($2::text[]) AS k(key)";
 
 /// Which rows that were not inserted are stored. A trigger may skip a row, and a collation may take different bytes for equal.
 const SAME_BYTES: &str = r#"
@@ -170,7 +179,9 @@ pub(crate) fn received(rows: &[NewInboxRow]) -> Option<Args> {
     let texts = |of: fn(&NewInboxRow) -> &str| rows.iter().map(of).collect::<Vec<_>>();
     let nullable = |of: fn(&NewInboxRow) -> Option<&str>| rows.iter().map(of).collect::<Vec<_>>();
     let published = rows.iter().map(|row| row.published_at_us.map(Ticks::from_unix_us)).collect::<Vec<_>>();
-    let args = Args::new()
+    // A direct forward sends the headers twice.
+    let bytes = rows.iter().map(|row| row.payload.len() + 2 * row.headers.len() + OTHER_COLUMNS_BYTES).sum();
+    let args = Args::with_capacity(bytes)
         .bind(rows.iter().map(|row| row.id).collect::<Vec<_>>())
         .bind(texts(|row| &row.source))
         .bind(texts(|row| &row.idempotency_key))
@@ -373,6 +384,18 @@ impl Inbox for PostgresStore {
 
     async fn save_position(&self, source: &str, position: &str) -> Result<(), Fault> {
         Ok(self.write_position(source, position).await?)
+    }
+
+    async fn stored_digests(&self, source: &str, keys: &[&str]) -> Result<Vec<StoredDigest>, Fault> {
+        let args = Args::new().bind(source).bind(keys).bind(BODY_DIGEST);
+        let mut digests = Vec::with_capacity(keys.len());
+        for row in &self.db.rows(&self.sql(STORED_DIGESTS), args).await? {
+            let mut cells = RowReader::of(row);
+            if let (Some(key), Some(digest)) = (cells.text()?, cells.text()?) {
+                digests.push(StoredDigest { key, digest });
+            }
+        }
+        Ok(digests)
     }
 
     async fn stored_message(&self, source: &str, key: &str) -> Result<Option<StoredMessage>, Fault> {

@@ -7,7 +7,7 @@
 //! | Read rows | [`rows`], [`payload`], [`header_columns`], [`unreadable`], [`loaded`], [`dead_keys`] |
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`tls_bridge`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`definitions`], [`takeover`], [`ownership`] |
-//! | Store received messages | [`admission`] |
+//! | Store received messages | [`admission`], [`digests`] |
 //! | List, change and delete finished rows | [`history`], [`finished`], [`edit`], [`retention`], [`cutoff`] |
 //! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
 //! | Stop waiting rows | [`cancel`], [`expiry`] |
@@ -28,6 +28,7 @@ pub mod constraints;
 pub mod cutoff;
 pub mod dead_keys;
 pub mod definitions;
+pub mod digests;
 pub mod distributed;
 pub mod edit;
 pub mod endpoints;

@@ -5,6 +5,7 @@ use queuebox_core::{
     Uuid,
     message::{Consumption, DeadCode, Format, OutboxRow, Payload, PushRow, State},
     ports::{
+        erasure::ERASED_PREFIX,
         history::{HistoryCursor, HistoryEntry, HistoryRow},
         inbox::StoredMessage,
         outbox::{DeadLetter, FoundRow},
@@ -143,12 +144,13 @@ pub fn push_row<C: Cells>(id: Uuid, cells: &mut C) -> Result<PushRow, C::Error> 
     })
 }
 
-/// Columns of the inbox: `id`, `payload`, `headers`.
+/// Columns of the inbox: `id`, `payload`, `headers`, `last_error`.
 pub fn stored_message<C: Cells>(cells: &mut C) -> Result<StoredMessage, C::Error> {
     Ok(StoredMessage {
         id: cells.optional_id()?.unwrap_or_default(),
         payload: cells.text()?.unwrap_or_default(),
         headers: cells.text()?.unwrap_or_default(),
+        is_erased: cells.text()?.is_some_and(|error| error.starts_with(ERASED_PREFIX)),
     })
 }
 

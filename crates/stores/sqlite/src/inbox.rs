@@ -8,7 +8,7 @@ use queuebox_core::{
     message::{Forward, NewInboxRow, PushRow},
     ports::{
         Admitted, Fence, Inbox,
-        inbox::{Forwarded, SourceBacklog, StoredMessage},
+        inbox::{Forwarded, SourceBacklog, StoredDigest, StoredMessage},
         pull::PullBacklog,
     },
 };
@@ -48,7 +48,7 @@ const NO_ROWS: &str = "INSERT INTO {inbox} ({i.source}) SELECT NULL WHERE 0";
 const CHUNKS: [usize; 3] = [64, 8, 1];
 
 const STORED_MESSAGE: &str = "
-SELECT {i.id}, CAST(coalesce({i.payload}, '') AS BLOB), CAST(coalesce({i.headers}, '') AS BLOB)
+SELECT {i.id}, CAST(coalesce({i.payload}, '') AS BLOB), CAST(coalesce({i.headers}, '') AS BLOB), {i.last_error}
   FROM {inbox} WHERE {i.source} = ?1 AND {i.idempotency_key} = ?2";
 
 /// What stands under the key, by the column's own idea of equality.
@@ -322,6 +322,10 @@ impl Inbox for SqliteStore {
 
     async fn save_position(&self, source: &str, position: &str) -> Result<(), Fault> {
         self.write_position(source, position).await
+    }
+
+    async fn stored_digests(&self, source: &str, keys: &[&str]) -> Result<Vec<StoredDigest>, Fault> {
+        queuebox_sql::digests::read(self, source, keys).await
     }
 
     async fn stored_message(&self, source: &str, key: &str) -> Result<Option<StoredMessage>, Fault> {

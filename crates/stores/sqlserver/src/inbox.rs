@@ -71,7 +71,7 @@ IF EXISTS (SELECT 1 FROM sys.triggers t WHERE t.parent_id = OBJECT_ID(N'{inbox}'
         THROW 50000, 'the inbox did not store a message; look for a trigger that skips inserts or deletes new rows', 1";
 
 const STORED_MESSAGE: &str = "
-SELECT i.{i.id}, i.{i.payload}, i.{i.headers}
+SELECT i.{i.id}, i.{i.payload}, i.{i.headers}, i.{i.last_error}
   FROM (SELECT CONVERT(NVARCHAR(255), ?1) AS source, CONVERT(NVARCHAR(255), ?2) AS name) k
   JOIN {inbox} i ON i.{i.source} = {text k.source} {is SOURCE} AND i.{i.idempotency_key} = {text k.name} {is IDEMPOTENCY_KEY}
 OPTION (MAXDOP 1)";
