@@ -26,7 +26,7 @@ use queuebox_core::{
     Uuid,
     ports::{MessageHistory, Pauses, Scope},
 };
-use queuebox_engine::{tail::Tail, worker::WorkerState};
+use queuebox_engine::{intake::WebhookReplay, tail::Tail, worker::WorkerState};
 use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 
@@ -50,6 +50,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Admin {
     pub relay: Arc<Relay>,
     pub history: Arc<dyn MessageHistory>,
+    pub webhooks: Arc<WebhookReplay>,
     pub pauses: Arc<dyn Pauses>,
     pub state: Arc<dyn Fn() -> WorkerState + Send + Sync>,
     pub auth: Option<AdminAuth>,
@@ -201,7 +202,7 @@ async fn act(
     let outcome = match verb {
         Verb::Discard => replay::discard(history, routes, table, &request, &caller, &|_| {}).await,
         Verb::Cancel => replay::cancel_matching(history, routes, table, &request, &caller, &|_| {}).await,
-        _ => replay::replay(history, routes, table, &request, &caller, &|_| {}).await,
+        _ => replay::replay(history, routes, &admin.webhooks, table, &request, &caller, &|_| {}).await,
     };
     Ok(Json(outcome?.to_json()))
 }

@@ -53,7 +53,7 @@ use queuebox_core::ports::{
     MessageHistory, Pauses,
     schema::{Schema, SchemaReport},
 };
-use queuebox_engine::{metrics::Metrics, tail::Tail, worker::WorkerState};
+use queuebox_engine::{intake::WebhookReplay, metrics::Metrics, tail::Tail, worker::WorkerState};
 use tokio::sync::watch;
 
 use crate::{admin::Admin, answer::Failure, database_check::DatabaseCheck, transform_test::TransformTest};
@@ -95,6 +95,8 @@ pub struct ManagementParts {
     pub count_backlog: Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>,
     /// Finished rows of the database.
     pub history: Arc<dyn MessageHistory>,
+    /// Receives refused webhooks again.
+    pub webhooks: Arc<WebhookReplay>,
     /// Destinations that users paused.
     pub pauses: Arc<dyn Pauses>,
     /// The database, for its health.
@@ -139,6 +141,7 @@ pub fn router(parts: ManagementParts) -> Router {
         Arc::new(Admin {
             relay: parts.relay.clone(),
             history: parts.history.clone(),
+            webhooks: parts.webhooks.clone(),
             pauses: parts.pauses.clone(),
             state: parts.state.clone(),
             auth: parts.admin_auth.clone(),

@@ -151,6 +151,7 @@ impl World {
             state: Arc::new(state),
             count_backlog: Arc::new(|| futures::FutureExt::boxed(async {})),
             history: memory.clone(),
+            webhooks: Arc::default(),
             pauses: memory.clone(),
             schema: database.clone(),
             schema_report: Arc::new(OnceLock::from(SchemaReport { version: 14, notes: Vec::new() })),

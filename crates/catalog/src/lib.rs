@@ -15,12 +15,13 @@ mod store;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use queuebox_api::{SecretResolver, checked};
-use queuebox_core::ports::{Scope, outbox::PruneRule};
+use queuebox_core::ports::{Inbox, Scope, outbox::PruneRule};
 use queuebox_engine::{
     config::{OutboxConfig, RelayConfig, Route},
     expression::{Bounds, Expression},
     forward,
-    intake::AdmissionLimits,
+    intake::{AdmissionLimits, WebhookReplay},
+    memory::MemoryLimit,
     outbox::condition::Condition,
     retention::TableRetention,
     transform::Transform,
@@ -107,11 +108,13 @@ impl<'a> Catalog<'a> {
             destinations,
             drain_timeout: relay.drain_timeout,
         };
+        let insert_max = usize::try_from(MemoryLimit::current().insert_max()).unwrap_or(usize::MAX);
         Ok(WorkerConfig {
             relay: Arc::new(config),
             forward: relay.inbox.forwarding.as_ref().map(|inbox| self.forward(inbox)),
             admissions: AdmissionLimits {
                 queued_bytes_max: usize::try_from(relay.inbox.max_bytes_in_flight).unwrap_or(usize::MAX),
+                flush_bytes_max: AdmissionLimits::default().flush_bytes_max.min(insert_max),
                 ..AdmissionLimits::default()
             },
             retention: retention(&relay.retention),
@@ -137,6 +140,14 @@ impl<'a> Catalog<'a> {
             max_crashes: self.relay.inbox.max_crashes,
             topics,
         }
+    }
+
+    /// What a replay needs to receive refused webhooks again, and to store them in `inbox`.
+    ///
+    /// # Errors
+    /// A source that cannot be built.
+    pub fn webhook_replay(&self, inbox: Arc<dyn Inbox>) -> Result<WebhookReplay, CatalogError> {
+        Ok(WebhookReplay::new(source::webhook_intakes(self.relay, &self.secrets)?, inbox))
     }
 
     /// The Relay's sources.

@@ -65,8 +65,7 @@ pub(crate) fn build(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -
     };
     let mut sources = Sources { http: Vec::new(), brokers: Vec::new(), port };
     for source in &relay.sources {
-        let built = connectors::source(&Context { object: source, relay, secrets })
-            .map_err(|reason| CatalogError::new(KIND, &source.name, reason))?;
+        let built = connector(source, relay, secrets)?;
         let intake = intake(source, relay, &built)?;
         match built.receiver {
             Receiver::Route(route) => sources.http.push(HttpSourceParts { route: *route, intake }),
@@ -76,6 +75,24 @@ pub(crate) fn build(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -
         }
     }
     Ok(sources)
+}
+
+/// The intakes of the HTTP sources alone. Brokers are left out, because the program may be built without them.
+pub(crate) fn webhook_intakes(
+    relay: &checked::Relay,
+    secrets: &Arc<dyn SecretResolver>,
+) -> Result<Vec<SourceConfig>, CatalogError> {
+    let webhooks = relay.sources.iter().filter(|source| matches!(source.connector, checked::SourceConnector::Http(_)));
+    webhooks.map(|source| intake(source, relay, &connector(source, relay, secrets)?)).collect()
+}
+
+fn connector(
+    source: &checked::Source,
+    relay: &checked::Relay,
+    secrets: &Arc<dyn SecretResolver>,
+) -> Result<BuiltSource, CatalogError> {
+    connectors::source(&Context { object: source, relay, secrets })
+        .map_err(|reason| CatalogError::new(KIND, &source.name, reason))
 }
 
 fn intake(source: &checked::Source, relay: &checked::Relay, built: &BuiltSource) -> Result<SourceConfig, CatalogError> {
@@ -100,12 +117,14 @@ fn intake(source: &checked::Source, relay: &checked::Relay, built: &BuiltSource)
         topic,
         idempotency_key: origins(&source.idempotency_key).map_err(error)?,
         has_default_key_path: source.has_default_key_path,
+        repeat_rule: source.repeat_rule,
         aggregate_id: origins(&source.aggregate_id).map_err(error)?,
         event_type: origins(&source.event_type).map_err(error)?,
         idempotency_from_record_key: built.key_from_record_key,
         key_fallback: built.key_fallback,
         key_from_digest: built.key_from_digest,
         keeps_invalid_elements: built.keeps_invalid_elements,
+        keeps_refused: built.keeps_refused,
         initial_delay: source.initial_delay,
         published_at,
         body_mode: source.body_mode,

@@ -24,7 +24,7 @@ use queuebox_core::{
     },
     redact::redact,
 };
-use queuebox_engine::{metrics::Metrics, tail::Tail, worker::WorkerView};
+use queuebox_engine::{intake::WebhookReplay, metrics::Metrics, tail::Tail, worker::WorkerView};
 use queuebox_http::Authenticator;
 use tokio::sync::watch;
 
@@ -53,6 +53,8 @@ pub struct Parts {
     pub tail: Tail,
     /// Broker sources by name.
     pub pollers: Vec<(String, Arc<dyn Source>)>,
+    /// Receives refused webhooks again.
+    pub webhooks: Arc<WebhookReplay>,
     /// The credentials of the admin API.
     pub secrets: Arc<dyn SecretResolver>,
     /// All references in the manifests.
@@ -87,6 +89,7 @@ pub fn router(parts: Parts) -> (Router, watch::Sender<Readiness>) {
             async move { worker.count_backlog(COUNT_MAX).await }.boxed()
         }),
         history: parts.database.store.clone(),
+        webhooks: parts.webhooks,
         pauses: parts.database.store.clone(),
         schema: parts.database.store,
         schema_report,

@@ -17,6 +17,7 @@ use queuebox_api::{Target, checked::Relay};
 use queuebox_catalog::{BrokerSource, Catalog, HttpSourceParts, Sources};
 use queuebox_core::ports::{Source, Store};
 use queuebox_engine::{
+    intake::WebhookReplay,
     metrics::Metrics,
     worker::{Worker, WorkerConfig, health::HealthOptions, lease_manager::fresh_seed, spawn_until},
 };
@@ -279,6 +280,8 @@ impl Server {
                 activities.with(source, |activity| activity.history.add_lost(jiff::Timestamp::now()));
             }
         });
+        let intakes = sources.http.iter().map(|source| source.intake.clone()).collect();
+        let webhooks = Arc::new(WebhookReplay::new(intakes, store.clone()));
         let routes =
             sources.http.into_iter().map(|HttpSourceParts { route, intake }| (route, worker.intake(intake))).collect();
         let view = worker.watch();
@@ -300,6 +303,7 @@ impl Server {
             worker: worker.watch(),
             tail: worker.tail(),
             pollers,
+            webhooks,
             secrets,
             references,
             config: version,

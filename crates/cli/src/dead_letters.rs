@@ -11,12 +11,13 @@ use clap::{Args, Subcommand, ValueEnum};
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
 use queuebox_admin::replay::{DryRun, Request, RequestError, Verb, discard, list, replay, show};
 use queuebox_api::checked;
-use queuebox_catalog::open_store;
+use queuebox_catalog::{Catalog, open_store};
 use queuebox_core::{
     Uuid,
     ending::Ending,
     ports::{Scope, Store},
 };
+use queuebox_engine::intake::WebhookReplay;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -224,7 +225,8 @@ pub struct Change {
     #[arg(long)]
     dry_run: bool,
 
-    /// Inbox: include messages that were rejected when they arrived (not_json, rejected).
+    /// Inbox: include messages that were rejected when they arrived (not_json, rejected), and refused webhooks whose JSON
+    /// can be passed on only in another form.
     #[arg(long)]
     include_rejected: bool,
 }
@@ -275,11 +277,17 @@ impl Filters {
 }
 
 async fn open(given: &Given) -> anyhow::Result<(Arc<checked::Relay>, Arc<dyn Store>)> {
+    let (relay, store, _) = open_for_replay(given).await?;
+    Ok((relay, store))
+}
+
+async fn open_for_replay(given: &Given) -> anyhow::Result<(Arc<checked::Relay>, Arc<dyn Store>, WebhookReplay)> {
     let loaded = manifests::load(given)?;
     loaded.needs_database()?;
     let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
     store.check().await.context("cannot use the database")?;
-    Ok((loaded.relay, store))
+    let webhooks = Catalog::new(&loaded.relay, loaded.secrets.clone()).webhook_replay(store.clone())?;
+    Ok((loaded.relay, store, webhooks))
 }
 
 /// Carries out `queuebox dead-letters …`.
@@ -381,7 +389,7 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
     if !request.filter.is_given() {
         return Err(manifests::WrongUsage(RequestError::NoFilter(verb).to_string()).into());
     }
-    let (relay, store) = open(&change.filters.given).await?;
+    let (relay, store, webhooks) = open_for_replay(&change.filters.given).await?;
     let caller = caller();
     let table = change.filters.table.scope();
     let what = match (change.dry_run, verb) {
@@ -393,7 +401,7 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
     let progress = |rows: u64| shown.at(rows);
     let outcome = match verb {
         Verb::Discard => discard(store.as_ref(), &relay.routes, table, &request, &caller, &progress).await?,
-        _ => replay(store.as_ref(), &relay.routes, table, &request, &caller, &progress).await?,
+        _ => replay(store.as_ref(), &relay.routes, &webhooks, table, &request, &caller, &progress).await?,
     };
     drop(shown);
     if change.output == Output::Json {
@@ -408,7 +416,13 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
     {
         outln!("Skipped {} whose topic has no route to {to}.", count(outcome.without_route, "message"));
     }
-    if outcome.skipped > 0 {
+    if let Some(counts) = outcome.webhooks.describe() {
+        outln!("{}", crate::output::printable(&counts));
+    }
+    if outcome.skipped > 0 && table == Scope::Inbox {
+        let skipped = count(outcome.skipped, "cancelled or doubtful message");
+        outln!("Skipped {skipped}. Use --code cancelled, --code doubtful_repeat or --id to send them.");
+    } else if outcome.skipped > 0 {
         let skipped = count(outcome.skipped, "cancelled or expired message");
         outln!("Skipped {skipped}. Use --code cancelled, --code expired or --id to send them.");
     }

@@ -111,6 +111,10 @@ pub enum DeadCode {
     Undecodable,
     /// A broker message whose default key belongs to a stored message with another body.
     KeyConflict,
+    /// A received message whose key is known, although it may be another event.
+    DoubtfulRepeat,
+    /// A verified webhook whose sender got an error. The row holds the request, and a replay receives it again.
+    RefusedWebhook,
     /// A pull worker gave up.
     Handler,
     /// A user stopped it while it waited.
@@ -127,7 +131,7 @@ pub enum DeadCode {
 
 impl DeadCode {
     /// Every code, in the order of the contract.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 22] = [
         Self::Attempts,
         Self::NoRoute,
         Self::Condition,
@@ -142,6 +146,8 @@ impl DeadCode {
         Self::BadKey,
         Self::Undecodable,
         Self::KeyConflict,
+        Self::DoubtfulRepeat,
+        Self::RefusedWebhook,
         Self::Handler,
         Self::Cancelled,
         Self::Expired,
@@ -152,7 +158,11 @@ impl DeadCode {
 
     /// Dead letters with these codes are kept only so that a user can still send them. They hold no key, and `queuebox wait`
     /// counts them as finished.
-    pub const BLOCKING_NOTHING: &[Self] = &[Self::Cancelled, Self::EndpointDisabled];
+    pub const BLOCKING_NOTHING: &[Self] = &[Self::Cancelled, Self::EndpointDisabled, Self::DoubtfulRepeat];
+
+    /// Dead letters with these codes were stopped on purpose. They count as no failure, and a replay takes them only by
+    /// their code or id.
+    pub const STOPPED: &[Self] = &[Self::Cancelled, Self::Expired, Self::DoubtfulRepeat];
 
     /// Whether the code is one of [`Self::BLOCKING_NOTHING`].
     pub fn blocks_nothing(self) -> bool {
@@ -176,6 +186,8 @@ impl DeadCode {
             Self::BadKey => "bad_key",
             Self::Undecodable => "undecodable",
             Self::KeyConflict => "key_conflict",
+            Self::DoubtfulRepeat => "doubtful_repeat",
+            Self::RefusedWebhook => "refused_webhook",
             Self::Handler => "handler",
             Self::Cancelled => "cancelled",
             Self::Expired => "expired",

@@ -14,7 +14,7 @@ pub struct Sender {
     pub schemes: Vec<Scheme>,
     /// The response to a webhook that was accepted.
     pub success: Success,
-    /// The idempotency key of a Source that names none.
+    /// The idempotency key that the sender guarantees. It is the default of a Source that names none.
     pub key: Option<DefaultKey>,
 }
 
@@ -55,7 +55,8 @@ fn seconds(header: &str, prefix: Option<&str>, tolerance: Option<Duration>) -> O
 /// GitHub.
 pub fn github() -> Sender {
     let scheme = Scheme { prefix: "sha256=".to_owned(), ..Scheme::in_header("X-Hub-Signature-256") };
-    Sender { schemes: vec![scheme], ..Sender::default() }
+    let key = Some(DefaultKey { header: Some("X-GitHub-Delivery"), ..ID });
+    Sender { schemes: vec![scheme], key, ..Sender::default() }
 }
 
 /// Stripe.
@@ -67,12 +68,13 @@ pub fn stripe(tolerance: Duration) -> Sender {
         text: vec![Part::Timestamp, Part::text("."), Part::Body],
         ..Scheme::in_header("Stripe-Signature")
     };
-    Sender { schemes: vec![scheme], ..Sender::default() }
+    Sender { schemes: vec![scheme], key: Some(DefaultKey { paths: &["$.id"], ..ID }), ..Sender::default() }
 }
 
 /// Senders that follow Standard Webhooks.
 pub fn standard_webhooks(tolerance: Duration) -> Sender {
-    Sender { schemes: vec![standard_scheme("webhook", tolerance)], ..Sender::default() }
+    let key = Some(DefaultKey { header: Some("webhook-id"), ..ID });
+    Sender { schemes: vec![standard_scheme("webhook", tolerance)], key, ..Sender::default() }
 }
 
 /// Svix: Standard Webhooks with other names of the headers.

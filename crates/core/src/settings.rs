@@ -83,6 +83,20 @@ pub enum KeyFallback {
     Position,
 }
 
+/// How a Source tells a repeat from a new message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum RepeatRule {
+    /// A repeat has a known key and the same body.
+    #[default]
+    KeyAndBody,
+    /// A repeat has a known key, whatever its body.
+    Key,
+    /// A repeat has a known body, whose digest is its key.
+    Body,
+    /// Messages have no key. Only a broker's redelivery is a repeat.
+    Redelivery,
+}
+
 /// How many workers read a broker source at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(description = "")]

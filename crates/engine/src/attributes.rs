@@ -6,19 +6,23 @@
 //! - Values come from the original body and headers, never from what a transform made of them.
 //! - Nothing is cut or changed to fit: a value that does not fit is an error of the message.
 
-use std::{collections::HashMap, fmt::Write as _, ops::Range, time::Duration};
+use std::{collections::HashMap, ops::Range, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use queuebox_core::{headers, ports::Received};
+use queuebox_core::{headers, ports::Received, settings::RepeatRule};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use crate::{
-    expression::{Bounds, Expression},
+    expression::{Bounds, EvaluationError, Expression},
     ids::Ids,
-    intake::config::{KeyFallback, KeyRule, Origins, SourceConfig, SourceKind},
+    inbox_observer::{InboxEvent, InboxObserver},
+    intake::{
+        config::{KeyFallback, KeyRule, Origins, SourceConfig, SourceKind},
+        delivery,
+    },
     json::{self, Path, Unusable},
     publish_time,
 };
@@ -40,15 +44,31 @@ const WARNING_EVERY: Duration = Duration::from_secs(60);
 pub(crate) struct Attributes {
     /// `None`: HTTP without a key.
     pub(crate) idempotency_key: Option<String>,
-    /// The key is the value at the default path.
-    pub(crate) is_default_key: bool,
+    pub(crate) key_origin: KeyOrigin,
+    /// Why the expression for the key gave no value.
+    pub(crate) key_error: Option<EvaluationError>,
     pub(crate) aggregate_id: Option<String>,
     pub(crate) event_type: Option<String>,
     pub(crate) published_at_us: Option<i64>,
 }
 
+/// Where an idempotency key comes from. That decides what proves a message with a known key to be a repeat.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum KeyOrigin {
+    /// The manifest or a known sender guarantees the key, or QueueBox has made it.
+    #[default]
+    Trusted,
+    /// A header, a field or an id of the message.
+    Named,
+    /// The field `$.id` of a broker message, which the manifest has not chosen.
+    DefaultPath,
+    /// The position in a topic or stream. It repeats when that is created again.
+    Position,
+    /// The digest of the body of a broker message that has no other key.
+    Digest,
+}
+
 /// Reads the attributes of one source's messages.
-#[derive(Debug)]
 pub(crate) struct Reader {
     /// The paths of all attributes, so that one pass over the body finds them all.
     paths: Vec<Path>,
@@ -57,10 +77,14 @@ pub(crate) struct Reader {
     event_paths: Range<usize>,
     time_paths: Range<usize>,
     warnings: Warnings,
+    /// The paths and expressions of the manifest that have never found a value, by the name of their field.
+    unmatched: Mutex<Vec<&'static str>>,
+    ids: Arc<Ids>,
+    observer: Arc<dyn InboxObserver>,
 }
 
 impl Reader {
-    pub(crate) fn new(config: &SourceConfig) -> Self {
+    pub(crate) fn new(config: &SourceConfig, ids: Arc<Ids>, observer: Arc<dyn InboxObserver>) -> Self {
         let mut paths = Vec::new();
         let mut add = |more: &[Path]| {
             let start = paths.len();
@@ -71,7 +95,18 @@ impl Reader {
         let aggregate_paths = add(&config.aggregate_id.paths);
         let event_paths = add(&config.event_type.paths);
         let time_paths = add(config.published_at.as_ref().map_or(&[], |time| &time.paths));
-        Self { paths, key_paths, aggregate_paths, event_paths, time_paths, warnings: Warnings::default() }
+        let fields = [
+            ("idempotencyKeyPath", !key_paths.is_empty() && !config.has_default_key_path && !config.key_from_digest),
+            ("aggregateIdPath", !aggregate_paths.is_empty()),
+            ("eventTypePath", !event_paths.is_empty()),
+            ("scheduledAtPath", !time_paths.is_empty()),
+            ("idempotencyKeyExpression", config.idempotency_key.expression.is_some()),
+            ("aggregateIdExpression", config.aggregate_id.expression.is_some()),
+            ("eventTypeExpression", config.event_type.expression.is_some()),
+        ];
+        let unmatched = Mutex::new(fields.into_iter().filter_map(|(field, is_set)| is_set.then_some(field)).collect());
+        let warnings = Warnings::default();
+        Self { paths, key_paths, aggregate_paths, event_paths, time_paths, warnings, unmatched, ids, observer }
     }
 
     /// Checks the body and reads the attributes from it and from the headers.
@@ -79,21 +114,42 @@ impl Reader {
     /// # Errors
     /// The body cannot be used.
     pub(crate) async fn read(&self, config: &SourceConfig, received: &Received) -> Result<Attributes, Unusable> {
-        let mut found = json::values_at(&received.body, config.limits.json, &self.paths)?;
-        let mut first = |range: &Range<usize>| found[range.clone()].iter_mut().find_map(Option::take);
-        let (key, aggregate) = (first(&self.key_paths), first(&self.aggregate_paths));
-        let (event, time) = (first(&self.event_paths), first(&self.time_paths));
+        self.read_within(config, received, config.limits.json).await
+    }
+
+    /// Reads the attributes from a body that need only meet `limits`, and not those of the database.
+    pub(crate) async fn read_within(
+        &self,
+        config: &SourceConfig,
+        received: &Received,
+        limits: json::Limits,
+    ) -> Result<Attributes, Unusable> {
+        let mut found = json::values_at(&received.body, limits, &self.paths)?;
+        let mut first = |field: &'static str, range: &Range<usize>| {
+            let value = found[range.clone()].iter_mut().find_map(Option::take);
+            self.report(config, field, value.is_some());
+            value
+        };
+        let key = first("idempotencyKeyPath", &self.key_paths);
+        let aggregate = first("aggregateIdPath", &self.aggregate_paths);
+        let event = first("eventTypePath", &self.event_paths);
+        let time = first("scheduledAtPath", &self.time_paths);
         let header = |origins: &Origins| header(received, origins);
         let header_first = !config.kind.is_broker();
 
-        let idempotency_key = match header(&config.idempotency_key) {
-            Some(value) => Some(value),
-            None => {
-                self.expression_or(config, received, "idempotencyKeyExpression", &config.idempotency_key, None).await
+        let before_path = match (header(&config.idempotency_key), &config.idempotency_key.expression) {
+            (None, Some(expression)) => {
+                self.by_expression(config, &received.body, "idempotencyKeyExpression", expression).await
             }
+            (in_header, _) => Ok(in_header),
         };
-        let is_default_key = config.has_default_key_path && idempotency_key.is_none() && key.is_some();
-        let idempotency_key = idempotency_key.or(key).or_else(|| fallback_key(config, received));
+        let key_error = before_path.as_ref().err().cloned();
+        let found_key = match before_path {
+            Ok(Some(key)) => Some((key, KeyOrigin::Named)),
+            _ if config.has_default_key_path => key.map(|key| (key, KeyOrigin::DefaultPath)),
+            _ => key.map(|key| (key, KeyOrigin::Named)),
+        };
+        let (idempotency_key, key_origin) = self.key(config, received, found_key);
 
         let aggregate_id = match header(&config.aggregate_id).filter(|_| header_first) {
             Some(value) => Some(value),
@@ -111,14 +167,48 @@ impl Reader {
         let event_type = event_type.or_else(|| header(&config.event_type));
 
         let published_at_us = self.published_at_us(config, received, time);
-        Ok(Attributes { idempotency_key, is_default_key, aggregate_id, event_type, published_at_us })
+        Ok(Attributes { idempotency_key, key_origin, key_error, aggregate_id, event_type, published_at_us })
     }
 
-    /// The attributes of a broker message whose body cannot be used: headers and the broker's own values only.
-    pub(crate) fn without_body(config: &SourceConfig, received: &Received) -> Attributes {
+    /// The key of a message and its origin. `found` is the key in its header or body.
+    fn key(
+        &self,
+        config: &SourceConfig,
+        received: &Received,
+        found: Option<(String, KeyOrigin)>,
+    ) -> (Option<String>, KeyOrigin) {
+        let key = match config.repeat_rule {
+            RepeatRule::Body => digest(&received.body),
+            RepeatRule::Redelivery => {
+                delivery::id(config.kind, received).unwrap_or_else(|| self.ids.next().to_string())
+            }
+            rule => match found.or_else(|| fallback_key(config, received)) {
+                Some((key, _)) if rule == RepeatRule::Key => key,
+                Some((key, origin)) => return (Some(key), origin),
+                None => return (None, KeyOrigin::Trusted),
+            },
+        };
+        (Some(key), KeyOrigin::Trusted)
+    }
+
+    /// Reports whether a field of the manifest has found a value, until it has found its first one.
+    fn report(&self, config: &SourceConfig, field: &'static str, matched: bool) {
+        let mut unmatched = self.unmatched.lock();
+        let Some(place) = unmatched.iter().position(|it| *it == field) else { return };
+        if matched {
+            unmatched.swap_remove(place);
+        }
+        self.observer.observe(&InboxEvent::PathRead { source: &config.name, field, matched });
+    }
+
+    /// The attributes of a message whose body cannot be used: headers and the broker's own values only.
+    pub(crate) fn without_body(&self, config: &SourceConfig, received: &Received) -> Attributes {
+        let in_header = header(received, &config.idempotency_key).map(|key| (key, KeyOrigin::Named));
+        let (idempotency_key, key_origin) = self.key(config, received, in_header);
         Attributes {
-            idempotency_key: header(received, &config.idempotency_key).or_else(|| fallback_key(config, received)),
-            is_default_key: false,
+            idempotency_key,
+            key_origin,
+            key_error: None,
             aggregate_id: header(received, &config.aggregate_id).or_else(|| record_key(config, received)),
             event_type: header(received, &config.event_type),
             published_at_us: None,
@@ -129,7 +219,7 @@ impl Reader {
     pub(crate) fn read_headers(&self, config: &SourceConfig, received: &Received) -> Attributes {
         Attributes {
             published_at_us: self.published_at_us(config, received, None),
-            ..Self::without_body(config, received)
+            ..self.without_body(config, received)
         }
     }
 
@@ -142,30 +232,27 @@ impl Reader {
         at_path: Option<String>,
     ) -> Option<String> {
         let by_expression = match &origins.expression {
-            Some(expression) => self.by_expression(config, &received.body, field, expression).await,
+            Some(expression) => self.by_expression(config, &received.body, field, expression).await.ok().flatten(),
             None => None,
         };
         by_expression.or(at_path)
     }
 
-    /// An expression that fails gives no value and a warning.
+    /// Evaluates an expression, and logs a warning if it fails.
     async fn by_expression(
         &self,
         config: &SourceConfig,
         body: &Bytes,
         field: &'static str,
         expression: &Expression,
-    ) -> Option<String> {
+    ) -> Result<Option<String>, EvaluationError> {
         let bounds = Bounds { json: config.limits.json, ..config.expression_bounds };
-        match expression.attribute(body.clone(), bounds).await {
-            Ok(value) => value,
-            Err(error) => {
-                if self.warnings.may(field) {
-                    tracing::warn!(source = config.name, field, %error, "expression failed, trying the next one");
-                }
-                None
-            }
+        let result = expression.attribute(body.clone(), bounds).await;
+        self.report(config, field, matches!(result, Ok(Some(_))));
+        if let Some(error) = result.as_ref().err().filter(|_| self.warnings.may(field)) {
+            tracing::warn!(source = config.name, field, %error, "expression failed, trying the next one");
         }
+        result
     }
 
     /// Header → path → the broker's own time; `None` = the time received.
@@ -196,28 +283,31 @@ fn record_key(config: &SourceConfig, received: &Received) -> Option<String> {
 
 /// The broker's id, Kafka's record key where it is asked for, position or digest. HTTP has the id of a CloudEvent, or the digest.
 /// All messages without a body, such as the deletes of Kafka, have the same digest, so their position tells them apart.
-fn fallback_key(config: &SourceConfig, received: &Received) -> Option<String> {
+fn fallback_key(config: &SourceConfig, received: &Received) -> Option<(String, KeyOrigin)> {
     if !config.kind.is_broker() {
-        return received.message_id.clone().or_else(|| config.key_from_digest.then(|| digest(&received.body)));
+        let key = received.message_id.clone().or_else(|| config.key_from_digest.then(|| digest(&received.body)));
+        return key.map(|key| (key, KeyOrigin::Named));
     }
-    not_blank(&received.message_id)
-        .or_else(|| record_key(config, received).filter(|_| config.idempotency_from_record_key))
-        .or_else(|| {
-            received
-                .position
-                .clone()
-                .filter(|_| config.key_fallback == KeyFallback::Position || received.body.is_empty())
-        })
-        .or_else(|| Some(digest(&received.body)))
+    let named = not_blank(&received.message_id)
+        .or_else(|| record_key(config, received).filter(|_| config.idempotency_from_record_key));
+    let uses_position = config.key_fallback == KeyFallback::Position || received.body.is_empty();
+    Some(match (named, &received.position) {
+        (Some(key), _) => (key, KeyOrigin::Named),
+        (None, Some(position)) if uses_position => (position.clone(), KeyOrigin::Position),
+        (None, _) => (digest(&received.body), KeyOrigin::Digest),
+    })
 }
 
 /// `sha256:` and the lower-case hex digest.
 pub(crate) fn digest(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().fold(String::from(DIGEST), |mut text, byte| {
-        // Writing to a string never fails.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    const HEX: &[u8; 16] = b"0123456789abcdef";
+    let mut text = String::with_capacity(DIGEST.len() + 64);
+    text.push_str(DIGEST);
+    for byte in Sha256::digest(bytes) {
+        text.push(char::from(HEX[usize::from(byte >> 4)]));
+        text.push(char::from(HEX[usize::from(byte & 15)]));
+    }
+    text
 }
 
 /// Why `value` cannot be a key on this database; `name` begins the sentence.

@@ -42,6 +42,11 @@ impl MemoryLimit {
         self.share(6)
     }
 
+    /// What one insert into the inbox may gather. Three run at a time, and a database driver makes up to six copies.
+    pub fn insert_max(self) -> u64 {
+        self.share(120)
+    }
+
     /// What a source takes from its broker while it has messages to store.
     pub fn prefetch_max(self) -> u64 {
         self.share(12)

@@ -26,6 +26,8 @@ mod stand_by;
 mod wait;
 
 #[cfg(feature = "all")]
+mod arrivals;
+#[cfg(feature = "all")]
 mod aws;
 #[cfg(feature = "all")]
 mod broken_log;
@@ -84,6 +86,8 @@ mod histories;
 #[cfg(feature = "all")]
 mod kafka_batches;
 #[cfg(feature = "all")]
+mod kept_webhooks;
+#[cfg(feature = "all")]
 mod key_order;
 #[cfg(feature = "all")]
 mod keycloak;
@@ -133,6 +137,8 @@ mod sender_needs;
 mod senders;
 #[cfg(feature = "all")]
 mod soak;
+#[cfg(feature = "all")]
+mod source_activity;
 #[cfg(feature = "all")]
 mod source_order;
 #[cfg(feature = "all")]

@@ -1198,6 +1198,11 @@ spec:
                     - Reject
                     - DeadLetter
                     type: string
+                  keepRefused:
+                    description: |-
+                      Keeps a verified webhook that the Source refuses as a dead letter, with its body before the transform. Needs
+                      auth. Default true with auth.
+                    type: boolean
                   path:
                     description: >-
                       Path after inbox.basePath of the Relay, such as /github. Must be unique in the
@@ -1243,11 +1248,22 @@ spec:
                 maxLength: 16384
                 minLength: 1
                 type: string
+              idempotencyKeyFrom:
+                description: |-
+                  For senders whose events have no ID. With Digest, messages with the same body are one. With None, each message is
+                  new, except when a broker delivers it again. Excludes all other settings for the idempotency key.
+                enum:
+                - Digest
+                - None
+                type: string
               idempotencyKeyPath:
                 description: |-
                   JSONPath of the idempotency key in the body, or a list of them. Default $.id for brokers, where an empty list
                   selects the id of the broker.
                 x-kubernetes-preserve-unknown-fields: true
+              ignoreIdempotencyKeyHeader:
+                description: "For brokers: does not take the idempotency key from the header x-idempotency-key. Default false."
+                type: boolean
               initialDelay:
                 description: Delays each message by this time before it leaves the inbox.
                 maxLength: 32
@@ -1686,6 +1702,13 @@ spec:
                 - bootstrapServers
                 - groupId
                 - topics
+              maxSilence:
+                description: >-
+                  Reports the Source in explain and in an alert when no message has arrived for
+                  this long. Default never.
+                maxLength: 32
+                type: string
+                pattern: ^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))+$
               nats:
                 description: Reads a NATS JetStream stream.
                 type: object
@@ -2411,6 +2434,11 @@ spec:
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                 required:
                 - expression
+              trustIdempotencyKey:
+                description: |-
+                  Drops a message with a known idempotency key whatever its body, instead of keeping it as a doubtful repeat.
+                  Default true for the key that the sender in http.auth guarantees, otherwise false.
+                type: boolean
             required:
             - relayRef
             type: object

@@ -53,7 +53,9 @@ pub(super) async fn correct(
     table: Scope,
 ) -> Result<Json<Corrected>, Failure> {
     let (id, correction) = (uuid(&id)?, Correction::parse(&fields(&body)?)?);
-    Ok(Json(replay::correct(admin.history.as_ref(), &admin.relay, table, id, &correction, &caller).await?))
+    Ok(Json(
+        replay::correct(admin.history.as_ref(), &admin.relay, &admin.webhooks, table, id, &correction, &caller).await?,
+    ))
 }
 
 pub(super) async fn cancel(

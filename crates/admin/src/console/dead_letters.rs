@@ -89,7 +89,7 @@ fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
                 @if !found.totals.is_empty() { (totals(table, found)) }
                 @for group in &failed { (card(table, group, names)) }
                 @if !stopped.is_empty() {
-                    h2 { @if table == Scope::Outbox { "Cancelled or expired" } @else { "Received and cancelled" } }
+                    h2 { @if table == Scope::Outbox { "Cancelled or expired" } @else { "Received and cancelled, or doubtful repeats" } }
                     p.muted { "These were stopped on purpose. They are sent again only if you choose their group." }
                     @for group in &stopped { (card(table, group, names)) }
                 }

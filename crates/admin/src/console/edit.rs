@@ -123,7 +123,10 @@ pub(super) async fn correct(
     let given = |text: &str| (!text.trim().is_empty()).then(|| text.trim().replace("\r\n", "\n"));
     let correction = Correction { payload: given(&fields.payload), headers: given(&fields.headers) };
     let (parts, id, caller) = (&console.parts, entry.entry.row.id, Caller(visitor.name.clone()));
-    match replay::correct(parts.history.as_ref(), &parts.relay, table, id, &correction, &caller).await {
+    match replay::correct(parts.history.as_ref(), &parts.relay, &parts.webhooks, table, id, &correction, &caller).await
+    {
+        // Its dead letter is gone, and the message has another id.
+        Ok(_) if replay::is_refused_webhook(&entry.entry.row) => Ok(Redirect::to("/console/messages").into_response()),
         Ok(_) => Ok(Redirect::to(&message_path(table, id)).into_response()),
         Err(RequestError::Invalid(error)) => {
             Ok((StatusCode::BAD_REQUEST, form(&console, &visitor, table, &entry, &fields, Some(&error)))

@@ -174,6 +174,7 @@ pub(super) fn state_badge(row: &HistoryRow) -> Markup {
         Some(Ending::Processed) => badge(Tone::Good, "Processed"),
         Some(Ending::Dead(Some(DeadCode::Cancelled))) => badge(Tone::Quiet, "Cancelled"),
         Some(Ending::Dead(Some(DeadCode::Expired))) => badge(Tone::Quiet, "Expired"),
+        Some(Ending::Dead(Some(DeadCode::DoubtfulRepeat))) => badge(Tone::Quiet, "Doubtful repeat"),
         Some(Ending::Dead(_)) => badge(Tone::Bad, "Dead letter"),
     }
 }

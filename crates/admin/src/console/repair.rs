@@ -81,11 +81,19 @@ impl Asked {
     pub async fn run(&self, console: &Console, visitor: &Visitor, is_dry_run: bool) -> Result<Outcome, Problem> {
         let (history, routes) = (console.parts.history.as_ref(), console.parts.relay.routes.as_slice());
         let (request, caller) = (self.request(is_dry_run)?, Caller(visitor.name.clone()));
-        Ok(match self.verb {
+        let webhooks = &console.parts.webhooks;
+        let outcome = match self.verb {
             Verb::Discard => replay::discard(history, routes, self.table, &request, &caller, &|_| {}).await?,
             Verb::Cancel => replay::cancel_matching(history, routes, self.table, &request, &caller, &|_| {}).await?,
-            _ => replay::replay(history, routes, self.table, &request, &caller, &|_| {}).await?,
-        })
+            _ => replay::replay(history, routes, webhooks, self.table, &request, &caller, &|_| {}).await?,
+        };
+        match outcome.webhooks.describe().filter(|_| outcome.webhooks.refused > 0) {
+            Some(counts) => {
+                let message = format!("{} sent again. {counts}", count(outcome.done, "message"));
+                Err(replay::RequestError::WrongState(message).into())
+            }
+            None => Ok(outcome),
+        }
     }
 
     fn text(&self, name: &str) -> &str {
@@ -144,7 +152,7 @@ pub(super) async fn preview(
             }
         }
         @if outcome.skipped > 0 {
-            p.note { "This skips " (count(outcome.skipped, "cancelled or expired message")) ". To send those, choose their group among the dead letters." }
+            p.note { "This skips " (count(outcome.skipped, if asked.table == Scope::Outbox { "cancelled or expired message" } else { "cancelled or doubtful message" })) ". To send those, choose their group among the dead letters." }
         }
         @if outcome.without_route > 0 {
             p.note { "This skips " (count(outcome.without_route, "message")) " whose route does not lead to this destination." }
@@ -207,7 +215,16 @@ pub(super) async fn act(
 ) -> Result<Response, Problem> {
     check_form(&visitor, value(&pairs, "token"))?;
     let asked = Asked::parse(&verb, &pairs)?;
-    let done = asked.run(&console, &visitor, false).await?.done;
+    let Outcome { done, webhooks, .. } = asked.run(&console, &visitor, false).await?;
+    // The dead letters of refused webhooks are gone now, so there is nothing to watch.
+    if let Some(counts) = webhooks.describe() {
+        let content = html! {
+            h1 { (count(done, "message")) " sent again" }
+            p { (counts) }
+            p { a href="/console/dead-letters" { "Back to the dead letters" } }
+        };
+        return Ok(Page::new("Dead letters", Section::DeadLetters, content).show(&console, &visitor).into_response());
+    }
     // One message is watched on its own page.
     let only = match asked.fields.get("ids").and_then(Value::as_array).map(Vec::as_slice) {
         Some([Value::String(id)]) if asked.verb == Verb::Replay => Uuid::parse_str(id).ok(),

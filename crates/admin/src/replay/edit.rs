@@ -12,6 +12,7 @@ use queuebox_core::{
     },
     redact::redact,
 };
+use queuebox_engine::intake::WebhookReplay;
 use serde::Serialize;
 use serde_json::{Map, Value, json, value::RawValue};
 
@@ -97,6 +98,7 @@ impl Correction {
 pub async fn correct(
     history: &dyn MessageHistory,
     relay: &Relay,
+    webhooks: &WebhookReplay,
     table: Scope,
     id: Uuid,
     correction: &Correction,
@@ -132,8 +134,13 @@ pub async fn correct(
     }
     let mut request = Request::parse(table, Verb::Replay, &Map::from_iter([("ids".to_owned(), json!(ids))]))?;
     request.include_rejected = true;
-    let moved = replay(history, &relay.routes, table, &request, caller, &|_| {}).await?.done;
-    Ok(Corrected { corrected: ids.len() as u64, moved })
+    let outcome = replay(history, &relay.routes, webhooks, table, &request, caller, &|_| {}).await?;
+    if let Some(reason) = outcome.webhooks.first_refusal {
+        return Err(RequestError::WrongState(format!(
+            "Message {id} is corrected, but its Source still refuses it: {reason}"
+        )));
+    }
+    Ok(Corrected { corrected: ids.len() as u64, moved: outcome.done })
 }
 
 fn not_stored(fault: Fault) -> RequestError {

@@ -70,7 +70,7 @@ impl Group {
 
 /// Whether a dead letter with this code was stopped on purpose, and has not failed.
 pub(crate) fn is_stopped(code: Option<DeadCode>) -> bool {
-    matches!(code, Some(DeadCode::Cancelled | DeadCode::Expired))
+    code.is_some_and(|code| DeadCode::STOPPED.contains(&code))
 }
 
 /// The largest groups, the largest first.

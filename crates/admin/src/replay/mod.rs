@@ -21,6 +21,7 @@ mod requeue;
 mod retrying;
 mod routing;
 mod walk;
+mod webhooks;
 
 use queuebox_core::{Fault, ports::Scope, redact::redact};
 use queuebox_engine::pages::{self, BATCH};
@@ -33,6 +34,7 @@ pub(crate) use self::{
     request::unknown_field,
     retrying::{is_retrying, is_unfinished},
     routing::{destinations, is_conditional},
+    webhooks::is_refused_webhook,
 };
 pub use self::{
     cursor::Cursor,
@@ -44,6 +46,7 @@ pub use self::{
     retrying::{Decided, Decision, decide, try_endpoint_now},
     routing::candidates,
     walk::{Caller, DryRun, Outcome, Progress, cancel_matching, discard, replay},
+    webhooks::WebhookCounts,
 };
 
 /// Why a request failed, possibly after a part of it was done.

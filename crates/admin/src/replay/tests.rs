@@ -42,7 +42,7 @@ async fn outcome(
     let caller = Caller("test".to_owned());
     match verb {
         Verb::Discard => discard(memory, routes, table, &request, &caller, &|_| {}).await,
-        _ => replay(memory, routes, table, &request, &caller, &|_| {}).await,
+        _ => replay(memory, routes, &Default::default(), table, &request, &caller, &|_| {}).await,
     }
 }
 

@@ -8,7 +8,6 @@ use std::{
 use queuebox_api::checked::Route;
 use queuebox_core::{
     Fault, Uuid,
-    ending::Ending,
     message::{DeadCode, State},
     ports::{
         MessageHistory, Scope,
@@ -16,14 +15,17 @@ use queuebox_core::{
     },
     redact::redact,
 };
+use queuebox_engine::intake::WebhookReplay;
 
 use super::{
     BATCH, Request, RequestError, Verb,
     cancelling::{cancel_rows, copies_for, outlast_reads},
+    is_stopped,
     matching::Matcher,
     pages::Pages,
     requeue::Requeue,
     routing::{Rerouting, can_have_copy, without_evaluation},
+    webhooks::{WebhookCounts, is_refused_webhook},
 };
 
 /// Maximum number of ids that a dry run shows.
@@ -60,8 +62,10 @@ pub struct Outcome {
     pub left_rejected: u64,
     /// Outbox rows that matched but were not moved, since no route leads them to `to` or to the filter's destination.
     pub without_route: u64,
-    /// Cancelled and expired messages that matched but were not moved, since neither their code nor their id was named.
+    /// [Stopped](DeadCode::STOPPED) messages that matched but were not moved, since neither their code nor their id was named.
     pub skipped: u64,
+    /// What became of refused webhooks. Those that are stored now count in `done` too.
+    pub webhooks: WebhookCounts,
 }
 
 impl Outcome {
@@ -84,11 +88,15 @@ impl Outcome {
         if let Some(answer) = answer.as_object_mut().filter(|_| self.skipped > 0) {
             answer.insert("skipped".to_owned(), self.skipped.into());
         }
+        if let Some(answer) = answer.as_object_mut().filter(|_| self.webhooks != WebhookCounts::default()) {
+            answer.insert("webhooks".to_owned(), serde_json::json!(self.webhooks));
+        }
         answer
     }
 }
 
-/// Moves finished rows back to `pending`, in batches of at most 1,000, each its own transaction.
+/// Moves finished rows back to `pending`, in batches of at most 1,000, each its own transaction. Refused webhooks
+/// are received again through `webhooks` instead.
 ///
 /// # Errors
 /// No filter, or the database failed; batches before that are committed. Dropping the future ends the walk between two
@@ -96,12 +104,14 @@ impl Outcome {
 pub async fn replay(
     history: &dyn MessageHistory,
     routes: &[Route],
+    webhooks: &WebhookReplay,
     table: Scope,
     request: &Request,
     caller: &Caller,
     progress: Progress<'_>,
 ) -> Result<Outcome, RequestError> {
-    Walk::new(history, routes, table, request, Verb::Replay).run(caller, progress).await
+    let walk = Walk { webhooks: Some(webhooks), ..Walk::new(history, routes, table, request, Verb::Replay) };
+    walk.run(caller, progress).await
 }
 
 /// Deletes dead rows, as [`replay`] moves them.
@@ -152,6 +162,9 @@ struct Walk<'a> {
     left_rejected: u64,
     without_route: u64,
     skipped: u64,
+    /// Only a replay has this.
+    webhooks: Option<&'a WebhookReplay>,
+    webhook_counts: WebhookCounts,
 }
 
 impl<'a> Walk<'a> {
@@ -183,6 +196,8 @@ impl<'a> Walk<'a> {
             left_rejected: 0,
             without_route: 0,
             skipped: 0,
+            webhooks: None,
+            webhook_counts: WebhookCounts::default(),
         }
     }
 
@@ -196,21 +211,24 @@ impl<'a> Walk<'a> {
             return Err(RequestError::Invalid(format!("to: no route names the destination {to:?}")));
         }
         let mut journal = Journal { what: self.words(), caller, filter: self.given(), done: 0 };
-        let mut outcome =
-            Outcome { verb: self.verb, done: 0, dry_run: None, left_rejected: 0, without_route: 0, skipped: 0 };
+        let mut dry_run = None;
         if !self.states.is_empty() {
             let result = if self.request.dry_run {
-                self.count(progress).await.map(|found| outcome.dry_run = Some(found))
+                self.count(progress).await.map(|found| dry_run = Some(found))
             } else {
                 self.act(&mut journal.done, caller, progress).await
             };
             result.map_err(|fault| RequestError::Database { done: journal.done, fault })?;
         }
-        outcome.done = journal.done;
-        outcome.left_rejected = self.left_rejected;
-        outcome.without_route = self.without_route;
-        outcome.skipped = self.skipped;
-        Ok(outcome)
+        Ok(Outcome {
+            verb: self.verb,
+            done: journal.done,
+            dry_run,
+            left_rejected: self.left_rejected,
+            without_route: self.without_route,
+            skipped: self.skipped,
+            webhooks: self.webhook_counts,
+        })
     }
 
     fn words(&self) -> String {
@@ -251,9 +269,7 @@ impl<'a> Walk<'a> {
                 match (self.verb, self.table) {
                     (Verb::Discard, _) => *done += self.history.discard(self.table, &ids).await?.len() as u64,
                     (Verb::Cancel, _) => *done += self.cancel(batch, ids, caller).await?,
-                    (_, Scope::Inbox) => {
-                        *done += self.history.requeue(self.table, &ids, &self.states).await?.len() as u64
-                    }
+                    (_, Scope::Inbox) => self.replay_inbox(batch, done).await?,
                     (_, Scope::Outbox) => requeue.run(batch, &self.rerouting, &self.states, done).await?,
                 }
                 progress(*done);
@@ -261,6 +277,22 @@ impl<'a> Walk<'a> {
             if *done >= limit {
                 break;
             }
+        }
+        Ok(())
+    }
+
+    async fn replay_inbox(&mut self, rows: &[HistoryRow], done: &mut u64) -> Result<(), Fault> {
+        for run in rows.chunk_by(|one, next| !is_refused_webhook(one) && !is_refused_webhook(next)) {
+            *done += match (run, self.webhooks) {
+                ([row], Some(webhooks)) if is_refused_webhook(row) => {
+                    let includes_rejected = self.request.include_rejected;
+                    u64::from(self.webhook_counts.replay(self.history, webhooks, row.id, includes_rejected).await?)
+                }
+                _ => {
+                    let ids: Vec<Uuid> = run.iter().map(|row| row.id).collect();
+                    self.history.requeue(Scope::Inbox, &ids, &self.states).await?.len() as u64
+                }
+            };
         }
         Ok(())
     }
@@ -348,7 +380,7 @@ impl<'a> Walk<'a> {
     /// Whether the message was stopped on purpose, and the replay names neither its code nor its id.
     fn stays_unwanted(&mut self, row: &HistoryRow) -> bool {
         let is_named = self.request.filter.code.is_some() || !self.request.filter.ids.is_empty();
-        let is_unwanted = matches!(row.ending(), Some(Ending::Dead(Some(DeadCode::Cancelled | DeadCode::Expired))));
+        let is_unwanted = row.state == State::Dead && is_stopped(row.code());
         let stays = self.verb == Verb::Replay && is_unwanted && !is_named;
         self.skipped += u64::from(stays);
         stays

@@ -27,7 +27,7 @@ pub(crate) struct SourceAuth {
 pub(crate) fn admin_auth(case: &Case<'_>, at: &str, spec: Option<&InboundAuthSpec>) -> Option<InboundAuth> {
     let spec = spec?;
     case.exactly_one(at, &common_members(spec));
-    common(case, at, spec)
+    common(case, at, spec).auth
 }
 
 pub(crate) fn source_auth(case: &Case<'_>, at: &str, spec: Option<&SourceAuthSpec>) -> SourceAuth {
@@ -42,42 +42,36 @@ pub(crate) fn source_auth(case: &Case<'_>, at: &str, spec: Option<&SourceAuthSpe
         ("sendgrid", spec.sendgrid.is_some()),
     ];
     case.exactly_one(at, &[&common_members(&spec.common)[..], &members].concat());
-    let mut found = SourceAuth { auth: common(case, at, &spec.common), ..SourceAuth::default() };
-    let of = |(secret, sender): (Accepted, Sender), handshake| SourceAuth {
-        success: sender.success,
-        key: sender.key,
-        auth: Some(signature((secret, sender))),
-        handshake,
-    };
+    let mut found = common(case, at, &spec.common);
     if let Some(it) = &spec.shopify {
         let at = format!("{at}.shopify");
         let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
-        found = of((secret, senders::shopify()), None);
+        found = signed_by((secret, senders::shopify()), None);
     }
     if let Some(it) = &spec.slack {
-        found = of(timed(case, &format!("{at}.slack"), it, senders::slack), Some(Handshake::Slack));
+        found = signed_by(timed(case, &format!("{at}.slack"), it, senders::slack), Some(Handshake::Slack));
     }
     if let Some(it) = &spec.svix {
-        found = of(timed(case, &format!("{at}.svix"), it, senders::svix), None);
+        found = signed_by(timed(case, &format!("{at}.svix"), it, senders::svix), None);
     }
     if let Some(it) = &spec.paddle {
-        found = of(timed(case, &format!("{at}.paddle"), it, senders::paddle), None);
+        found = signed_by(timed(case, &format!("{at}.paddle"), it, senders::paddle), None);
     }
     if let Some(it) = &spec.twilio {
         let at = format!("{at}.twilio");
         let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
-        found = of((secret, senders::twilio(&signed_urls(case, &format!("{at}.url"), &it.url))), None);
+        found = signed_by((secret, senders::twilio(&signed_urls(case, &format!("{at}.url"), &it.url))), None);
     }
     if let Some(it) = &spec.meta {
         let at = format!("{at}.meta");
         let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
         let verify_token = case.reference(&format!("{at}.verifyTokenFrom"), &it.verify_token_from);
-        found = of((secret, senders::meta()), Some(Handshake::Meta { verify_token }));
+        found = signed_by((secret, senders::meta()), Some(Handshake::Meta { verify_token }));
     }
     if let Some(it) = &spec.sendgrid {
         let at = format!("{at}.sendgrid");
         let key = case.accepted(&at, "publicKey", &it.public_key_from, it.previous_public_key_from.as_ref());
-        found = of((key, senders::sendgrid(it.tolerance.map(|it| it.0))), None);
+        found = signed_by((key, senders::sendgrid(it.tolerance.map(|it| it.0))), None);
     }
     found
 }
@@ -106,40 +100,43 @@ fn common_members(spec: &InboundAuthSpec) -> [(&'static str, bool); 6] {
     ]
 }
 
-fn common(case: &Case<'_>, at: &str, spec: &InboundAuthSpec) -> Option<InboundAuth> {
-    let mut found = None;
+fn common(case: &Case<'_>, at: &str, spec: &InboundAuthSpec) -> SourceAuth {
+    let mut found = SourceAuth::default();
     if let Some(it) = &spec.bearer {
         let at = format!("{at}.bearer");
-        found = Some(InboundAuth::Bearer(case.accepted(&at, "token", &it.token_from, it.previous_token_from.as_ref())));
+        found.auth =
+            Some(InboundAuth::Bearer(case.accepted(&at, "token", &it.token_from, it.previous_token_from.as_ref())));
     }
     if let Some(it) = &spec.api_key {
         let at = format!("{at}.apiKey");
         let header = it.header_name.clone().unwrap_or_else(|| "X-API-Key".to_owned());
         case.header_name(&format!("{at}.headerName"), &header);
         let key = case.accepted(&at, "key", &it.key_from, it.previous_key_from.as_ref());
-        found = Some(InboundAuth::ApiKey { key, header });
+        found.auth = Some(InboundAuth::ApiKey { key, header });
     }
     if let Some(it) = &spec.hmac {
         let at = format!("{at}.hmac");
         let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
-        found = Some(InboundAuth::Signature { secret, schemes: vec![hmac::incoming(case, &at, it, FIVE_MINUTES)] });
+        found.auth =
+            Some(InboundAuth::Signature { secret, schemes: vec![hmac::incoming(case, &at, it, FIVE_MINUTES)] });
     }
     if let Some(it) = &spec.standard_webhooks {
-        found = Some(signature(timed(case, &format!("{at}.standardWebhooks"), it, senders::standard_webhooks)));
+        found = signed_by(timed(case, &format!("{at}.standardWebhooks"), it, senders::standard_webhooks), None);
     }
     if let Some(it) = &spec.stripe {
-        found = Some(signature(timed(case, &format!("{at}.stripe"), it, senders::stripe)));
+        found = signed_by(timed(case, &format!("{at}.stripe"), it, senders::stripe), None);
     }
     if let Some(it) = &spec.github {
         let at = format!("{at}.github");
         let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
-        found = Some(signature((secret, senders::github())));
+        found = signed_by((secret, senders::github()), None);
     }
     found
 }
 
-fn signature((secret, sender): (Accepted, Sender)) -> InboundAuth {
-    InboundAuth::Signature { secret, schemes: sender.schemes }
+fn signed_by((secret, sender): (Accepted, Sender), handshake: Option<Handshake>) -> SourceAuth {
+    let auth = Some(InboundAuth::Signature { secret, schemes: sender.schemes });
+    SourceAuth { auth, handshake, success: sender.success, key: sender.key }
 }
 
 /// A sender that signs the time of its requests.

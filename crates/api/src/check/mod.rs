@@ -20,6 +20,7 @@ pub(crate) mod inbound_auth;
 mod references;
 mod relations;
 mod relay;
+mod repeats;
 pub(crate) mod source;
 pub(crate) mod structure;
 mod subscriptions;

@@ -9,7 +9,7 @@ use queuebox_core::{
     template::{Placeholder, Template, Vocabulary},
 };
 
-use super::{Case, body};
+use super::{Case, body, repeats};
 use crate::{
     checked::{self, Filter, FilterRule, FilterTest, Origins},
     spec::{
@@ -36,6 +36,7 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
     let consumption = spec.consumption.unwrap_or_default();
     let mut attributes = Attributes::new(case, &spec);
     let connector = spec.connector.check(case, &mut attributes);
+    let repeat_rule = repeats::rule(case, &mut attributes);
     if spec.payload_format == Some(PayloadFormat::Bytes) {
         body::bytes(case, &mut attributes);
     }
@@ -63,6 +64,7 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
             has_default_key_path: spec.connector.http.is_none()
                 && spec.idempotency_key_path.is_none()
                 && attributes.body_mode != BodyMode::Bytes,
+            repeat_rule,
             body_mode: attributes.body_mode,
             stored_headers: spec.stored_headers.clone(),
             aggregate_id: attributes.aggregate_id,
@@ -87,6 +89,10 @@ pub(crate) struct Attributes<'s> {
     /// Whether the topic may use `{{ eventType }}`.
     pub has_event_type: bool,
     pub body_mode: BodyMode,
+    /// The key is the one that a known sender guarantees.
+    pub has_guaranteed_key: bool,
+    /// The path of the field that renames the key's header of a broker, if the manifest sets it.
+    pub key_header_field: Option<String>,
     uses_broker_id: bool,
 }
 
@@ -112,6 +118,8 @@ impl<'s> Attributes<'s> {
             event_type: origins("spec.eventTypePath", spec.event_type_path.as_ref(), &spec.event_type_expression),
             has_event_type: spec.event_type_expression.is_some() || spec.event_type_path.is_some(),
             body_mode: BodyMode::Whole,
+            has_guaranteed_key: false,
+            key_header_field: None,
             uses_broker_id,
         };
         for (path, expression) in [
@@ -161,9 +169,11 @@ impl<'s> Attributes<'s> {
         self.idempotency_key.header = named("idempotencyKey", headers.idempotency_key.as_ref(), "x-idempotency-key");
         self.aggregate_id.header = named("aggregateId", headers.aggregate_id.as_ref(), "x-aggregate-id");
         self.event_type.header = named("eventType", headers.event_type.as_ref(), "x-event-type");
-        if spec.idempotency_key_path.is_none() && !self.uses_broker_id {
+        self.key_header_field =
+            headers.idempotency_key.as_ref().map(|_| format!("{at}.attributeHeaders.idempotencyKey"));
+        if spec.idempotency_key_path.is_none() && spec.idempotency_key_from.is_none() && !self.uses_broker_id {
             self.idempotency_key.paths = vec!["$.id".to_owned()];
-            if spec.idempotency_key_expression.is_none() {
+            if spec.idempotency_key_expression.is_none() && spec.trust_idempotency_key != Some(true) {
                 case.warning(
                     "spec.idempotencyKeyPath",
                     "defaults to $.id, so a second event with the same id becomes a dead letter (set a path that differs \

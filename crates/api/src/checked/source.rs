@@ -2,7 +2,12 @@
 
 use std::time::Duration;
 
-use queuebox_core::{message::Consumption, pattern::Pattern, settings::BodyMode, template::Template};
+use queuebox_core::{
+    message::Consumption,
+    pattern::Pattern,
+    settings::{BodyMode, RepeatRule},
+    template::Template,
+};
 
 use super::Transform;
 use crate::connectors::SourceConnector;
@@ -23,6 +28,8 @@ pub struct Source {
     pub idempotency_key: Origins,
     /// The path of the idempotency key is `$.id` because the manifest names none.
     pub has_default_key_path: bool,
+    /// What counts as a repeat.
+    pub repeat_rule: RepeatRule,
     /// What the body of a webhook contains.
     pub body_mode: BodyMode,
     /// Names of the headers to store, or their beginnings and `*`. `None` = all.

@@ -2,7 +2,10 @@
 
 mod destination;
 
-use queuebox_core::{headers::SECRET_HEADERS, senders::Success};
+use queuebox_core::{
+    headers::SECRET_HEADERS,
+    senders::{DefaultKey, Success},
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -11,7 +14,7 @@ pub use self::destination::{EndpointsFromSpec, HttpDestination, HttpDestinationS
 use super::definition::SourceDefinition;
 use crate::{
     check::{Case, body, http, inbound_auth::source_auth, source::Attributes},
-    checked::{Handshake, InboundAuth},
+    checked::{Handshake, InboundAuth, Origins},
     spec::senders::SourceAuthSpec,
 };
 
@@ -43,6 +46,9 @@ pub struct HttpSourceSpec {
     pub invalid_elements: Option<InvalidElements>,
     /// Authentication of requests. Without it, everyone who reaches the port can send messages.
     pub auth: Option<SourceAuthSpec>,
+    /// Keeps a verified webhook that the Source refuses as a dead letter, with its body before the transform. Needs
+    /// auth. Default true with auth.
+    pub keep_refused: Option<bool>,
     /// Status of the response to a new or filtered webhook: 200 or 202. Default 202, or 200 if the sender in auth
     /// requires it.
     #[schemars(range(min = 200, max = 202))]
@@ -98,6 +104,8 @@ pub struct HttpSource {
     pub key_from_digest: bool,
     /// An invalid element of a batch is stored as a dead letter.
     pub keeps_invalid_elements: bool,
+    /// A verified request that is refused is stored as a dead letter.
+    pub keeps_refused: bool,
     /// Requests a minute, all workers together.
     pub requests_per_minute: Option<u32>,
 }
@@ -129,6 +137,24 @@ fn keeps_invalid_elements(case: &Case<'_>, spec: &HttpSourceSpec) -> bool {
     has_batches && spec.invalid_elements.map_or(is_sendgrid, |it| it == InvalidElements::DeadLetter)
 }
 
+fn keeps_refused(case: &Case<'_>, spec: &HttpSourceSpec) -> bool {
+    if spec.keep_refused == Some(true) && spec.auth.is_none() {
+        case.error_with_hint(
+            "spec.http.keepRefused",
+            "needs auth: only verified webhooks are kept",
+            "set auth, or remove it",
+        );
+    }
+    spec.auth.is_some() && spec.keep_refused != Some(false)
+}
+
+/// Whether `origins` reads the key only where its sender guarantees one.
+fn is_guaranteed(origins: &Origins, key: DefaultKey) -> bool {
+    origins.expression.is_none()
+        && origins.header.as_ref().is_none_or(|name| key.header.is_some_and(|own| own.eq_ignore_ascii_case(name)))
+        && origins.paths.iter().all(|path| key.paths.contains(&path.as_str()))
+}
+
 impl SourceDefinition for HttpSource {
     type Spec = HttpSourceSpec;
 
@@ -155,6 +181,7 @@ impl SourceDefinition for HttpSource {
         let has_key = spec.idempotency_key_header.is_some()
             || source.spec.idempotency_key_path.is_some()
             || source.spec.idempotency_key_expression.is_some()
+            || source.spec.idempotency_key_from.is_some()
             || spec.cloud_events == Some(true);
         let default_key = sender.key.filter(|_| !has_key);
         if let Some(key) = default_key {
@@ -164,14 +191,12 @@ impl SourceDefinition for HttpSource {
             case.error_with_hint(
                 "spec",
                 "no idempotency key",
-                match &spec.auth {
-                    Some(auth) if auth.common.standard_webhooks.is_some() => {
-                        "set http.idempotencyKeyHeader: webhook-id, the event id of Standard Webhooks"
-                    }
-                    _ => "set idempotencyKeyPath (such as $.id), idempotencyKeyExpression or http.idempotencyKeyHeader",
-                },
+                "set idempotencyKeyPath, idempotencyKeyExpression or http.idempotencyKeyHeader to the id of the event, \
+                 or idempotencyKeyFrom: None if it has none",
             );
         }
+        source.has_guaranteed_key = spec.cloud_events != Some(true)
+            && sender.key.is_some_and(|key| is_guaranteed(&source.idempotency_key, key));
         body::mode(case, spec, source);
         let stored_headers = source.spec.stored_headers.as_deref().unwrap_or_default();
         body::no_secret_is_stored(case, stored_headers, &secret[SECRET_HEADERS.len()..]);
@@ -189,6 +214,7 @@ impl SourceDefinition for HttpSource {
             handshake: sender.handshake,
             success: with_body(case, success, spec.response_body),
             keeps_invalid_elements: keeps_invalid_elements(case, spec),
+            keeps_refused: keeps_refused(case, spec),
             key_from_digest: default_key.is_some_and(|key| key.or_digest),
             requests_per_minute: spec.rate_limit.map(|limit| limit.requests_per_minute),
         })

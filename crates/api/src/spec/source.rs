@@ -68,6 +68,14 @@ pub struct SourceSpec {
     /// JSONata expression for the idempotency key.
     #[schemars(length(min = 1, max = 16384))]
     pub idempotency_key_expression: Option<String>,
+    /// For senders whose events have no ID. With Digest, messages with the same body are one. With None, each message is
+    /// new, except when a broker delivers it again. Excludes all other settings for the idempotency key.
+    pub idempotency_key_from: Option<IdempotencyKeyFrom>,
+    /// Drops a message with a known idempotency key whatever its body, instead of keeping it as a doubtful repeat.
+    /// Default true for the key that the sender in http.auth guarantees, otherwise false.
+    pub trust_idempotency_key: Option<bool>,
+    /// For brokers: does not take the idempotency key from the header x-idempotency-key. Default false.
+    pub ignore_idempotency_key_header: Option<bool>,
     /// JSONata expression for the aggregate ID.
     #[schemars(length(min = 1, max = 16384))]
     pub aggregate_id_expression: Option<String>,
@@ -94,6 +102,16 @@ pub struct SourceSpec {
     /// Exactly one connector.
     #[serde(flatten)]
     pub connector: SourceConnectorSpec,
+}
+
+/// The idempotency key of a Source whose events have no ID.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(description = "")]
+pub enum IdempotencyKeyFrom {
+    /// The SHA-256 of the body.
+    Digest,
+    /// QueueBox makes a key for each message.
+    None,
 }
 
 /// Rules for headers.

@@ -6,14 +6,18 @@ use queuebox_api::{
     Manifests, Report, Target, check,
     checked::{self, InboundAuth, SourceConnector},
 };
-use queuebox_core::senders;
+use queuebox_core::{senders, settings::RepeatRule};
 
 const SECRET: &str = "secretFrom: {env: S}";
 
 fn report(http: &str) -> Report {
+    report_of(&format!("http: {{path: /a, {http}}}"))
+}
+
+fn report_of(fields: &str) -> Report {
     let head =
         |kind: &str| format!("---\napiVersion: queuebox.io/v1alpha1\nkind: {kind}\nmetadata: {{name: a}}\nspec:");
-    let source = format!("{{relayRef: {{name: a}}, consumption: pull, http: {{path: /a, {http}}}}}");
+    let source = format!("{{relayRef: {{name: a}}, consumption: pull, {fields}}}");
     let mut manifests = Manifests::default();
     manifests.add_text("m.yaml", &format!("{} {{}}\n{} {source}\n", head("Relay"), head("Source")));
     check(&manifests, Target::Local)
@@ -78,5 +82,45 @@ fn settings_that_cannot_work_are_named() {
         let report = report(&http);
         let found: Vec<String> = report.problems.iter().chain(&report.warnings).map(ToString::to_string).collect();
         assert!(found.iter().any(|it| it.contains(said)), "{http}: {found:?}");
+    }
+}
+
+#[test]
+fn only_the_key_that_a_sender_guarantees_is_trusted() {
+    for (sender, key, rule) in [
+        ("github", "", RepeatRule::Key),
+        ("github", "idempotencyKeyHeader: x-github-delivery,", RepeatRule::Key),
+        ("github", "idempotencyKeyHeader: X-Other,", RepeatRule::KeyAndBody),
+        ("standardWebhooks", "idempotencyKeyHeader: webhook-id,", RepeatRule::Key),
+        ("slack", "", RepeatRule::Key),
+        ("hmac", "idempotencyKeyHeader: X-GitHub-Delivery,", RepeatRule::KeyAndBody),
+    ] {
+        assert_eq!(source(&format!("{key} auth: {{{sender}: {{{SECRET}}}}}")).repeat_rule, rule, "{sender} {key}");
+    }
+    for (key, rule) in [
+        ("idempotencyKeyPath: $.id", RepeatRule::Key),
+        ("idempotencyKeyPath: $.data.object.id", RepeatRule::KeyAndBody),
+        ("trustIdempotencyKey: false", RepeatRule::KeyAndBody),
+    ] {
+        let report = report_of(&format!("{key}, http: {{path: /a, auth: {{stripe: {{{SECRET}}}}}}}"));
+        assert_eq!(report.relays[0].sources[0].repeat_rule, rule, "{key}");
+    }
+}
+
+#[test]
+fn settings_for_the_key_that_contradict_each_other_are_errors() {
+    let nats = |more: &str| format!("nats: {{servers: \"nats://a\", stream: s, durable: d, {more}}}");
+    let renamed = nats("attributeHeaders: {idempotencyKey: k}");
+    for (field, connector, path) in [
+        ("idempotencyKeyFrom: None, idempotencyKeyPath: $.id", "http: {path: /a}", "spec.idempotencyKeyPath"),
+        ("idempotencyKeyFrom: Digest", "http: {path: /a, cloudEvents: true}", "spec.http.cloudEvents"),
+        ("idempotencyKeyFrom: None", "http: {path: /a, keepRefused: true}", "spec.http.keepRefused"),
+        ("idempotencyKeyFrom: None", &nats("idempotencyKeyFallback: Digest"), "spec.nats.idempotencyKeyFallback"),
+        ("idempotencyKeyFrom: None", &renamed, "attributeHeaders.idempotencyKey"),
+        ("ignoreIdempotencyKeyHeader: true", &renamed, "attributeHeaders.idempotencyKey"),
+        ("ignoreIdempotencyKeyHeader: true", "http: {path: /a, idempotencyKeyHeader: k}", "only to brokers"),
+    ] {
+        let problems = report_of(&format!("{field}, {connector}")).problems;
+        assert!(matches!(&problems[..], [only] if only.to_string().contains(path)), "{field}: {problems:?}");
     }
 }

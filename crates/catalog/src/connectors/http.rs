@@ -135,6 +135,7 @@ pub(super) fn source(http: &manifest::HttpSource, context: &SourceContext<'_>) -
     Ok(BuiltSource {
         key_from_digest: http.key_from_digest,
         keeps_invalid_elements: http.keeps_invalid_elements,
+        keeps_refused: http.keeps_refused,
         ..built
     })
 }

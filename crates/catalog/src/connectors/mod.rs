@@ -62,6 +62,7 @@ pub(crate) struct BuiltSource {
     pub key_from_record_key: bool,
     pub key_from_digest: bool,
     pub keeps_invalid_elements: bool,
+    pub keeps_refused: bool,
 }
 
 /// How messages arrive.
@@ -79,6 +80,7 @@ impl BuiltSource {
             key_from_record_key: false,
             key_from_digest: false,
             keeps_invalid_elements: false,
+            keeps_refused: false,
         }
     }
 }

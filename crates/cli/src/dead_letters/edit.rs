@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args};
 use queuebox_admin::replay::{self, Correction, Decided, Decision, RequestError};
 use queuebox_core::Uuid;
 
-use super::{TableName, count, open, other_table};
+use super::{TableName, count, open, open_for_replay, other_table};
 use crate::{
     caller::caller,
     manifests::{Given, WrongUsage},
@@ -138,13 +138,22 @@ pub(super) async fn correct(options: &Correct) -> anyhow::Result<()> {
     let payload = options.payload_file.as_ref().map(read).transpose()?.or_else(|| options.payload.clone());
     let payload = payload.map(|text| text.trim_start_matches('\u{feff}').trim().to_owned());
     let correction = Correction { payload, headers: options.headers.clone() };
-    let (relay, store) = open(&options.given).await?;
+    let (relay, store, webhooks) = open_for_replay(&options.given).await?;
     let caller = caller();
-    let done =
-        match replay::correct(store.as_ref(), &relay, options.table.scope(), options.id, &correction, &caller).await {
-            Err(RequestError::Invalid(why)) => return Err(WrongUsage(why).into()),
-            done => done.map_err(|error| with_other_table(error, options.table))?,
-        };
+    let done = match replay::correct(
+        store.as_ref(),
+        &relay,
+        &webhooks,
+        options.table.scope(),
+        options.id,
+        &correction,
+        &caller,
+    )
+    .await
+    {
+        Err(RequestError::Invalid(why)) => return Err(WrongUsage(why).into()),
+        done => done.map_err(|error| with_other_table(error, options.table))?,
+    };
     if options.output == Output::Json {
         return print_json(&done);
     }

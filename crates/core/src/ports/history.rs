@@ -446,8 +446,8 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// writes later changes nothing. At most 1,000 ids a call.
     async fn cancel(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<Vec<Uuid>, Fault>;
 
-    /// Counts up to `bound` dead letters that were not cancelled, expired or caused by an endpoint, by source.
-    /// The outbox has one empty source.
+    /// Counts up to `bound` dead letters by source, without those that were [stopped](crate::message::DeadCode::STOPPED) or
+    /// caused by an endpoint. The outbox has one empty source.
     async fn count_failed(&self, table: Scope, bound: u64) -> Result<Vec<(String, u64)>, Fault>;
 
     /// Sets `processed_at` of dead letters in the inbox that have none. At most 1,000 ids a call.

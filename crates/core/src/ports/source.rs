@@ -66,7 +66,7 @@ pub enum Admission {
         /// How many the filter ignored.
         filtered: usize,
     },
-    /// HTTP only: the sender's fault.
+    /// HTTP only: the Source cannot use the request. The intake may have kept it as a dead letter.
     Refused {
         /// What kind.
         kind: Refusal,
@@ -88,6 +88,8 @@ pub enum Refusal {
     Transform,
     /// 413 with the reason.
     TooLarge,
+    /// 503 with the reason. An expression ran out of time, perhaps because the worker is busy.
+    TimedOut,
 }
 
 /// The way in, the same for HTTP and brokers: filter → attributes → transform → store (contract 6.1). The engine implements it,
@@ -97,6 +99,9 @@ pub trait Intake: Send + Sync + 'static {
     /// Handles a batch; one answer per message, in order. Rows are stored in the order of the batch. Tries passing failures
     /// again in place, for as long as the source is configured to.
     async fn admit(&self, batch: Vec<Received>) -> Vec<Admission>;
+
+    /// Resolves when no webhook waits in memory for the end of an outage. The data port calls it before it stops.
+    async fn drained(&self) {}
 
     /// Shows that the inbox accepts inserts now, and stores nothing. Waits as long as the table is locked.
     async fn prove_writable(&self) -> Result<(), Fault> {

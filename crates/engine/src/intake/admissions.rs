@@ -13,7 +13,7 @@
 //! - Bounded by bytes: beyond the bound, callers wait.
 
 use std::{
-    collections::{HashSet, VecDeque},
+    collections::{BTreeMap, HashMap, HashSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -29,7 +29,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::storing::Storing;
+use super::{BODY_DIGEST, storing::Storing};
 use crate::forward::DirectForward;
 
 /// Bounds of the queue.
@@ -72,6 +72,14 @@ pub struct Answered {
     pub row: NewInboxRow,
     /// The database's answer.
     pub answer: Result<Admitted, Missed>,
+    /// For a duplicate, the digest that the stored row has in its headers, if the flush has read it.
+    pub stored_digest: Option<String>,
+}
+
+impl Answered {
+    fn new(row: NewInboxRow, answer: Result<Admitted, Missed>) -> Self {
+        Self { row, answer, stored_digest: None }
+    }
 }
 
 /// Why a row is not known to be stored.
@@ -106,6 +114,8 @@ pub struct Admissions {
     inbox: Arc<dyn Inbox>,
     queue: mpsc::UnboundedSender<Request>,
     budget: Arc<Semaphore>,
+    /// The bytes of the [late webhooks](super::late) of all sources.
+    late_budget: Arc<Semaphore>,
     limits: AdmissionLimits,
     storing: Storing,
 }
@@ -122,15 +132,36 @@ impl Admissions {
         // Not bounded by count: the budget of bytes bounds it, and each row has a weight of its own.
         let (queue, requests) = mpsc::unbounded_channel();
         let budget = Arc::new(Semaphore::new(limits.queued_bytes_max.min(Semaphore::MAX_PERMITS)));
+        let late_budget = Arc::new(Semaphore::new(budget.available_permits() / 2));
         let storing = Storing::default();
-        let flusher = Flusher { inbox: inbox.clone(), limits, stored, direct, storing: storing.clone() };
+        let flusher = Flusher {
+            inbox: inbox.clone(),
+            limits,
+            stored,
+            direct,
+            storing: storing.clone(),
+            oversized: Default::default(),
+        };
         queuebox_supervisor::spawn("intake", || true, flusher.run(requests));
-        Self { inbox, queue, budget, limits, storing }
+        Self { inbox, queue, budget, late_budget, limits, storing }
     }
 
     /// The inbox behind the queue.
     pub(super) fn inbox(&self) -> &dyn Inbox {
         self.inbox.as_ref()
+    }
+
+    /// Reserves memory for a late webhook. `None` if there is not enough left.
+    pub(super) fn reserve_for_late(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        self.late_budget.clone().try_acquire_many_owned(u32::try_from(bytes).ok()?).ok()
+    }
+
+    /// Shows that the inbox accepts inserts. A failure or a wait is reported like that of an insert.
+    pub(super) async fn prove_writable(&self) -> Result<(), Fault> {
+        let insert = self.storing.begin();
+        let result = self.inbox.prove_writable().await;
+        insert.proven(&result);
+        result
     }
 
     /// Tells whether messages are stored. Does not keep the queue open.
@@ -171,7 +202,7 @@ fn stopped(rows: Vec<NewInboxRow>) -> Vec<Answered> {
 
 fn missed(rows: Vec<NewInboxRow>, fault: &Fault) -> Vec<Answered> {
     let missed = Missed { fault: fault.clone(), is_suspect: false };
-    rows.into_iter().map(|row| Answered { row, answer: Err(missed.clone()) }).collect()
+    rows.into_iter().map(|row| Answered::new(row, Err(missed.clone()))).collect()
 }
 
 /// What a row takes of the budgets: its texts, and something for the rest.
@@ -185,6 +216,8 @@ struct Flusher {
     stored: Arc<Notify>,
     direct: Option<Arc<DirectForward>>,
     storing: Storing,
+    /// Held while a request above `flush_bytes_max` is stored, because a database driver makes several copies of it.
+    oversized: tokio::sync::Mutex<()>,
 }
 
 impl Flusher {
@@ -217,7 +250,7 @@ impl Flusher {
         }
     }
 
-    /// The requests of the next flush, in the order of arrival. Nobody waits any more for a request whose sender has gone.
+    /// The requests of the next flush, in the order of arrival. A request whose caller has gone is left out.
     fn gather(&self, waiting: &mut VecDeque<Request>) -> Vec<Request> {
         let (mut rows, mut bytes) = (0, 0);
         let mut gathered: Vec<Request> = Vec::new();
@@ -241,6 +274,7 @@ impl Flusher {
     /// Stores the rows of `requests` and answers them. Ends early when no caller waits for a response any more.
     async fn flush(&self, requests: Vec<Request>) {
         let commit = requests.first().map_or(Commit::Shared, |request| request.commit);
+        let is_oversized = requests.iter().any(|request| request.bytes > self.limits.flush_bytes_max);
         let mut rows = Vec::with_capacity(requests.iter().map(|request| request.rows.len()).sum());
         let mut replies = Vec::with_capacity(requests.len());
         for mut request in requests {
@@ -251,9 +285,15 @@ impl Flusher {
             return;
         }
         let insert = self.storing.begin();
+        let storing = async {
+            let _turn = if is_oversized { Some(self.oversized.lock().await) } else { None };
+            let mut answers = self.store(rows, commit).await;
+            self.add_stored_digests(&mut answers).await;
+            answers
+        };
         let answers = tokio::select! {
             biased;
-            answers = self.store(rows, commit) => answers,
+            answers = storing => answers,
             () = self.nobody_waits(&mut replies) => return,
         };
         insert.answered(&answers);
@@ -261,6 +301,26 @@ impl Flusher {
         for (count, reply, _budget) in replies {
             // Who has gone will ask again.
             let _ = reply.send(answers.by_ref().take(count).collect());
+        }
+    }
+
+    /// Reads the digests for the duplicates of a flush together. If that fails, their sources read them one by one.
+    async fn add_stored_digests(&self, answers: &mut [Answered]) {
+        let mut by_source: BTreeMap<String, Vec<&mut Answered>> = BTreeMap::new();
+        for answered in answers {
+            if answered.answer == Ok(Admitted::Duplicate) && answered.row.headers.contains(BODY_DIGEST) {
+                by_source.entry(answered.row.source.clone()).or_default().push(answered);
+            }
+        }
+        for (source, mut duplicates) in by_source {
+            for some in duplicates.chunks_mut(self.limits.flush_rows_max) {
+                let keys: Vec<&str> = some.iter().map(|answered| answered.row.idempotency_key.as_str()).collect();
+                let Ok(stored) = self.inbox.stored_digests(&source, &keys).await else { return };
+                let digests: HashMap<String, String> = stored.into_iter().map(|it| (it.key, it.digest)).collect();
+                for answered in some {
+                    answered.stored_digest = digests.get(&answered.row.idempotency_key).cloned();
+                }
+            }
         }
     }
 
@@ -322,12 +382,12 @@ impl Flusher {
             let aggregate = row.aggregate_id.clone().map(|aggregate| (row.source.clone(), aggregate));
             let is_held = aggregate.as_ref().is_some_and(|aggregate| failed_aggregates.contains(aggregate));
             if let Some(fault) = last_fault.clone().filter(|_| is_held || failures >= FAILURES_ALONE_MAX) {
-                answers.push(Answered { row, answer: Err(Missed { fault, is_suspect: is_held }) });
+                answers.push(Answered::new(row, Err(Missed { fault, is_suspect: is_held })));
                 continue;
             }
             let answered = match self.inbox.admit(std::slice::from_ref(&row)).await {
                 Ok(answer) => self.answered(vec![row], answer).pop(),
-                Err(fault) => Some(Answered { row, answer: for_good(Admitted::Refused(fault)) }),
+                Err(fault) => Some(Answered::new(row, for_good(Admitted::Refused(fault)))),
             };
             let Some(answered) = answered else { continue };
             if let Err(missed) = &answered.answer {
@@ -342,7 +402,7 @@ impl Flusher {
 }
 
 fn with_answers(rows: Vec<NewInboxRow>, answers: Vec<Admitted>) -> Vec<Answered> {
-    rows.into_iter().zip(answers).map(|(row, answer)| Answered { row, answer: for_good(answer) }).collect()
+    rows.into_iter().zip(answers).map(|(row, answer)| Answered::new(row, for_good(answer))).collect()
 }
 
 /// A row is refused for good only by what can never change; a trigger, say, may be taken away again.

@@ -34,18 +34,23 @@ impl SourceIntake {
         }
         let format = if is_tombstone { Format::Absent } else { Format::Bytes(usable.map(str::to_owned)) };
         let attributes = self.reader.read_headers(config, &received);
-        let mut row = match self.with_attributes(received, attributes).await {
-            Prepared::Row(row) => row,
+        let mut candidate = match self.with_attributes(received, attributes).await {
+            Prepared::Row(candidate) => candidate,
             refused => return refused,
         };
-        row.format = format;
-        if row.consumption == Consumption::Pull {
-            wrap_for_pull(&mut row);
+        set_format(&mut candidate.row, format);
+        match problem.filter(|_| candidate.row.dead.is_none()) {
+            Some(problem) => dead(candidate, DeadCode::Undecodable, &problem),
+            None => Prepared::Row(candidate),
         }
-        match problem.filter(|_| row.dead.is_none()) {
-            Some(problem) => dead(row, DeadCode::Undecodable, &problem),
-            None => Prepared::Row(row),
-        }
+    }
+}
+
+/// Makes the payload of a row bytes.
+pub(super) fn set_format(row: &mut NewInboxRow, format: Format) {
+    row.format = format;
+    if row.consumption == Consumption::Pull {
+        wrap_for_pull(row);
     }
 }
 

@@ -3,7 +3,11 @@
 use std::time::Duration;
 
 pub use queuebox_core::settings::KeyFallback;
-use queuebox_core::{message::Consumption, settings::BodyMode, template::Template};
+use queuebox_core::{
+    message::Consumption,
+    settings::{BodyMode, RepeatRule},
+    template::Template,
+};
 
 use crate::{
     expression::{Bounds, Expression},
@@ -97,8 +101,10 @@ pub struct SourceConfig {
     pub topic: Template,
     /// Origins of the idempotency key.
     pub idempotency_key: Origins,
-    /// Brokers: the path of the key is the default. Such a key makes only a message with the same body a duplicate.
+    /// Brokers: the path of the key is the default. Another body with such a key is a failure, and not only doubtful.
     pub has_default_key_path: bool,
+    /// What counts as a repeat.
+    pub repeat_rule: RepeatRule,
     /// Origins of the aggregate.
     pub aggregate_id: Origins,
     /// Origins of the event type.
@@ -117,6 +123,8 @@ pub struct SourceConfig {
     pub body_mode: BodyMode,
     /// HTTP: an invalid element of a batch becomes a dead letter, instead of failing the request.
     pub keeps_invalid_elements: bool,
+    /// HTTP: a request that is refused is kept as a dead letter.
+    pub keeps_refused: bool,
     /// `storedHeaders`: names, or their beginnings and `*`. `None` = all.
     pub stored_headers: Option<Vec<String>>,
     /// What is dropped.

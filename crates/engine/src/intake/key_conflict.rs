@@ -1,84 +1,139 @@
-//! Tells a repeat from another message with the same default key (contract 6.2).
+//! Tells a repeat from another message with the same key (contract 6.2).
 //!
-//! `$.id` is the key of broker messages unless a Source says otherwise, but it often names an order and not the event.
-//! So with this key, only a message with the same body is a duplicate. Any other is stored as a dead letter, under a key
-//! that contains the digest of its body. When the broker delivers it again, it is a duplicate of that dead letter.
+//! A key often names an order and not the event. So unless the key is trusted, a message is dropped only with evidence
+//! that it is a repeat: the same body or, if it has no key of its own, the same [delivery](super::delivery). Any other
+//! is stored as a dead letter, under a key that contains the digest of its evidence. When it comes again, it is a
+//! duplicate of that dead letter.
 //!
-//! A row keeps the digest of its body as received in a header, because a transform, the database or the application may
-//! change the payload. When in doubt there is a conflict: a dead letter too many loses nothing.
+//! A row keeps that digest in a header, because a transform, the database or the application may change the payload.
+//! When in doubt there is a conflict: a dead letter too many loses nothing.
 
 use queuebox_core::{
-    headers,
-    message::{DeadCode, NewInboxRow},
-    ports::inbox::StoredMessage,
+    Uuid, headers,
+    message::{DeadCode, Format, NewInboxRow},
+    ports::{Received, inbox::StoredMessage},
 };
-use serde_json::{Number, Value};
 
-use crate::attributes::{KEY_CHARACTERS_MAX, digest};
+use super::{
+    candidate::{Candidate, Role},
+    delivery::{Delivery, fingerprint},
+    difference,
+};
+use crate::attributes::{KEY_CHARACTERS_MAX, KeyOrigin, digest};
 
-/// The stored header with the digest of the body. It is not forwarded.
+/// The stored header with the digest of the evidence. It is not forwarded.
 pub(crate) const BODY_DIGEST: &str = queuebox_core::ports::erasure::BODY_DIGEST;
 
-/// Larger payloads are compared by their bytes only: a parsed one takes many times its size.
-const PARSED_BYTES_MAX: usize = 256 << 10;
-
-/// The digest of the body of a row with a default key. `None` for other rows, and for the dead letter of a conflict.
-pub(super) fn digest_to_compare(row: &NewInboxRow) -> Option<String> {
-    body_digest(&row.headers).filter(|digest| !row.idempotency_key.ends_with(digest))
+/// What a message must share with the one that has its key, to be a repeat of it.
+#[derive(Debug, Clone)]
+pub(super) struct Evidence {
+    pub(super) digest: String,
+    origin: KeyOrigin,
+    delivery: Delivery,
 }
 
-fn body_digest(column: &str) -> Option<String> {
-    headers::last(&headers::parse(column).ok()?, BODY_DIGEST).map(str::to_owned)
-}
+impl Evidence {
+    /// Returns `None` for a trusted key, which needs no evidence.
+    pub(super) fn of(received: &Received, origin: KeyOrigin) -> Option<Self> {
+        let digest = match origin {
+            KeyOrigin::Trusted => return None,
+            KeyOrigin::Named | KeyOrigin::DefaultPath => digest(&received.body),
+            KeyOrigin::Position | KeyOrigin::Digest => fingerprint(received),
+        };
+        Some(Self { digest, origin, delivery: Delivery::of(received) })
+    }
 
-/// Whether `row`, whose body has `digest`, repeats `stored`.
-pub(super) fn is_repeat(row: &NewInboxRow, digest: &str, stored: &StoredMessage, has_transform: bool) -> bool {
-    match body_digest(&stored.headers) {
-        Some(stored) if stored == digest => true,
-        // The transform may have removed the difference.
-        Some(_) if has_transform => false,
-        _ if row.payload.len().max(stored.payload.len()) > PARSED_BYTES_MAX => row.payload == stored.payload,
-        // The sender may have written the same value in another way, or the row has no digest.
-        _ => match (serde_json::from_slice(&row.payload), serde_json::from_str(&stored.payload)) {
-            (Ok(ours), Ok(stored)) => is_same(&ours, &stored),
-            _ => false,
-        },
+    /// Whether the digest of the stored message proves a repeat.
+    pub(super) fn matches(&self, stored_digest: &str) -> bool {
+        let is_surely_new = self.origin == KeyOrigin::Digest && self.delivery == Delivery::First;
+        self.digest == stored_digest && !is_surely_new
+    }
+
+    /// How `row` differs from `stored`, as a clause for users. `None` for a repeat.
+    fn difference(&self, row: &NewInboxRow, stored: &StoredMessage, has_transform: bool) -> Option<String> {
+        let stored_digest = stored_digest(stored);
+        let clause = match (self.origin, &stored_digest) {
+            (_, Some(stored)) if self.matches(stored) => return None,
+            (KeyOrigin::Digest, None) if self.delivery == Delivery::Again => return None,
+            (KeyOrigin::Digest, _) => "it has no key and a known body, but the broker shows no redelivery",
+            (KeyOrigin::Position, Some(_)) => "its position is known, so its topic or stream was created again",
+            _ if row.format != Format::Json => "the key is the same, but the bytes differ",
+            // The sender may have written the same value in another way, or the stored row has no digest.
+            _ => match difference::paths(&row.payload, stored.payload.as_bytes()).as_deref() {
+                Some([]) if has_transform && stored_digest.is_some() => {
+                    "the key is the same, but the bodies differed before the transform"
+                }
+                Some([]) => return None,
+                Some(paths) => {
+                    return Some(format!("the key is the same, but the bodies differ in {}", paths.join(", ")));
+                }
+                None => "the key is the same, but the bodies differ",
+            },
+        };
+        Some(clause.to_owned())
     }
 }
 
-/// The dead letter for a row whose key belongs to `stored`.
-pub(super) fn dead_letter(mut row: NewInboxRow, body_digest: &str, stored: Option<&StoredMessage>) -> NewInboxRow {
-    let key = row.idempotency_key;
-    // Counted in the unit of the strictest database.
-    let fits = key.encode_utf16().count() + 1 + body_digest.len() <= KEY_CHARACTERS_MAX;
-    row.idempotency_key = format!("{}:{body_digest}", if fits { key } else { digest(key.as_bytes()) });
-    let other = stored.map_or_else(|| "a deleted message".to_owned(), |stored| format!("message {}", stored.id));
-    // A body that the transform rejected keeps that code, so that a replay does not send it unasked.
-    row.dead.get_or_insert_with(|| {
-        DeadCode::KeyConflict.because(&format!(
+fn stored_digest(stored: &StoredMessage) -> Option<String> {
+    headers::last(&headers::parse(&stored.headers).ok()?, BODY_DIGEST).map(str::to_owned)
+}
+
+/// What a candidate is to the message that has its key.
+pub(super) enum Compared {
+    /// It is that very row. An earlier try has stored it, and the database's response was lost.
+    Same,
+    Repeat,
+    /// It differs from an erased message. It must not be kept, because it may have the erased content.
+    Erased(Uuid),
+    /// It may be another event, and is now a dead letter with a key of its own.
+    Conflict,
+}
+
+/// Compares a candidate with `stored`, which is `None` if that message was deleted since the insert.
+pub(super) fn compare(candidate: &mut Candidate, stored: Option<&StoredMessage>, has_transform: bool) -> Compared {
+    if stored.is_some_and(|stored| stored.id == candidate.row.id) {
+        return Compared::Same;
+    }
+    let Some(evidence) = candidate.evidence.take() else { return Compared::Repeat };
+    let difference = match stored {
+        Some(stored) => evidence.difference(&candidate.row, stored, has_transform),
+        None => Some("the key is the same, but the bodies cannot be compared".to_owned()),
+    };
+    let Some(difference) = difference else { return Compared::Repeat };
+    if let Some(erased) = stored.filter(|stored| stored.is_erased && evidence.origin != KeyOrigin::DefaultPath) {
+        return Compared::Erased(erased.id);
+    }
+    // A body that cannot be used keeps its code, so that a replay does not send it unasked.
+    if candidate.row.dead.is_none() {
+        let other = stored.map_or_else(|| "a deleted message".to_owned(), |stored| format!("message {}", stored.id));
+        dead_letter(candidate, evidence.origin, &other, difference);
+    }
+    let row = &mut candidate.row;
+    if stored.and_then(stored_digest).is_some_and(|stored| stored == evidence.digest) {
+        // A queue has delivered two messages that are alike in everything.
+        row.idempotency_key = extended(&row.idempotency_key, &row.id.to_string());
+    } else {
+        row.idempotency_key = extended(&row.idempotency_key, &evidence.digest);
+        // The new key proves a repeat, unless the digest in it does not.
+        candidate.evidence = Some(evidence).filter(|it| stored.is_some() && !it.matches(&it.digest));
+    }
+    Compared::Conflict
+}
+
+fn dead_letter(candidate: &mut Candidate, origin: KeyOrigin, other: &str, difference: String) {
+    if origin == KeyOrigin::DefaultPath {
+        candidate.row.dead = Some(DeadCode::KeyConflict.because(&format!(
             "{other} has the same $.id and another body: set idempotencyKeyPath to a value that differs for every \
              event, or to [] for the id of the broker, and replay this message"
-        ))
-    });
-    row
-}
-
-/// Equal as JSON, however a database orders members and writes numbers.
-fn is_same(one: &Value, two: &Value) -> bool {
-    match (one, two) {
-        (Value::Number(one), Value::Number(two)) => is_same_number(one, two),
-        (Value::Array(one), Value::Array(two)) => {
-            one.len() == two.len() && one.iter().zip(two).all(|(one, two)| is_same(one, two))
-        }
-        (Value::Object(one), Value::Object(two)) => {
-            one.len() == two.len() && one.iter().all(|(name, one)| two.get(name).is_some_and(|two| is_same(one, two)))
-        }
-        _ => one == two,
+        )));
+    } else {
+        candidate.row.dead = Some(DeadCode::DoubtfulRepeat.because(&format!("it may repeat {other}: {difference}")));
+        candidate.role = Role::DoubtfulRepeat { difference };
     }
 }
 
-/// `1.50` is `1.5`. Numbers with more digits than a double has must be written alike.
-fn is_same_number(one: &Number, two: &Number) -> bool {
-    let exact = |number: &Number| number.as_f64().filter(|_| crate::json::survives_double(&number.to_string()));
-    one == two || exact(one).is_some_and(|one| Some(one) == exact(two))
+fn extended(key: &str, suffix: &str) -> String {
+    // Counted in the unit of the strictest database.
+    let fits = key.encode_utf16().count() + 1 + suffix.len() <= KEY_CHARACTERS_MAX;
+    if fits { format!("{key}:{suffix}") } else { format!("{}:{suffix}", digest(key.as_bytes())) }
 }

@@ -1,13 +1,14 @@
 //! The way in, the same for HTTP and brokers: filter → attributes → transform → store (contract 6.1, steps 6 to 10).
 //!
 //! ```text
-//!   Received ──filter──► attributes ──transform──► NewInboxRow ──Admissions──► Inbox
-//!               │            │            │                          │
-//!            Filtered     Refused      Refused                 Stored, Duplicate, Failed
-//!                         (HTTP)       (HTTP)                   (tried again in place)
+//!   Received ──filter──► attributes ──transform──► Candidate ──Writer──► Admissions ──► Inbox
+//!               │            │            │                      │
+//!            Filtered     Refused      Refused         Stored, Duplicate, Failed
+//!                       (HTTP: see `refused`)          (HTTP: see `late`)
 //! ```
 //!
 //! Invariants:
+//! - Every message is stored, filtered, a known repeat or a dead letter. A webhook that is none of these is counted.
 //! - An answer of `Stored` or `Duplicate` comes after the commit of the row that it speaks of.
 //! - A broker message is answered with a row, or not at all: one that cannot be used becomes one dead row, or
 //!   several if it is too large for one.
@@ -16,28 +17,34 @@
 pub mod admissions;
 mod binary;
 mod body_format;
+mod candidate;
 mod cloud_event;
 pub mod config;
 mod crashes;
+pub(crate) mod delivery;
+mod difference;
 mod form;
 mod key_conflict;
+mod late;
 mod prepare;
+mod refused;
+mod replay;
 mod split;
 mod storing;
 mod too_large;
 mod unpack;
+mod unstorable;
+mod webhook;
 mod webhook_crashes;
+mod writer;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use queuebox_core::{
     Fault,
-    message::{DeadCode, NewInboxRow},
-    ports::{Admission, Admitted, Intake, Received, source::Refusal},
-    retry::Backoff,
-    settings::BodyMode,
+    ports::{Admission, Intake, Received},
 };
 use tokio::{sync::Semaphore, time::Instant};
 use tokio_util::sync::CancellationToken;
@@ -45,11 +52,14 @@ use tokio_util::sync::CancellationToken;
 pub use self::{
     admissions::{AdmissionLimits, Admissions},
     config::{KeyFallback, KeyRule, Origins, PublishTime, SourceConfig, SourceKind, StoreLimits},
+    replay::WebhookReplay,
     storing::{StoreProblem, Storing},
 };
 use self::{
-    admissions::{Answered, Commit, Missed},
+    candidate::Candidate,
+    late::LateWebhooks,
     prepare::Prepared,
+    writer::{Patience, Writer},
 };
 pub(crate) use self::{key_conflict::BODY_DIGEST, prepare::render_topic};
 use crate::{
@@ -61,12 +71,6 @@ use crate::{
 
 /// This many messages of a batch are read and transformed at the same time.
 const PREPARED_AT_ONCE: usize = 16;
-
-/// Pauses between tries of a broker's store (contract 6.7).
-const BROKER_PAUSE: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(10));
-
-/// Pauses between tries while an HTTP sender waits.
-const HTTP_PAUSE: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(500));
 
 /// What the sources of a worker share.
 #[derive(Clone)]
@@ -83,10 +87,28 @@ pub struct IntakeParts {
     pub stop: CancellationToken,
 }
 
+/// Where the messages of an intake come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// From a sender or a broker.
+    Receiving,
+    /// From the dead letters of refused webhooks.
+    Replaying { takes_unstorable: bool },
+}
+
+impl Mode {
+    /// Whether JSON that the database cannot hold is taken instead of refused.
+    fn takes_unstorable(self) -> bool {
+        self == Self::Replaying { takes_unstorable: true }
+    }
+}
+
 /// The intake of one source.
 pub struct SourceIntake {
-    config: SourceConfig,
+    config: Arc<SourceConfig>,
     reader: Reader,
+    writer: Arc<Writer>,
+    late: LateWebhooks,
     /// There is an expression or a transform.
     evaluates: bool,
     parts: IntakeParts,
@@ -98,7 +120,11 @@ pub struct SourceIntake {
 
 impl SourceIntake {
     /// The intake of the source that `config` describes.
-    pub fn new(mut config: SourceConfig, parts: IntakeParts) -> Self {
+    pub fn new(config: SourceConfig, parts: IntakeParts) -> Self {
+        Self::in_mode(config, parts, Mode::Receiving)
+    }
+
+    fn in_mode(mut config: SourceConfig, parts: IntakeParts, mode: Mode) -> Self {
         // What the stage makes is stored, so it has to be storable.
         if let Some(transform) = &mut config.transform {
             transform.bounds.json = config.limits.json;
@@ -106,8 +132,13 @@ impl SourceIntake {
         let origins = [&config.idempotency_key, &config.aggregate_id, &config.event_type];
         let evaluates = config.transform.is_some() || origins.iter().any(|origins| origins.expression.is_some());
         let unpacking = Semaphore::new(unpack::REQUESTS_AT_ONCE);
+        let config = Arc::new(config);
+        let writer =
+            Arc::new(Writer { config: config.clone(), parts: parts.clone(), mode, warnings: Warnings::default() });
         Self {
-            reader: Reader::new(&config),
+            reader: Reader::new(&config, parts.ids.clone(), parts.observer.clone()),
+            late: LateWebhooks::new(writer.clone()),
+            writer,
             config,
             evaluates,
             parts,
@@ -136,9 +167,9 @@ impl SourceIntake {
     }
 
     /// Begins the spans of rows; what is stored with a row is the context in which it was received.
-    fn spans(&self, rows: &mut [NewInboxRow], began_at_us: Option<i64>) -> Vec<Box<dyn Span>> {
+    fn spans(&self, rows: &mut [Candidate], began_at_us: Option<i64>) -> Vec<Box<dyn Span>> {
         let Some(tracer) = &self.parts.tracer else { return Vec::new() };
-        let begin = |row: &mut NewInboxRow| {
+        let begin = |Candidate { row, .. }: &mut Candidate| {
             let span = tracer.begin(Begin {
                 step: Step::Receive,
                 peer: &self.config.name,
@@ -159,206 +190,24 @@ impl SourceIntake {
         self.parts.observer.observe(event);
     }
 
-    /// Stores `rows` in chunks that fit into a flush. After a chunk with a failure the rest is not tried: it must not
-    /// overtake.
-    async fn store(&self, mut rows: Vec<NewInboxRow>) -> Vec<Admission> {
-        let deadline = Instant::now() + self.config.store_within;
-        let mut admissions = Vec::with_capacity(rows.len());
-        let mut failed: Option<Fault> = None;
-        while !rows.is_empty() {
-            let rest = rows.split_off(self.chunk(&rows));
-            if let Some(fault) = &failed {
-                admissions.extend(rows.iter().map(|_| Admission::Failed(fault.clone())));
-            } else {
-                let stored = self.store_chunk(rows, deadline, Commit::Shared).await;
-                failed = stored.iter().find_map(|admission| match admission {
-                    Admission::Failed(fault) => Some(fault.clone()),
-                    _ => None,
-                });
-                admissions.extend(stored);
-            }
-            rows = rest;
-        }
-        self.count_failed(&admissions);
+    /// Stores the rows of a broker's messages, and ends their spans.
+    async fn store(&self, mut candidates: Vec<Candidate>, spans: Vec<Box<dyn Span>>) -> Vec<Admission> {
+        let patience = Patience { retry_until: Instant::now() + self.config.store_within, wait_until: None };
+        self.writer.store_each(&mut Vec::from_iter(&mut candidates), patience).await;
+        let admissions: Vec<Admission> = candidates.iter().map(Candidate::admission).collect();
+        self.conclude(spans, &admissions);
         admissions
     }
 
-    fn count_failed(&self, admissions: &[Admission]) {
+    /// Ends the spans of rows, and counts the rows that were not stored in time.
+    fn conclude(&self, spans: Vec<Box<dyn Span>>, admissions: &[Admission]) {
+        for (span, admission) in spans.into_iter().zip(admissions) {
+            spans::end(Some(span), failure(admission));
+        }
         for _ in admissions.iter().filter(|admission| matches!(admission, Admission::Failed(_))) {
             self.count(&InboxEvent::Rejected(Rejection::StorageFailed));
         }
     }
-
-    /// How many of `rows` make the next flush: one at least.
-    fn chunk(&self, rows: &[NewInboxRow]) -> usize {
-        let limits = self.parts.admissions.limits();
-        let mut bytes = 0;
-        let fitting = rows.iter().take(limits.flush_rows_max).take_while(|row| {
-            bytes += admissions::weight(row);
-            bytes <= limits.flush_bytes_max
-        });
-        fitting.count().clamp(1, rows.len())
-    }
-
-    /// Stores one chunk, and tries what failed again until `deadline`.
-    async fn store_chunk(&self, rows: Vec<NewInboxRow>, deadline: Instant, commit: Commit) -> Vec<Admission> {
-        let mut results: Vec<Option<Admission>> = vec![None; rows.len()];
-        let mut open: Vec<Placed> = rows.into_iter().enumerate().collect();
-        let mut pauses = if self.config.kind.is_broker() { BROKER_PAUSE } else { HTTP_PAUSE };
-        loop {
-            let Some(round) = self.try_once(open, &mut results, deadline, commit).await else { break };
-            open = round.at_once;
-            if !open.is_empty() {
-                open.extend(round.later);
-                continue;
-            }
-            open = round.later;
-            let wait = self.parts.ids.with_rng(|rng| pauses.pause_with(rng));
-            if open.is_empty() || Instant::now() + wait > deadline || self.parts.stop.is_cancelled() {
-                break;
-            }
-            tokio::select! {
-                () = tokio::time::sleep(wait) => {}
-                () = self.parts.stop.cancelled() => break,
-            }
-        }
-        results.into_iter().map(|result| result.unwrap_or_else(|| Admission::Failed(late()))).collect()
-    }
-
-    /// One try. Writes what is decided into `results`; `None` when time is up.
-    async fn try_once(
-        &self,
-        open: Vec<Placed>,
-        results: &mut [Option<Admission>],
-        deadline: Instant,
-        commit: Commit,
-    ) -> Option<Round> {
-        let (places, rows): (Vec<usize>, Vec<NewInboxRow>) = open.into_iter().unzip();
-        let answers = self.parts.admissions.admit_as(rows, commit);
-        // A broker waits for the database as long as it takes; a sender of HTTP has gone by then.
-        let answers = if self.config.kind.is_broker() {
-            answers.await
-        } else {
-            tokio::time::timeout_at(deadline, answers).await.ok()?
-        };
-        let mut round = Round::default();
-        let mut suspects = Vec::new();
-        for (place, Answered { row, answer }) in places.into_iter().zip(answers) {
-            let (row, answer) = match answer {
-                Ok(Admitted::Duplicate) => match self.compare(row).await {
-                    Compared::Repeat(row) => (row, Ok(Admitted::Duplicate)),
-                    Compared::Unknown(row, fault) => (row, Err(Missed { fault, is_suspect: false })),
-                    Compared::Conflict(row) => {
-                        round.at_once.push((place, row));
-                        continue;
-                    }
-                },
-                answer => (row, answer),
-            };
-            match answer {
-                Ok(Admitted::Refused(fault)) if commit == Commit::Together && self.config.keeps_invalid_elements => {
-                    results[place] = Some(Admission::Refused { kind: Refusal::BadAttribute, reason: fault.detail });
-                }
-                Ok(Admitted::Refused(fault)) => self.refused(place, row, fault, &mut results[place], &mut round),
-                Ok(admitted) => results[place] = Some(self.admitted(&row, admitted)),
-                Err(missed) => {
-                    if self.warnings.may("store") {
-                        tracing::warn!(source = self.config.name, fault = %missed.fault, "cannot store message");
-                    }
-                    results[place] = Some(Admission::Failed(missed.fault));
-                    let group = if missed.is_suspect { &mut suspects } else { &mut round.later };
-                    group.push((place, row));
-                }
-            }
-        }
-        // What may be the cause goes last, so that it keeps nothing else out again.
-        round.later.append(&mut suspects);
-        Some(round)
-    }
-
-    /// Compares a row with the message that has its key, if that is the default key.
-    async fn compare(&self, row: NewInboxRow) -> Compared {
-        let digest = self.config.has_default_key_path.then(|| key_conflict::digest_to_compare(&row));
-        let Some(digest) = digest.flatten() else { return Compared::Repeat(row) };
-        match self.parts.admissions.inbox().stored_message(&row.source, &row.idempotency_key).await {
-            Ok(Some(stored)) if key_conflict::is_repeat(&row, &digest, &stored, self.config.transform.is_some()) => {
-                Compared::Repeat(row)
-            }
-            Ok(stored) => Compared::Conflict(key_conflict::dead_letter(row, &digest, stored.as_ref())),
-            Err(fault) => Compared::Unknown(row, fault),
-        }
-    }
-
-    fn admitted(&self, row: &NewInboxRow, admitted: Admitted) -> Admission {
-        match admitted {
-            Admitted::New(id) => {
-                if let Some(reason) = &row.dead {
-                    tracing::warn!(inbox_id = %id, source = self.config.name, "received message is a dead letter: {reason}");
-                }
-                // An invalid element was counted when it was found.
-                if row.dead.is_none() || !self.config.keeps_invalid_elements {
-                    self.count(&row.dead.as_deref().map_or(InboxEvent::Stored, rejection_of));
-                }
-                Admission::Stored(id)
-            }
-            Admitted::Duplicate => {
-                self.count(&InboxEvent::Duplicate);
-                Admission::Duplicate
-            }
-            Admitted::Collision(fault) => {
-                tracing::error!(source = self.config.name, %fault, "the collation of the inbox treats different idempotency keys as equal");
-                Admission::Failed(fault)
-            }
-            Admitted::Refused(fault) => Admission::Failed(fault),
-        }
-    }
-
-    /// A row that this database will never take: told to a sender of HTTP; of a broker's message ever less is stored, until it
-    /// is taken.
-    fn refused(&self, place: usize, row: NewInboxRow, fault: Fault, result: &mut Option<Admission>, round: &mut Round) {
-        if !self.config.kind.is_broker() {
-            self.count(&InboxEvent::Rejected(Rejection::ExtractionFailed));
-            if !self.config.keeps_invalid_elements {
-                *result = Some(Admission::Refused { kind: Refusal::BadAttribute, reason: fault.detail });
-                return;
-            }
-        }
-        match prepare::reduced(row, &fault) {
-            Some(row) => round.at_once.push((place, row)),
-            None => *result = Some(Admission::Failed(fault)),
-        }
-    }
-}
-
-/// A row, and its place in the batch.
-type Placed = (usize, NewInboxRow);
-
-/// What a row is to the message that has its key.
-enum Compared {
-    Repeat(NewInboxRow),
-    /// Another message, with the dead letter to store for it.
-    Conflict(NewInboxRow),
-    /// The stored message cannot be read now.
-    Unknown(NewInboxRow, Fault),
-}
-
-/// What a try leaves open.
-#[derive(Default)]
-struct Round {
-    /// Refused as they were and reduced since, or dead letters of a key conflict.
-    at_once: Vec<Placed>,
-    /// Not stored for a reason that may pass.
-    later: Vec<Placed>,
-}
-
-fn late() -> Fault {
-    Fault::transient("store_timeout", "the inbox did not respond in time; it is safe to send the message again")
-}
-
-/// How a row that is stored dead is counted.
-fn rejection_of(error: &str) -> InboxEvent<'static> {
-    let is_transform = error.starts_with(DeadCode::Rejected.as_str());
-    InboxEvent::Rejected(if is_transform { Rejection::TransformFailed } else { Rejection::ExtractionFailed })
 }
 
 /// The code of why a message was not taken, for its span.
@@ -376,6 +225,10 @@ impl Intake for SourceIntake {
         self.parts.admissions.inbox().prove_writable().await
     }
 
+    async fn drained(&self) {
+        self.late.drained().await;
+    }
+
     async fn position(&self) -> Result<Option<String>, Fault> {
         self.parts.admissions.inbox().position(&self.config.name).await
     }
@@ -390,16 +243,12 @@ impl Intake for SourceIntake {
     }
 
     async fn admit(&self, batch: Vec<Received>) -> Vec<Admission> {
-        if matches!(self.config.body_mode, BodyMode::Split | BodyMode::CloudEvents) {
-            return futures::stream::iter(batch).then(|request| Box::pin(self.admit_request(request))).collect().await;
+        if !self.config.kind.is_broker() {
+            return futures::stream::iter(batch).then(|request| Box::pin(self.admit_webhook(request))).collect().await;
         }
         let began_at_us = self.parts.tracer.as_ref().map(|_| self.parts.ids.now_us());
         let prepared = if self.evaluates && batch.iter().any(|received| received.is_redelivered) {
             Box::pin(self.prepare_counting_crashes(batch)).await
-        } else if self.evaluates && !self.config.kind.is_broker() && batch.len() == 1 {
-            let body = batch[0].body.clone();
-            let prepared = Box::pin(self.unless_crashing(&body, Box::pin(self.prepare_all(batch)))).await;
-            prepared.unwrap_or_else(|refused| vec![Prepared::Answered(refused)])
         } else {
             self.prepare_all(batch).await
         };
@@ -416,11 +265,7 @@ impl Intake for SourceIntake {
             }
         }
         let spans = self.spans(&mut rows, began_at_us);
-        let stored = self.store(rows).await;
-        for (span, admission) in spans.into_iter().zip(&stored) {
-            spans::end(Some(span), failure(admission));
-        }
-        let mut stored = stored.into_iter();
+        let mut stored = self.store(rows, spans).await.into_iter();
         answers.into_iter().filter_map(|answer| answer.or_else(|| stored.next())).collect()
     }
 }

@@ -11,10 +11,17 @@ use queuebox_core::{
 };
 use serde_json::{Map, Value};
 
-use super::{SourceIntake, body_format, cloud_event, config::SourceConfig, form, key_conflict::BODY_DIGEST};
+use super::{
+    Mode, SourceIntake, body_format,
+    candidate::{Candidate, Role},
+    cloud_event,
+    config::SourceConfig,
+    form,
+    key_conflict::{BODY_DIGEST, Evidence},
+};
 use crate::{
-    attributes::{self, Attributes, DIGEST, KEY_CHARACTERS_MAX, Reader, digest, key_problem},
-    inbox_observer::{InboxEvent, Rejection},
+    attributes::{self, Attributes, DIGEST, KEY_CHARACTERS_MAX, KeyOrigin, digest, key_problem},
+    inbox_observer::{Arrival, InboxEvent, Rejection},
     json::{self, Unusable},
     transform::{self, Staged},
 };
@@ -24,7 +31,7 @@ pub(super) enum Prepared {
     /// It leaves no row.
     Answered(Admission),
     /// It is stored, perhaps dead.
-    Row(Box<NewInboxRow>),
+    Row(Box<Candidate>),
     /// It is stored in parts, as dead letters.
     TooLarge(Box<Received>),
 }
@@ -45,6 +52,7 @@ impl SourceIntake {
         if is_filtered {
             tracing::debug!(source = config.name, "filter ignored a message");
             self.count(&InboxEvent::Filtered { source: &config.name });
+            self.writer.arrived(Arrival::Filtered);
         }
         is_filtered
     }
@@ -65,12 +73,12 @@ impl SourceIntake {
             Err(Unusable::NotJson { .. }) if !config.kind.is_broker() && form::is_form(&received) => {
                 return Box::pin(self.prepare_form(received)).await;
             }
-            Err(problem) => (DeadCode::NotJson, self.unusable(received, &problem)),
+            Err(problem) => (DeadCode::NotJson, self.prepare_unusable(received, &problem).await),
         };
         match (prepared, undecodable) {
             // A row that is dead already keeps its code, which tells a replay what its payload is.
-            (Prepared::Row(row), Some(reason)) if row.dead.is_none() || code == DeadCode::NotJson => {
-                dead(row, code, &reason)
+            (Prepared::Row(candidate), Some(reason)) if candidate.row.dead.is_none() || code == DeadCode::NotJson => {
+                dead(candidate, code, &reason)
             }
             (prepared, _) => prepared,
         }
@@ -84,14 +92,31 @@ impl SourceIntake {
         headers::set(&mut received.headers, body_format::CONTENT_TYPE, body_format::JSON);
         match self.reader.read(self.config(), &received).await {
             Ok(attributes) => self.with_attributes(received, attributes).await,
-            Err(problem) => self.unusable(received, &problem),
+            Err(problem) => self.prepare_unusable(received, &problem).await,
+        }
+    }
+
+    async fn prepare_unusable(&self, received: Received, problem: &Unusable) -> Prepared {
+        match (self.writer.mode, problem) {
+            (Mode::Receiving, _) | (_, Unusable::NotJson { .. }) => self.unusable(received, problem),
+            (Mode::Replaying { takes_unstorable: true }, _) => Box::pin(self.prepare_unstorable(received)).await,
+            (Mode::Replaying { .. }, _) => {
+                self.bad_attribute(format!("{problem}, or replay it with --include-rejected"))
+            }
         }
     }
 
     pub(super) async fn with_attributes(&self, received: Received, mut attributes: Attributes) -> Prepared {
         let config = self.config();
         let Some(key) = attributes.idempotency_key.take() else {
-            return self.refuse(Refusal::BadAttribute, Rejection::ExtractionFailed, no_key(config));
+            return match attributes.key_error.filter(|error| error.is_too_slow()) {
+                Some(error) => self.refuse(
+                    Refusal::TimedOut,
+                    Rejection::ExtractionFailed,
+                    format!("idempotencyKeyExpression: {error}"),
+                ),
+                None => self.bad_attribute(no_key(config)),
+            };
         };
         let bad_key = first_problem(config, &key, &attributes);
         if let Some(problem) = bad_key {
@@ -102,20 +127,21 @@ impl SourceIntake {
             let row = self.row(&received, key, fitting(config, attributes), received.body.clone());
             return dead(row, DeadCode::BadKey, &problem);
         }
-        let mut row = self.row(&received, key, attributes, received.body.clone());
-        let Some(transform) = &config.transform else { return Prepared::Row(row) };
-        match transform.run(received.body.clone(), self.variables(&row, &received)).await {
+        let mut candidate = self.row(&received, key, attributes, received.body.clone());
+        let Some(transform) = &config.transform else { return Prepared::Row(candidate) };
+        match transform.run(received.body.clone(), self.variables(&candidate.row, &received)).await {
             Staged::Output(output, error) => {
                 if let Some(error) = error.filter(|_| self.warnings.may("transform")) {
                     tracing::warn!(source = config.name, %error, "transform failed, storing the original body");
                 }
-                row.payload = output;
-                Prepared::Row(row)
+                candidate.row.payload = output;
+                Prepared::Row(candidate)
             }
             Staged::Failed(error) | Staged::Dead(error) if !config.kind.is_broker() => {
-                self.refuse(Refusal::Transform, Rejection::TransformFailed, error.to_string())
+                let kind = if error.is_too_slow() { Refusal::TimedOut } else { Refusal::Transform };
+                self.refuse(kind, Rejection::TransformFailed, error.to_string())
             }
-            Staged::Failed(error) | Staged::Dead(error) => dead(row, DeadCode::Rejected, &error.to_string()),
+            Staged::Failed(error) | Staged::Dead(error) => dead(candidate, DeadCode::Rejected, &error.to_string()),
         }
     }
 
@@ -134,7 +160,7 @@ impl SourceIntake {
         if self.is_too_large_to_wrap(&received) {
             return Prepared::TooLarge(Box::new(received));
         }
-        let mut attributes = Reader::without_body(config, &received);
+        let mut attributes = self.reader.without_body(config, &received);
         let key = attributes.idempotency_key.take().unwrap_or_else(|| digest(&received.body));
         let row = self.row(&received, usable_key(config, key), fitting(config, attributes), wrapped(&received.body));
         let format = match problem {
@@ -152,19 +178,25 @@ impl SourceIntake {
         if let Err(problem) = json::scan(&received.body, config.limits.json, &mut ()) {
             return self.unusable(received, &problem);
         }
-        let attributes = fitting(config, Reader::without_body(config, &received));
-        dead(self.row(&received, unread_key(&received), attributes, received.body.clone()), DeadCode::Rejected, reason)
+        dead(self.unread_row(&received, received.body.clone()), DeadCode::Rejected, reason)
+    }
+
+    /// The row of a message whose body is not read.
+    fn unread_row(&self, received: &Received, payload: Bytes) -> Box<Candidate> {
+        let attributes = fitting(self.config(), self.reader.without_body(self.config(), received));
+        self.row(received, unread_key(received), Attributes { key_origin: KeyOrigin::Trusted, ..attributes }, payload)
     }
 
     /// The dead letter of an element of a batch. Its key comes from its bytes, so that a corrected one is no duplicate.
-    pub(super) fn invalid_element(&self, element: &Received, reason: &str) -> NewInboxRow {
+    pub(super) fn invalid_element(&self, element: &Received, reason: &str) -> Candidate {
         let config = self.config();
         let (code, payload) = match json::scan(&element.body, config.limits.json, &mut ()) {
             Ok(()) => (DeadCode::Rejected, element.body.clone()),
             Err(_) => (DeadCode::NotJson, wrapped(&element.body)),
         };
-        let attributes = fitting(config, Reader::without_body(config, element));
-        NewInboxRow { dead: Some(code.because(reason)), ..*self.row(element, unread_key(element), attributes, payload) }
+        let mut candidate = *self.unread_row(element, payload);
+        candidate.row.dead = Some(code.because(reason));
+        candidate
     }
 
     pub(super) fn bad_attribute(&self, reason: String) -> Prepared {
@@ -182,15 +214,14 @@ impl SourceIntake {
         key: String,
         attributes: Attributes,
         payload: Bytes,
-    ) -> Box<NewInboxRow> {
+    ) -> Box<Candidate> {
         let config = self.config();
         let ids = &self.parts.ids;
         let mut headers = attributes::stored_headers(received);
         headers.retain(|(name, _)| !name.eq_ignore_ascii_case(BODY_DIGEST) && is_stored(config, name));
-        if attributes.is_default_key {
-            headers.push((BODY_DIGEST.to_owned(), digest(&received.body)));
-        }
-        Box::new(NewInboxRow {
+        let evidence = Evidence::of(received, attributes.key_origin);
+        headers.extend(evidence.iter().map(|evidence| (BODY_DIGEST.to_owned(), evidence.digest.clone())));
+        let row = NewInboxRow {
             id: ids.next(),
             source: config.name.clone(),
             idempotency_key: key,
@@ -206,7 +237,8 @@ impl SourceIntake {
             delay_us: i64::try_from(config.initial_delay.as_micros()).unwrap_or(i64::MAX),
             published_at_us: attributes.published_at_us,
             dead: None,
-        })
+        };
+        Box::new(Candidate { row, evidence, role: Role::Message, outcome: None })
     }
 
     /// The variables of the source stage (contract 9).
@@ -223,7 +255,7 @@ impl SourceIntake {
 }
 
 /// Whether `storedHeaders` keeps a header. The attributes of a CloudEvent are part of the message.
-fn is_stored(config: &SourceConfig, name: &str) -> bool {
+pub(super) fn is_stored(config: &SourceConfig, name: &str) -> bool {
     let Some(entries) = &config.stored_headers else { return true };
     let matches = |entry: &String| match entry.strip_suffix('*') {
         Some(prefix) => headers::has_prefix(name, prefix),
@@ -233,9 +265,9 @@ fn is_stored(config: &SourceConfig, name: &str) -> bool {
         || config.body_mode == BodyMode::CloudEvents && headers::has_prefix(name, cloud_event::PREFIX)
 }
 
-pub(super) fn dead(mut row: Box<NewInboxRow>, code: DeadCode, reason: &str) -> Prepared {
-    row.dead = Some(code.because(reason));
-    Prepared::Row(row)
+pub(super) fn dead(mut candidate: Box<Candidate>, code: DeadCode, reason: &str) -> Prepared {
+    candidate.row.dead = Some(code.because(reason));
+    Prepared::Row(candidate)
 }
 
 /// The dead row for a broker message that the database refused, for whatever it holds. First the body is wrapped up, then the
@@ -288,7 +320,7 @@ fn usable_key(config: &SourceConfig, key: String) -> String {
 }
 
 /// The same attributes without those that cannot be stored.
-fn fitting(config: &SourceConfig, attributes: Attributes) -> Attributes {
+pub(super) fn fitting(config: &SourceConfig, attributes: Attributes) -> Attributes {
     let fits = |value: &String| key_problem("", value, config.limits.keys).is_none();
     Attributes {
         aggregate_id: attributes.aggregate_id.filter(fits),
@@ -313,7 +345,7 @@ pub(crate) fn render_topic(template: &Template, source: &str, event_type: Option
 }
 
 /// A body that cannot be stored as it is (contract 6.4).
-fn wrapped(body: &[u8]) -> Bytes {
+pub(super) fn wrapped(body: &[u8]) -> Bytes {
     let (name, text) = match std::str::from_utf8(body) {
         Ok(text) if !text.contains('\0') => ("raw", text.to_owned()),
         _ => ("rawBase64", BASE64.encode(body)),
@@ -322,7 +354,7 @@ fn wrapped(body: &[u8]) -> Bytes {
 }
 
 /// Names the places where a key was looked for.
-fn no_key(config: &SourceConfig) -> String {
+pub(super) fn no_key(config: &SourceConfig) -> String {
     let origins = &config.idempotency_key;
     let mut places = Vec::new();
     places.extend(origins.header.iter().map(|name| format!("header {name}")));

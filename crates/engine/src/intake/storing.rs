@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::{Mutex, MutexGuard};
-use queuebox_core::ports::Admitted;
+use queuebox_core::{Fault, ports::Admitted};
 use tokio::time::Instant;
 
 use super::admissions::Answered;
@@ -85,6 +85,14 @@ impl Insert {
             _ if is_stored => self.storing.lock().failure = None,
             Some(missed) => self.failed(&missed.fault.detail),
             None => {}
+        }
+    }
+
+    /// Takes the result of an insert of no rows. Its success does not show that rows are stored.
+    pub(super) fn proven(mut self, result: &Result<(), Fault>) {
+        self.is_answered = true;
+        if let Err(fault) = result {
+            self.failed(&fault.detail);
         }
     }
 

@@ -11,9 +11,10 @@ use queuebox_core::{
     ports::{Admission, Received},
 };
 
-use super::{SourceIntake, prepare::unread_key};
+use super::{SourceIntake, candidate::Role, prepare::unread_key};
 use crate::{
     attributes::{Attributes, stored_headers},
+    inbox_observer::Arrival,
     json,
 };
 
@@ -52,10 +53,11 @@ impl SourceIntake {
             for (number, part) in (1..).zip(bytes.chunks(PART_BYTES)) {
                 let payload = Bytes::from(format!(r#"{{"rawBase64":"{}"}}"#, BASE64.encode(part)));
                 let key = format!("{key}:{name}:{number:04}");
-                let mut row = self.row(&Received::default(), key, Attributes::default(), payload);
+                let mut part = self.row(&Received::default(), key, Attributes::default(), payload);
                 let reason = format!("{problem}. This is part {number} of {count} of its {name}");
-                row.dead = Some(DeadCode::NotJson.because(&reason));
-                match self.store(vec![*row]).await.pop() {
+                part.role = Role::Part;
+                part.row.dead = Some(DeadCode::NotJson.because(&reason));
+                match self.store(vec![*part], Vec::new()).await.pop() {
                     Some(Admission::Duplicate) => {}
                     Some(stored @ Admission::Stored(_)) => answer = stored,
                     Some(failed) => return failed,
@@ -65,6 +67,7 @@ impl SourceIntake {
                 }
             }
         }
+        self.writer.arrived(if answer == Admission::Duplicate { Arrival::Repeat } else { Arrival::DeadLetter });
         answer
     }
 }

@@ -9,7 +9,6 @@
 use std::{pin::pin, time::Duration};
 
 use parking_lot::Mutex;
-use queuebox_core::ports::{Admission, source::Refusal};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -17,11 +16,7 @@ use super::{
     SourceIntake,
     crashes::{CRASHES_MAX, MARK_LASTS_US, too_many_crashes},
 };
-use crate::{
-    attributes::digest,
-    inbox_observer::{InboxEvent, Rejection},
-    memory::GROWS,
-};
+use crate::{attributes::digest, memory::GROWS};
 
 /// Marks of other workers are read this often, while webhooks come.
 const READ_EVERY: Duration = Duration::from_secs(1);
@@ -64,7 +59,7 @@ pub(super) struct WebhookMarks {
 }
 
 fn short_digest(body: &[u8]) -> String {
-    let mut digest = digest(body);
+    let mut digest = digest(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body));
     digest.split_off(digest.len() - 16)
 }
 
@@ -74,11 +69,12 @@ fn crashes_of(marks: &[Mark], body: &str) -> u32 {
 
 impl SourceIntake {
     /// Runs `preparing`, which evaluates the expressions for a webhook, unless `body` has crashed too many workers.
+    /// The error says so.
     pub(super) async fn unless_crashing<T>(
         &self,
         body: &[u8],
         preparing: impl Future<Output = T>,
-    ) -> Result<T, Admission> {
+    ) -> Result<T, String> {
         if !self.evaluates {
             return Ok(preparing.await);
         }
@@ -86,8 +82,7 @@ impl SourceIntake {
             let _turn = self.webhook_marks.turn.lock().await;
             let crashes = self.change_mark(&marked, |crashes| CRASHES_MAX.min(crashes + 1)).await;
             if crashes >= CRASHES_MAX {
-                self.count(&InboxEvent::Rejected(Rejection::TransformFailed));
-                return Err(Admission::Refused { kind: Refusal::Transform, reason: too_many_crashes(crashes) });
+                return Err(too_many_crashes(crashes));
             }
             let prepared = preparing.await;
             self.change_mark(&marked, |_| 0).await;

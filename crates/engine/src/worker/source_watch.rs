@@ -64,6 +64,10 @@ impl Intake for WatchedIntake {
         admissions
     }
 
+    async fn drained(&self) {
+        self.intake.drained().await;
+    }
+
     async fn prove_writable(&self) -> Result<(), Fault> {
         self.intake.prove_writable().await
     }

@@ -8,7 +8,7 @@ use queuebox_core::{
     message::{Consumption, NewInboxRow, State},
     pattern::Pattern,
     ports::{Admission, Admitted, Intake, Received, source::Refusal},
-    settings::BodyMode,
+    settings::{BodyMode, RepeatRule},
     template::{Template, Vocabulary},
 };
 use queuebox_engine::{
@@ -41,12 +41,14 @@ pub fn source(kind: SourceKind) -> SourceConfig {
         topic: Template::parse("{{ eventType }}", Vocabulary::SourceTopic).unwrap(),
         idempotency_key: origins("x-idempotency-key", "$.id"),
         has_default_key_path: false,
+        repeat_rule: RepeatRule::Key,
         aggregate_id: origins("x-aggregate-id", "$.key"),
         event_type: origins("x-event-type", "$.type"),
         idempotency_from_record_key: false,
         key_fallback: KeyFallback::Digest,
         key_from_digest: false,
         keeps_invalid_elements: false,
+        keeps_refused: false,
         initial_delay: Duration::ZERO,
         published_at: None,
         body_mode: BodyMode::Whole,

@@ -1,13 +1,14 @@
-//! Two events with the same `$.id`, at a broker source that has this path by default.
+//! Two events with the same key.
 
 use queuebox_core::{
     Fault,
     message::{NewInboxRow, State},
-    ports::{Admission, Intake},
+    ports::{Admission, Intake, Received},
+    settings::RepeatRule,
 };
 use queuebox_engine::{
     expression::{Bounds, Expression},
-    intake::{SourceConfig, SourceKind},
+    intake::{KeyFallback, SourceConfig, SourceKind},
     transform::{OnError, Transform},
 };
 
@@ -25,7 +26,11 @@ fn by_default(transform: Option<&str>) -> World {
         bounds: Bounds { timeout: std::time::Duration::from_secs(60), ..Bounds::default() },
         on_error: OnError::Fail,
     });
-    world(SourceConfig { has_default_key_path: true, transform, ..source(SourceKind::Kafka) })
+    world(SourceConfig { has_default_key_path: true, transform, ..comparing(SourceKind::Kafka) })
+}
+
+fn comparing(kind: SourceKind) -> SourceConfig {
+    SourceConfig { repeat_rule: RepeatRule::KeyAndBody, ..source(kind) }
 }
 
 /// `pending`, or the code of each dead letter.
@@ -51,14 +56,52 @@ async fn another_body_is_one_dead_letter_however_often_it_comes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_that_the_manifest_or_the_sender_chose_is_trusted() {
-    let chosen = world(source(SourceKind::Kafka));
+async fn another_body_with_a_chosen_key_is_a_duplicate_to_its_sender_and_kept() {
+    let chosen = world(comparing(SourceKind::Kafka));
     chosen.admit(message(CREATED)).await;
     assert_eq!(chosen.admit(message(PAID)).await, Admission::Duplicate);
     let world = by_default(None);
     let headers = [("x-idempotency-key", "k"), ("X-QueueBox-Body-Digest", "sha256:forwarded")];
     world.admit(with_headers(CREATED, &headers)).await;
     assert_eq!(world.admit(with_headers(PAID, &headers)).await, Admission::Duplicate);
+    for world in [chosen, world] {
+        assert_eq!(codes(&world), ["pending", "doubtful_repeat"]);
+        assert!(world.inbox.rows()[1].row.dead.as_ref().unwrap().ends_with("differ in $.status"));
+        assert_eq!(world.counted.count("extraction_failed"), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_shows_a_redelivery_by_its_flag_and_headers() {
+    let world = world(comparing(SourceKind::RabbitMq));
+    let first = |task| with_headers("{}", &[("task", task)]);
+    let again =
+        |task| Received { is_redelivered: true, ..with_headers("{}", &[("task", task), ("x-delivery-count", "1")]) };
+    for (received, rows) in [
+        (first("a"), 1),
+        (again("a"), 1),
+        (first("a"), 2),
+        (first("b"), 3),
+        (first("b"), 4),
+        (again("b"), 4),
+        (again("c"), 5),
+    ] {
+        world.admit(received).await;
+        assert_eq!(world.inbox.rows().len(), rows);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_position_of_a_topic_that_was_created_again_is_no_redelivery() {
+    for key_fallback in [KeyFallback::Position, KeyFallback::Digest] {
+        let world = world(SourceConfig { key_fallback, ..comparing(SourceKind::Kafka) });
+        for time in [1_000, 1_000, 9_000, 9_000] {
+            world
+                .admit(Received { position: Some("t/0/0".into()), published_at_us: Some(time), ..message("{}") })
+                .await;
+        }
+        assert_eq!(codes(&world), ["pending", "doubtful_repeat"]);
+    }
 }
 
 #[tokio::test]

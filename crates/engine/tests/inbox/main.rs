@@ -9,6 +9,7 @@ mod fake;
 mod intake;
 mod jsonata_suite;
 mod key_conflict;
+mod late_webhooks;
 mod poison;
 mod properties;
 mod relay;

@@ -17,7 +17,7 @@ const FAILED: &str = "
 SELECT d.source, COUNT(*) FROM (
     SELECT {source} AS source FROM {table} {unlocked}
      WHERE {{t}.state} = {word dead}
-       AND COALESCE({{t}.last_error}, '') NOT LIKE 'cancelled:%' AND COALESCE({{t}.last_error}, '') NOT LIKE 'expired:%'{is_ours}
+       AND {has_failed}{is_ours}
      ORDER BY {indexed_time} DESC {limit {bound}}) d
  GROUP BY d.source";
 
@@ -63,7 +63,9 @@ pub(crate) fn for_table(template: &str, table: Scope) -> String {
 pub async fn count_failed<P: Portable>(store: &P, table: Scope, bound: u64) -> Result<Vec<(String, u64)>, Fault> {
     let mut statement = Statement::default();
     let is_ours = if table == Scope::Outbox { NOT_OF_ENDPOINT } else { "" };
-    statement.push::<P>(&fill(&for_table(FAILED, table), &[("is_ours", is_ours), ("bound", &bound.to_string())]), []);
+    let has_failed = has_other_code(&for_table("{{t}.last_error}", table), DeadCode::STOPPED);
+    let parts = [("has_failed", has_failed.as_str()), ("is_ours", is_ours), ("bound", &bound.to_string())];
+    statement.push::<P>(&fill(&for_table(FAILED, table), &parts), []);
     store.rows(Counts, statement).await
 }
 

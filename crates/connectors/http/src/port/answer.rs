@@ -45,6 +45,7 @@ pub(super) enum Answer {
     BatchTooLarge(String),
     Encoded,
     TransformFailed(String),
+    TooSlow(String),
     RateLimited(Duration),
     StorageFailed,
     ShuttingDown,
@@ -63,6 +64,7 @@ impl Answer {
             Admission::Refused { kind: Refusal::TooLarge, reason } => Self::BatchTooLarge(reason),
             Admission::Refused { kind: Refusal::NotJson | Refusal::BadAttribute, reason } => Self::BadRequest(reason),
             Admission::Refused { kind: Refusal::Transform, reason } => Self::TransformFailed(reason),
+            Admission::Refused { kind: Refusal::TimedOut, reason } => Self::TooSlow(reason),
             Admission::Failed(fault) => {
                 tracing::warn!(source, code = %fault.code, error = %fault.detail, "webhook was not stored");
                 Self::StorageFailed
@@ -87,13 +89,19 @@ impl Answer {
             }
             Self::OtherMethod => "the method is not POST".into(),
             Self::TimedOut => "the body did not arrive within inbox.bodyTimeout".into(),
-            Self::TooLarge(limit) => format!("the body exceeds {limit} bytes; raise inbox.maxBodySize").into(),
+            Self::TooLarge(limit) => format!(
+                "the body exceeds {limit} bytes; raise inbox.maxBodySize, or the memory limit if that has lowered it"
+            )
+            .into(),
             Self::BatchTooLarge(_) => {
                 "the batch is too large to be stored at once; let the sender send smaller ones".into()
             }
             Self::Encoded => "the body is compressed, but not with gzip; change that at the sender".into(),
             Self::InvalidGzip => "the body is not gzip, although its Content-Encoding says so".into(),
             Self::TransformFailed(_) => "the transform of the Source failed; the response says why".into(),
+            Self::TooSlow(_) => {
+                "an expression of the Source ran out of time; simplify it, or add processor time".into()
+            }
             Self::RateLimited(_) => "more requests arrive than spec.http.rateLimit of the Source allows".into(),
             Self::StorageFailed => "the database did not store it".into(),
             Self::ShuttingDown => "the worker is stopping".into(),
@@ -199,6 +207,7 @@ impl Answer {
             Self::TransformFailed(reason) => {
                 (StatusCode::UNPROCESSABLE_ENTITY, error(&format!("Transform failed: {reason}")))
             }
+            Self::TooSlow(reason) => (StatusCode::SERVICE_UNAVAILABLE, error(&reason)),
             Self::RateLimited(_) => (StatusCode::TOO_MANY_REQUESTS, String::new()),
             Self::StorageFailed => (StatusCode::INTERNAL_SERVER_ERROR, error("Storage failed")),
             Self::ShuttingDown => (StatusCode::SERVICE_UNAVAILABLE, error("QueueBox is shutting down")),

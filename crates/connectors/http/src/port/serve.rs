@@ -4,7 +4,7 @@
 //!   serving ──stop──► still accepting (shutdownDelay) ──► new requests get 503, those in progress finish ──► closed
 //! ```
 
-use std::{convert::Infallible, future::Future, sync::Arc, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{future::Future, sync::Arc, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use axum::extract::ConnectInfo;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
@@ -14,7 +14,7 @@ use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinSet,
 };
-use tokio_util::sync::CancellationToken;
+use tokio_util::{either::Either, sync::CancellationToken};
 
 use super::{
     DataPort,
@@ -31,7 +31,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 impl DataPort {
     /// Serves `listener` until `stop` resolves. Then it continues for `shutdown_delay`, since routers need time to
     /// notice. After that it responds to new requests with 503, and returns when the requests in progress have
-    /// finished. Dropping the future ends those too.
+    /// finished and no webhook waits for the inbox. Dropping the future closes all connections.
     pub async fn serve(
         self: Arc<Self>,
         listener: TcpListener,
@@ -85,6 +85,9 @@ impl DataPort {
         self.refusing.store(true, Relaxed);
         self.requests.close();
         self.requests.wait().await;
+        for route in self.routes.values() {
+            route.intake.drained().await;
+        }
     }
 
     async fn connection(self: Arc<Self>, stream: TcpStream, closing: CancellationToken, _permit: OwnedSemaphorePermit) {
@@ -102,13 +105,16 @@ impl DataPort {
             if let (Some(peer), true) = (peer, port.config.fallback.is_some()) {
                 request.extensions_mut().insert(ConnectInfo(peer));
             }
-            async move {
+            let is_webhook = port.route(request.uri().path()).is_some();
+            let handling = Box::pin(async move {
                 let mut response = port.handle(request, log.take()).await;
                 if port.replaced.is_cancelled() || port.stopping.load(Relaxed) {
                     response.headers_mut().insert(http::header::CONNECTION, http::HeaderValue::from_static("close"));
                 }
-                Ok::<_, Infallible>(response)
-            }
+                response
+            });
+            // hyper drops this future when the sender hangs up. A webhook must still be stored and counted then.
+            if is_webhook { Either::Left(tokio::spawn(handling)) } else { Either::Right(async { Ok(handling.await) }) }
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())

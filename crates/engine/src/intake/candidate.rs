@@ -1,0 +1,56 @@
+//! A row on its way into the inbox.
+
+use queuebox_core::{Fault, message::NewInboxRow, ports::Admission};
+
+use super::key_conflict::Evidence;
+
+/// A row, and what the intake knows about it between two tries.
+pub(super) struct Candidate {
+    pub(super) row: NewInboxRow,
+    /// `None` if a known key is enough to make the row a repeat.
+    pub(super) evidence: Option<Evidence>,
+    pub(super) role: Role,
+    /// The result of the last try. A failed try may have stored the row all the same.
+    pub(super) outcome: Option<Admission>,
+}
+
+/// What a row stands for. That decides how it is counted.
+pub(super) enum Role {
+    Message,
+    /// A message whose JSON the database cannot hold, so that it is stored as bytes.
+    JsonAsBytes,
+    /// The dead letter of a message whose sender is told that it is a duplicate.
+    DoubtfulRepeat {
+        difference: String,
+    },
+    /// The dead letter of a request whose sender gets an error.
+    RefusedWebhook {
+        reason: String,
+    },
+    /// A part of a message that is too large for one row. The message is counted when all are stored.
+    Part,
+}
+
+impl Candidate {
+    /// Whether the row is still to be stored.
+    pub(super) fn is_open(&self) -> bool {
+        matches!(self.outcome, None | Some(Admission::Failed(_)))
+    }
+
+    pub(super) fn is_refused(&self) -> bool {
+        matches!(self.outcome, Some(Admission::Refused { .. }))
+    }
+
+    /// The response for the sender, as far as the row has come.
+    pub(super) fn admission(&self) -> Admission {
+        self.outcome.clone().unwrap_or_else(no_response)
+    }
+}
+
+/// The outcome of a row about which the database has said nothing.
+pub(super) fn no_response() -> Admission {
+    Admission::Failed(Fault::transient(
+        "store_timeout",
+        "the inbox did not respond in time; it is safe to send the message again",
+    ))
+}

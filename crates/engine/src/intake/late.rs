@@ -1,0 +1,307 @@
+//! Stores webhooks late: after their senders have got an error, because the inbox did not take them in time.
+//!
+//! Many senders never repeat. So the rows wait in memory, and one task for each source stores them when it can.
+//!
+//! ```text
+//!   request ──not stored in time──► waiting ──fails in an inbox that works──► suspect ──ten minutes──► given up
+//!      │                               └────────────────► stored ◄───────────────┘
+//!      └──no memory left──► given up
+//! ```
+//!
+//! Invariants:
+//! - Waiting webhooks are stored in the order in which they began to wait. A new one does not pass those of its aggregate.
+//! - A suspect holds up no other webhook.
+//! - A webhook that is dropped without being stored is counted as given up, whatever has dropped it.
+
+use std::{
+    collections::{BTreeMap, HashMap, VecDeque},
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use queuebox_core::{Class, ports::Admission};
+use tokio::{
+    sync::{OwnedSemaphorePermit, mpsc, watch},
+    time::{Instant, sleep, timeout, timeout_at},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Mode,
+    admissions::weight,
+    candidate::Candidate,
+    webhook::Receipt,
+    writer::{Patience, Writer},
+};
+use crate::{
+    inbox_observer::{Arrival, InboxEvent},
+    transform::iso_8601,
+};
+
+/// The pause after a failure, and between two looks at the suspects.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The time limit of one try, unless `inbox.storeTimeout` is longer.
+const TRY_MAX: Duration = Duration::from_secs(10);
+/// A webhook becomes a suspect when it has failed this often although the inbox accepted inserts.
+const FAILURES_MAX: u32 = 3;
+/// A suspect is tried at this interval, and given up after this many failures.
+const SUSPECT_PAUSE: Duration = Duration::from_secs(5);
+const SUSPECT_FAILURES_MAX: u32 = 120;
+/// The memory that a waiting row takes in addition to its [`weight`].
+const ROW_OVERHEAD: usize = 1024;
+
+/// The late webhooks of one source. Dropping it gives up those that are left.
+pub(super) struct LateWebhooks {
+    writer: Arc<Writer>,
+    /// Leads to the task, which starts with the first late webhook.
+    queue: OnceLock<mpsc::UnboundedSender<Late>>,
+    index: watch::Sender<Index>,
+    dropped: CancellationToken,
+}
+
+/// What requests and a stop need to know of the webhooks that the task has.
+#[derive(Default)]
+struct Index {
+    /// The time at which each webhook was received, by its number.
+    received_at_us: BTreeMap<u64, i64>,
+    last_number: u64,
+    /// Every webhook up to this number is stored, given up, or a suspect.
+    settled_up_to: u64,
+    /// The number of the last waiting webhook of each aggregate.
+    aggregates: HashMap<String, u64>,
+}
+
+/// The rows of one webhook. Those that are still open when it is dropped are counted as given up.
+struct Webhook {
+    writer: Arc<Writer>,
+    candidates: Vec<Candidate>,
+    received_at_us: i64,
+}
+
+struct Late {
+    webhook: Webhook,
+    number: u64,
+    failures: u32,
+    /// When a suspect is tried next.
+    due: Instant,
+    _memory: OwnedSemaphorePermit,
+}
+
+impl LateWebhooks {
+    pub(super) fn new(writer: Arc<Writer>) -> Self {
+        Self { writer, queue: OnceLock::new(), index: watch::Sender::default(), dropped: CancellationToken::new() }
+    }
+
+    /// Tries to store the rows of a webhook until its response is due, and returns their outcomes. What has failed by
+    /// then is stored late.
+    pub(super) async fn store(&self, candidates: Vec<Candidate>, receipt: Receipt) -> Vec<Admission> {
+        let mut webhook = Webhook { writer: self.writer.clone(), candidates, received_at_us: receipt.at_us };
+        let predecessor = {
+            let index = self.index.borrow();
+            webhook.aggregates().filter_map(|aggregate| index.aggregates.get(aggregate).copied()).max()
+        };
+        let has_turn = match predecessor {
+            Some(number) => timeout_at(receipt.deadline, self.settled(number)).await.is_ok(),
+            None => true,
+        };
+        if has_turn {
+            let patience = Patience { retry_until: receipt.deadline, wait_until: Some(receipt.deadline) };
+            self.writer.store_together(&mut Vec::from_iter(&mut webhook.candidates), patience).await;
+        }
+        let admissions = webhook.candidates.iter().map(Candidate::admission).collect();
+        // A replay that fails leaves its dead letter in the table.
+        webhook.candidates.retain(|candidate| candidate.is_open() && self.writer.mode == Mode::Receiving);
+        if !webhook.candidates.is_empty() {
+            self.enqueue(webhook);
+        }
+        admissions
+    }
+
+    /// Resolves when only suspects are left.
+    pub(super) async fn drained(&self) {
+        let last_number = self.index.borrow().last_number;
+        self.settled(last_number).await;
+    }
+
+    async fn settled(&self, number: u64) {
+        // This cannot fail, because `self` has a sender.
+        let _ = self.index.subscribe().wait_for(|index| index.settled_up_to >= number).await;
+    }
+
+    fn enqueue(&self, mut webhook: Webhook) {
+        let bytes = webhook.candidates.iter().map(|candidate| weight(&candidate.row) + ROW_OVERHEAD).sum();
+        let Some(memory) = self.writer.parts.admissions.reserve_for_late(bytes) else { return };
+        for candidate in &mut webhook.candidates {
+            // A small body shares the far larger buffer of its connection.
+            candidate.row.payload = Bytes::copy_from_slice(&candidate.row.payload);
+        }
+        let queue = self.queue.get_or_init(|| {
+            let (queue, arrivals) = mpsc::unbounded_channel();
+            let task = Task {
+                writer: self.writer.clone(),
+                index: self.index.clone(),
+                waiting: VecDeque::new(),
+                suspects: VecDeque::new(),
+                tried_up_to: 0,
+            };
+            let running = self.dropped.clone().run_until_cancelled_owned(task.run(arrivals));
+            crate::worker::spawn_until("late webhooks", &self.dropped, async { running.await.unwrap_or_default() });
+            queue
+        });
+        self.index.send_if_modified(|index| {
+            if index.received_at_us.is_empty() {
+                let since = iso_8601(webhook.received_at_us);
+                tracing::warn!(
+                    source = self.writer.config.name,
+                    since,
+                    "webhooks wait in memory until the inbox takes them"
+                );
+            }
+            index.last_number += 1;
+            let number = index.last_number;
+            index.received_at_us.insert(number, webhook.received_at_us);
+            index.aggregates.extend(webhook.aggregates().map(|aggregate| (aggregate.to_owned(), number)));
+            // Sent under the lock, so that the queue has the order of the numbers.
+            let _ = queue.send(Late { webhook, number, failures: 0, due: Instant::now(), _memory: memory });
+            // A new webhook ends no wait.
+            false
+        });
+    }
+}
+
+impl Drop for LateWebhooks {
+    /// The counters end with the worker, so the log must name the period.
+    fn drop(&mut self) {
+        self.dropped.cancel();
+        let index = self.index.borrow();
+        let times = || index.received_at_us.values().copied();
+        if let Some((first, last)) = times().min().zip(times().max()) {
+            tracing::error!(
+                source = self.writer.config.name,
+                count = times().count(),
+                from = iso_8601(first),
+                to = iso_8601(last),
+                "stopping with webhooks that were not stored; let the sender redeliver this period"
+            );
+        }
+    }
+}
+
+impl Webhook {
+    fn aggregates(&self) -> impl Iterator<Item = &str> {
+        let pending = self.candidates.iter().filter(|candidate| candidate.row.dead.is_none());
+        pending.filter_map(|candidate| candidate.row.aggregate_id.as_deref())
+    }
+}
+
+impl Drop for Webhook {
+    fn drop(&mut self) {
+        let source = self.writer.config.name.as_str();
+        // A sender that still waited was told of a refusal, and such rows were removed then.
+        for _ in self.candidates.iter().filter(|candidate| candidate.is_open() || candidate.is_refused()) {
+            if self.writer.warnings.may("given up") {
+                let received_at = iso_8601(self.received_at_us);
+                tracing::error!(source, received_at, "gave up storing a webhook; let the sender redeliver it");
+            }
+            self.writer.count(&InboxEvent::GivenUp { source, received_at_us: self.received_at_us });
+            self.writer.arrived(Arrival::GivenUp);
+        }
+    }
+}
+
+/// Stores the late webhooks of one source.
+struct Task {
+    writer: Arc<Writer>,
+    index: watch::Sender<Index>,
+    waiting: VecDeque<Late>,
+    suspects: VecDeque<Late>,
+    /// The highest number of a webhook that was tried.
+    tried_up_to: u64,
+}
+
+impl Task {
+    async fn run(mut self, mut arrivals: mpsc::UnboundedReceiver<Late>) {
+        loop {
+            if self.waiting.is_empty() && self.suspects.is_empty() {
+                let Some(first) = arrivals.recv().await else { return };
+                self.waiting.push_back(first);
+            }
+            let is_due = self.suspects.front().is_some_and(|suspect| suspect.due <= Instant::now());
+            let has_work = is_due || !self.waiting.is_empty() || !arrivals.is_empty();
+            // Failures during an outage say nothing about a webhook.
+            if !has_work || timeout(TRY_MAX, self.writer.parts.admissions.prove_writable()).await != Ok(Ok(())) {
+                sleep(PAUSE).await;
+                continue;
+            }
+            self.waiting.extend(std::iter::from_fn(|| arrivals.try_recv().ok()));
+            let mut group = self.next_group();
+            self.try_once(&mut group).await;
+            if !self.put_back(group) {
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// The first waiting webhooks, or else one suspect. A webhook with several rows needs a transaction of its own.
+    fn next_group(&mut self) -> Vec<Late> {
+        if self.waiting.is_empty() {
+            return Vec::from_iter(self.suspects.pop_front());
+        }
+        let rows_max = self.writer.parts.admissions.limits().flush_rows_max;
+        let single = self.waiting.iter().take(rows_max).take_while(|late| late.webhook.candidates.len() == 1).count();
+        self.waiting.drain(..single.max(1)).collect()
+    }
+
+    async fn try_once(&self, group: &mut [Late]) {
+        let now = Instant::now();
+        let patience =
+            Patience { retry_until: now, wait_until: Some(now + TRY_MAX.max(self.writer.config.store_within)) };
+        let is_alone = group.len() == 1;
+        let mut candidates = Vec::from_iter(group.iter_mut().flat_map(|late| &mut late.webhook.candidates));
+        if is_alone {
+            self.writer.store_together(&mut candidates, patience).await;
+        } else {
+            self.writer.store_each(&mut candidates, patience).await;
+        }
+    }
+
+    /// Keeps the webhooks of a try that need another one. Returns false if some of them still wait at the front.
+    fn put_back(&mut self, group: Vec<Late>) -> bool {
+        let last_number = group.last().map_or(0, |late| late.number);
+        let mut ended = Vec::new();
+        let mut again = Vec::new();
+        for mut late in group {
+            let failure =
+                late.webhook.candidates.iter().find(|candidate| candidate.is_open()).map(Candidate::admission);
+            if matches!(&failure, Some(Admission::Failed(fault)) if fault.class != Class::NotConnected) {
+                late.failures += 1;
+            }
+            if failure.is_none() || late.failures >= SUSPECT_FAILURES_MAX {
+                ended.push(late.number);
+            } else if late.failures >= FAILURES_MAX {
+                late.due = Instant::now() + SUSPECT_PAUSE;
+                self.suspects.push_back(late);
+            } else {
+                again.push(late);
+            }
+        }
+        let has_moved = again.is_empty();
+        for late in again.into_iter().rev() {
+            self.waiting.push_front(late);
+        }
+        self.tried_up_to = self.tried_up_to.max(last_number);
+        let settled_up_to = self.waiting.front().map_or(self.tried_up_to, |first| first.number - 1);
+        self.index.send_modify(|index| {
+            index.settled_up_to = settled_up_to;
+            index.aggregates.retain(|_, number| *number > settled_up_to);
+            for number in &ended {
+                index.received_at_us.remove(number);
+            }
+            if index.received_at_us.is_empty() {
+                tracing::info!(source = self.writer.config.name, "no webhook waits in memory any more");
+            }
+        });
+        has_moved
+    }
+}

@@ -1,0 +1,71 @@
+//! Webhooks that the inbox does not take while their senders wait.
+
+use std::time::Duration;
+
+use queuebox_core::{
+    Fault,
+    ports::{Admission, Intake, Received},
+    settings::BodyMode,
+};
+use queuebox_engine::intake::{SourceConfig, SourceKind};
+use tokio::time::sleep;
+
+use crate::intake::{World, message, source, world};
+
+fn in_an_outage(config: SourceConfig) -> World {
+    let world = world(config);
+    *world.inbox.on_admit.lock().unwrap() = Some(Box::new(|_| Err(Fault::transient("io", "gone"))));
+    world
+}
+
+fn event(id: u32) -> Received {
+    message(format!(r#"{{"id":{id},"key":"k"}}"#))
+}
+
+#[tokio::test(start_paused = true)]
+async fn they_are_stored_after_a_long_outage_and_before_later_ones_of_their_aggregate() {
+    let world = in_an_outage(source(SourceKind::Http));
+    for id in 0..600 {
+        assert!(matches!(world.admit(event(id)).await, Admission::Failed(_)));
+    }
+    *world.inbox.on_admit.lock().unwrap() = None;
+    assert!(matches!(world.admit(event(600)).await, Admission::Stored(_)));
+    assert_eq!(world.inbox.keys(), Vec::from_iter((0..=600).map(|id| id.to_string())));
+    assert_eq!(world.counted.count("source: Stored"), 601);
+}
+
+#[tokio::test(start_paused = true)]
+async fn batches_that_wait_for_their_turn_are_stored_too() {
+    let world = in_an_outage(SourceConfig { body_mode: BodyMode::Split, ..source(SourceKind::Http) });
+    let send = |n| world.admit(message(format!(r#"[{{"id":"a{n}"}},{{"id":"b{n}"}}]"#)));
+    futures::future::join_all((0..10).map(send)).await;
+    *world.inbox.on_admit.lock().unwrap() = None;
+    world.intake.drained().await;
+    assert_eq!(world.inbox.rows().len(), 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_that_the_database_never_takes_holds_up_no_other_and_is_given_up() {
+    let world = world(source(SourceKind::Http));
+    *world.inbox.on_admit.lock().unwrap() = Some(Box::new(|batch| {
+        let is_bad = batch.iter().any(|row| row.idempotency_key == "0");
+        if is_bad { Err(Fault::transient("raised", "a trigger says no")) } else { Ok(()) }
+    }));
+    assert!(matches!(world.admit(event(0)).await, Admission::Failed(_)));
+    assert!(matches!(world.admit(event(1)).await, Admission::Stored(_)));
+    assert_eq!(world.counted.count("source: GivenUp"), 0);
+    sleep(Duration::from_secs(660)).await;
+    assert_eq!(world.counted.count("source: GivenUp"), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn those_beyond_the_memory_and_those_left_at_a_stop_are_counted() {
+    let world = in_an_outage(source(SourceKind::Http));
+    for id in 0..5 {
+        world.admit(message(format!(r#"{{"id":{id},"text":"{}"}}"#, "x".repeat(10 << 20)))).await;
+    }
+    assert_eq!(world.counted.count("source: GivenUp"), 2);
+    drop(world.intake);
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(world.counted.count("source: GivenUp"), 5);
+}

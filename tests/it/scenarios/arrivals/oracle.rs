@@ -1,0 +1,128 @@
+//! Compares what a sender has sent with the rows, the counters and the requests of the receiver.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    entrance::Protocol,
+    sender::{Content, Key, Sender, Sent},
+};
+use crate::{
+    brokers::BrokerKind,
+    support::{Worker, World, text},
+};
+
+struct Row<'a> {
+    sent: &'a Sent,
+    /// The code of a dead letter.
+    code: Option<String>,
+}
+
+async fn rows<'a>(world: &World, sender: &'a Sender) -> Vec<Row<'a>> {
+    let query = format!("SELECT state, headers, last_error FROM inbox WHERE source = '{}'", sender.name);
+    let row = |row| Row {
+        code: (text(&row, "state") == "dead").then(|| text(&row, "last_error").split(':').next().unwrap().to_owned()),
+        sent: &sender.sent[text(&row["headers"], "x-n").parse::<usize>().unwrap()],
+    };
+    world.db.rows(&query).await.into_iter().map(row).collect()
+}
+
+/// Two messages are one event if this is the same. Only then may a Source drop one of them.
+fn event(sender: &Sender, sent: &Sent) -> String {
+    match sender.key {
+        Key::Trusted => format!("id {}", sent.id),
+        Key::Missing | Key::OfBroker | Key::None => format!("message {}", sent.n),
+        Key::Path | Key::Header | Key::DefaultPath | Key::PathDespiteHeader | Key::Digest => sent.body.clone(),
+    }
+}
+
+/// Of the usable messages for which this is the same, exactly one is passed on without a replay.
+fn key(sender: &Sender, sent: &Sent) -> String {
+    match (sender.key, sender.protocol) {
+        (Key::Digest, _)
+        | (Key::Missing, Protocol::Broker(_))
+        | (Key::OfBroker, Protocol::Broker(BrokerKind::RabbitMq)) => sent.body.clone(),
+        (Key::Missing | Key::OfBroker | Key::None, _) => format!("message {}", sent.n),
+        _ => format!("id {}", sent.id),
+    }
+}
+
+fn same_events<'a>(
+    sender: &Sender,
+    found: impl Iterator<Item = &'a Sent>,
+    is_expected: impl Fn(Content) -> bool,
+) -> Result<(), String> {
+    let found: BTreeSet<String> = found.map(|sent| event(sender, sent)).collect();
+    let expected =
+        sender.sent.iter().filter(|sent| is_expected(sent.content)).map(|sent| event(sender, sent)).collect();
+    if found == expected {
+        return Ok(());
+    }
+    Err(format!("Source {} lacks {:?}, and must not have {:?}", sender.name, &expected - &found, &found - &expected))
+}
+
+pub async fn nothing_is_lost(world: &World, sender: &Sender) -> Result<(), String> {
+    same_events(sender, rows(world, sender).await.iter().map(|row| row.sent), |content| content != Content::Filtered)
+}
+
+/// Each event has one row, with the right code, and each key has one row that is no dead letter.
+pub async fn nothing_is_doubled(world: &World, sender: &Sender) {
+    // A queue of RabbitMQ has nothing by which a Source without a key could know a redelivered message.
+    let may_repeat = sender.key == Key::None && sender.protocol == Protocol::Broker(BrokerKind::RabbitMq);
+    let mut events = BTreeSet::new();
+    let mut passed_on: BTreeMap<String, usize> = BTreeMap::new();
+    for Row { sent, code } in rows(world, sender).await {
+        assert!(events.insert(event(sender, sent)) || may_repeat, "{} has {sent:?} twice", sender.name);
+        let expected = match sent.content {
+            Content::Usable => {
+                *passed_on.entry(key(sender, sent)).or_default() += usize::from(code.is_none());
+                code.as_ref().map(|_| if sender.key == Key::DefaultPath { "key_conflict" } else { "doubtful_repeat" })
+            }
+            _ if sender.protocol == Protocol::Http => Some("refused_webhook"),
+            Content::FailsTransform => Some("rejected"),
+            _ => Some("not_json"),
+        };
+        assert_eq!(code.as_deref(), expected, "{}: {sent:?}", sender.name);
+    }
+    assert!(passed_on.values().all(|rows| *rows == 1 || (may_repeat && *rows > 1)), "{}: {passed_on:?}", sender.name);
+}
+
+pub async fn counters_agree(world: &World, worker: &Worker, sender: &Sender) -> Result<(), String> {
+    let rows = rows(world, sender).await;
+    let stored = rows.iter().filter(|row| row.code.is_none()).count();
+    let doubtful = rows.iter().filter(|row| row.code.as_deref() == Some("doubtful_repeat")).count();
+    let filtered = sender.sent.iter().filter(|sent| sent.content == Content::Filtered).count();
+    for (outcome, expected) in [
+        ("stored", stored),
+        ("doubtful_repeat", doubtful),
+        ("dead_letter", rows.len() - stored - doubtful),
+        ("filtered", filtered),
+        ("repeat", sender.sent.len().saturating_sub(rows.len() + filtered)),
+        ("refused", 0),
+        ("given_up", 0),
+    ] {
+        let labels = [("source", sender.name.as_str()), ("outcome", outcome)];
+        let counted = worker.metric("queuebox_source_messages_total", &labels).await.unwrap() as usize;
+        // A broker may deliver a message again at any time.
+        let may_exceed = sender.protocol != Protocol::Http && matches!(outcome, "filtered" | "repeat");
+        if counted < expected || (counted > expected && !may_exceed) {
+            return Err(format!("Source {} counts {counted} as {outcome}, and not {expected}", sender.name));
+        }
+    }
+    Ok(())
+}
+
+/// After the replays, the handler or the receiver has every event that can be used.
+pub async fn all_is_recovered(world: &World, sender: &Sender) -> Result<(), String> {
+    let is_expected = |content| match content {
+        Content::Usable => true,
+        Content::Unstorable | Content::FailsTransform => sender.protocol == Protocol::Http,
+        Content::Filtered | Content::NotJson => false,
+    };
+    if sender.is_pulled {
+        let rows = rows(world, sender).await;
+        return same_events(sender, rows.iter().filter(|row| row.code.is_none()).map(|row| row.sent), is_expected);
+    }
+    let requests = world.receiver.requests();
+    let own = requests.iter().filter(|request| request.header("x-source") == sender.name);
+    same_events(sender, own.map(|request| &sender.sent[request.header("x-n").parse::<usize>().unwrap()]), is_expected)
+}

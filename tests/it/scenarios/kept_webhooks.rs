@@ -1,0 +1,146 @@
+//! What users see of doubtful repeats, refused webhooks and late ones, and how they recover them.
+
+use queuebox_testkit as testkit;
+use serde_json::{Value, json};
+
+use crate::support::{Kind, PATIENCE, Worker, World, on_every_database, text};
+
+const MESSAGES: &str = "queuebox_source_messages_total";
+
+async fn verified(kind: Kind, source: Value) -> World {
+    let base =
+        json!({ "aggregateIdPath": "$.customer", "http": { "auth": { "apiKey": { "keyFrom": { "env": "TOKEN" } } } } });
+    let world = World::on(kind).await.env("TOKEN", testkit::CANARY).relay(json!({ "inbox": { "storeTimeout": "1m" } }));
+    world.source("shop", base).source("shop", source)
+}
+
+async fn post(worker: &Worker, body: &str) -> u16 {
+    worker.post_with("shop", &[("x-api-key", testkit::CANARY)], body).await.status
+}
+
+async fn replay(world: &World, options: &[&str]) -> Value {
+    let command = ["dead-letters", "replay", "--table", "inbox", "--source", "shop", "--output", "json"];
+    serde_json::from_str(&world.printed(&[&command, options].concat()).await).unwrap()
+}
+
+async fn a_doubtful_repeat_blocks_nothing_and_is_replayed_only_by_name(kind: Kind) {
+    let world = verified(kind, json!({})).await;
+    let worker = world.start().await;
+    assert_eq!(post(&worker, r#"{"id":1,"customer":"c","status":"new"}"#).await, 202);
+    assert_eq!(post(&worker, r#"{"id":1,"customer":"c","status":"paid"}"#).await, 200);
+    assert_eq!(post(&worker, r#"{"id":2,"customer":"c"}"#).await, 202);
+    assert!(world.printed(&["wait"]).await.contains("kept as doubtful_repeat"));
+    assert_eq!(world.receiver.requests().len(), 2);
+    assert!(worker.get("/status").await.body.contains("doubtful"));
+    assert_eq!(replay(&world, &[]).await, json!({ "moved": 0, "skipped": 1 }));
+    assert_eq!(replay(&world, &["--code", "doubtful_repeat"]).await, json!({ "moved": 1 }));
+    assert_eq!(world.receiver.wait_for(3, PATIENCE).await[2].json()["status"], "paid");
+    world.finish().await;
+}
+
+async fn erased_content_does_not_come_back(kind: Kind) {
+    let world = verified(kind, json!({})).await;
+    let worker = world.start().await;
+    let event = |id: u32, attempt: &str| format!(r#"{{"id":{id},"customer":"c","name":"Ada","attempt":"{attempt}"}}"#);
+    let events = [event(1, "1"), event(1, "2"), event(2, r"\u0000"), event(1, "3"), event(1, r"\u0000")];
+    for body in &events[..3] {
+        post(&worker, body).await;
+    }
+    world.db.wait_states("inbox", &[("processed", 1), ("dead", 2)]).await;
+    world.printed(&["erase", "--key", "c", "--confirm"]).await;
+    for body in &events {
+        post(&worker, body).await;
+    }
+    assert_eq!(world.db.rows("SELECT payload FROM inbox").await, vec![json!({ "payload": {} }); 3]);
+    world.finish().await;
+}
+
+async fn a_corrected_manifest_recovers_refused_webhooks(kind: Kind) {
+    let world = verified(kind, json!({ "idempotencyKeyPath": "$.mistyped" })).await;
+    let worker = world.start().await;
+    let deep = format!(r#"{{"id":4,"deep":{}1{}}}"#, "[".repeat(200), "]".repeat(200));
+    let bodies = [r#"{"id":1}"#, r#"{"id":2}"#, r#"{"id": 3, "text": "a\u0000b"}"#, &deep, r#"{"id":5,"n":1e999999}"#];
+    for body in bodies.iter().chain(&bodies) {
+        assert_eq!(post(&worker, body).await, 400);
+    }
+    assert_eq!(worker.post("shop", r#"{"id":9}"#).await.status, 401);
+    let unchanged = worker.admin("/admin/inbox/requeue", json!({ "code": "refused_webhook" })).await.json();
+    assert_eq!(unchanged["webhooks"]["refused"], 5, "{unchanged}");
+    assert!(text(&unchanged["webhooks"], "firstRefusal").contains("$.mistyped"));
+    worker.process.terminate(PATIENCE).await;
+
+    let world = world.source("shop", json!({ "idempotencyKeyPath": "$.id" }));
+    let worker = world.start().await;
+    assert_eq!(post(&worker, bodies[0]).await, 202);
+    let counts = json!({ "stored": 4, "repeats": 1, "filtered": 0, "refused": 0 });
+    assert_eq!(replay(&world, &[]).await, json!({ "moved": 4, "webhooks": counts }));
+    world.db.wait_states("inbox", &[("processed", 5)]).await;
+    let requests = world.receiver.wait_for(5, PATIENCE).await;
+    for body in &bodies[2..] {
+        let request = requests.iter().find(|request| request.body == body.as_bytes()).expect(body);
+        assert_eq!(request.header("content-type"), "application/json");
+    }
+    world.finish().await;
+}
+
+on_every_database!(
+    a_doubtful_repeat_blocks_nothing_and_is_replayed_only_by_name,
+    erased_content_does_not_come_back,
+    a_corrected_manifest_recovers_refused_webhooks,
+);
+
+#[tokio::test]
+async fn a_replay_never_goes_around_the_transform_on_postgres() {
+    let world =
+        verified(Kind::Postgres, json!({ "transform": { "expression": "{'text': text}", "timeout": "10s" } })).await;
+    let worker = world.start().await;
+    assert_eq!(post(&worker, r#"{"id":1,"name":"Ada","text":"a\u0000"}"#).await, 400);
+    assert!(text(&replay(&world, &[]).await["webhooks"], "firstRefusal").contains("--include-rejected"));
+    assert_eq!(replay(&world, &["--include-rejected"]).await["moved"], 1);
+    assert_eq!(world.receiver.wait_for(1, PATIENCE).await[0].json(), json!({ "text": "a\u{fffd}" }));
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn a_refusal_is_only_counted_without_auth_or_when_the_source_says_so_on_postgres() {
+    let world = verified(Kind::Postgres, json!({ "http": { "keepRefused": false } })).await.source("open", json!({}));
+    let worker = world.start().await;
+    assert_eq!(post(&worker, "{}").await, 400);
+    assert_eq!(worker.post("open", "{}").await.status, 400);
+    assert_eq!(worker.metric(MESSAGES, &[("outcome", "refused")]).await, Some(2.0));
+    assert_eq!(world.db.count("SELECT count(*) FROM inbox").await, 0);
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn an_expression_that_runs_out_of_time_gives_503_on_postgres() {
+    let endless = "($f := function($n) { $f($n + 1) }; $f(0))";
+    for source in [
+        json!({ "transform": { "expression": endless } }),
+        json!({ "idempotencyKeyExpression": endless, "idempotencyKeyPath": null }),
+    ] {
+        let world = verified(Kind::Postgres, source).await;
+        assert_eq!(post(&*world.start().await, r#"{"id":1}"#).await, 503);
+        world.db.wait_states("inbox", &[("dead", 1)]).await;
+        world.finish().await;
+    }
+}
+
+#[tokio::test]
+async fn a_stop_waits_for_late_webhooks_and_names_those_that_it_loses_on_postgres() {
+    for (drain_timeout, is_stored) in [("1m", true), ("2s", false)] {
+        let relay = json!({ "inbox": { "storeTimeout": "200ms" }, "drainTimeout": drain_timeout });
+        let world = verified(Kind::Postgres, json!({})).await.relay(relay);
+        let worker = world.start().await;
+        world.db.execute("ALTER TABLE inbox RENAME TO away").await;
+        assert_eq!(post(&worker, r#"{"id":1}"#).await, 500);
+        worker.process.sigterm();
+        if is_stored {
+            world.db.wait_row("SELECT count(*) AS n FROM queuebox_worker", |row| row["n"] == 0).await;
+            world.db.execute("ALTER TABLE away RENAME TO inbox").await;
+            world.db.wait_row("SELECT count(*) AS n FROM inbox", |row| row["n"] == 1).await;
+        }
+        assert!(worker.process.wait(PATIENCE).await.success());
+        assert_eq!(worker.process.output().contains("redeliver this period"), !is_stored);
+    }
+}
