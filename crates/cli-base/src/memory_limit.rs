@@ -10,11 +10,17 @@ use queuebox_engine::memory::{self, MemoryLimit};
 const SHARE: u64 = 8;
 /// The share of the outbox holds two requests of this share, each with its payloads and its body.
 const BODY_SHARE: u64 = SHARE * 4;
+/// The share of one webhook. Storing takes five times its size, while others are received and delivered.
+const WEBHOOK_SHARE: u64 = 16;
+/// The same with SQLite, which makes its own copies inside the worker.
+const SQLITE_WEBHOOK_SHARE: u64 = 24;
+/// Above this share, the copies of one webhook take a noticeable part of the memory.
+const LARGE_WEBHOOK_SHARE: u64 = 128;
 
-/// Lowers the default limits so that they fit into `limit` bytes. Limits that a manifest sets stay, except for those of the
-/// outbox that cannot fit: rows that end the worker while they are read would end every worker, and count no crash.
+/// Lowers the default limits so that they fit into `limit` bytes. Limits that a manifest sets stay, except for those
+/// that cannot fit: rows that end the worker while they are read would end every worker, and count no crash.
 pub fn fit(relay: &mut checked::Relay, limit: u64) {
-    let (outbox, inbox) = (&mut relay.outbox, &mut relay.inbox);
+    let outbox = &mut relay.outbox;
     let payload_max = MemoryLimit(limit).payload_max();
     if outbox.max_payload_bytes > payload_max {
         tracing::warn!(
@@ -47,9 +53,37 @@ pub fn fit(relay: &mut checked::Relay, limit: u64) {
             );
         }
     }
-    if !inbox.has_max_bytes_in_flight {
-        inbox.max_bytes_in_flight = inbox.max_bytes_in_flight.min(limit / SHARE).max(inbox.max_body_bytes);
+    fit_inbox(relay, limit);
+}
+
+/// A webhook that ends the worker takes all others with it that are not stored yet.
+fn fit_inbox(relay: &mut checked::Relay, limit: u64) {
+    let share = match relay.database.server {
+        checked::DatabaseServer::Sqlite { .. } => SQLITE_WEBHOOK_SHARE,
+        _ => WEBHOOK_SHARE,
+    };
+    let body_max = (limit / share).max(1 << 20);
+    let inbox = &mut relay.inbox;
+    if inbox.max_body_bytes > body_max {
+        tracing::warn!(
+            bytes = body_max,
+            memory_limit = limit,
+            "inbox.maxBodySize is lowered to fit into the memory limit; larger webhooks get 413"
+        );
+        inbox.max_body_bytes = body_max;
     }
+    // The copies of a large body leave no room for a second one.
+    let has_large_bodies = inbox.max_body_bytes > (limit / LARGE_WEBHOOK_SHARE).max(1 << 20);
+    let in_flight_share = if has_large_bodies { WEBHOOK_SHARE } else { SHARE };
+    let in_flight_max = (limit / in_flight_share).max(inbox.max_body_bytes);
+    if inbox.has_max_bytes_in_flight && inbox.max_bytes_in_flight > in_flight_max {
+        tracing::warn!(
+            bytes = in_flight_max,
+            memory_limit = limit,
+            "inbox.maxBytesInFlight is lowered to fit into the memory limit"
+        );
+    }
+    inbox.max_bytes_in_flight = inbox.max_bytes_in_flight.min(in_flight_max);
 }
 
 /// The memory limit of this process in bytes: the least of its cgroup, `ulimit -d` and the machine.

@@ -93,6 +93,8 @@ mod key_order;
 mod keycloak;
 #[cfg(feature = "all")]
 mod kit;
+#[cfg(all(feature = "all", target_os = "linux"))]
+mod little_memory;
 #[cfg(feature = "all")]
 mod load;
 #[cfg(feature = "all")]

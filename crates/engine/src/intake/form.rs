@@ -10,6 +10,9 @@ use super::body_format::has_media_type;
 /// A parsed field takes many times the size of a short one.
 const FIELDS_MAX: usize = 10_000;
 
+/// A control character takes six bytes in JSON. A correct form has none that is not percent-encoded.
+const CONTROL_CHARACTERS_MAX: usize = 10_000;
+
 /// Whether a body that is not JSON is a form. `curl -d` declares every body as one, so the first field must look like
 /// one too: JSON with a mistake stays an error.
 pub(super) fn is_form(received: &Received) -> bool {
@@ -26,6 +29,11 @@ pub(super) fn is_form(received: &Received) -> bool {
 /// # Errors
 /// The reason, for the sender.
 pub(super) fn to_json(body: &[u8]) -> Result<Bytes, String> {
+    if body.iter().filter(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace()).count()
+        > CONTROL_CHARACTERS_MAX
+    {
+        return Err(format!("Invalid form: it has more than {CONTROL_CHARACTERS_MAX} control characters"));
+    }
     let mut object = Map::new();
     let fields = body.trim_ascii_end().split(|byte| *byte == b'&').filter(|field| !field.is_empty());
     for (index, field) in fields.enumerate() {

@@ -288,6 +288,10 @@ impl<DB: Database> Link<DB> {
         result: Result<Result<T, sqlx::Error>, Elapsed>,
     ) -> Result<T, Error<D>> {
         self.is_running = result.is_err();
+        // Otherwise each connection would keep buffers of twice the largest payload that it has ever carried.
+        if let Some(conn) = &mut self.inner {
+            conn.shrink_buffers();
+        }
         let result = result.map_or(Err(Error::Timeout(self.timeout)), |result| result.map_err(Error::Sql));
         match &result {
             Err(error) if error.ends_connection() => self.discard(),
@@ -317,6 +321,7 @@ impl<DB: Database> Drop for Link<DB> {
         if self.is_running
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
+            conn.shrink_buffers();
             runtime.spawn(self.hanging.clone().close_when_idle(conn));
         }
     }

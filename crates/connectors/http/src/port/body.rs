@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use http::{header, request::Parts};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
@@ -43,7 +43,8 @@ pub(super) async fn read(
 
 async fn collect(body: &mut Incoming, limit: usize, mut taken: Taken) -> Result<Held, Answer> {
     let mut first = Bytes::new();
-    let mut rest = BytesMut::new();
+    let mut rest = Vec::new();
+    let length_max = body.size_hint().upper().and_then(|length| usize::try_from(length).ok()).unwrap_or(limit);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| {
             tracing::debug!(error = %crate::client::chain(&error), "request body broke off");
@@ -63,11 +64,21 @@ async fn collect(body: &mut Incoming, limit: usize, mut taken: Taken) -> Result<
             if rest.is_empty() {
                 rest.extend_from_slice(&std::mem::take(&mut first));
             }
-            rest.extend_from_slice(&data);
+            append(&mut rest, &data, length_max);
         }
     }
-    let bytes = if rest.is_empty() { first } else { rest.freeze() };
+    let bytes = if rest.is_empty() { first } else { Bytes::from(rest) };
     Ok(Held { bytes, taken })
+}
+
+/// Adds to a body. Its capacity doubles as usual, but not beyond the length that it can reach.
+pub(super) fn append(body: &mut Vec<u8>, data: &[u8], length_max: usize) {
+    let length = body.len() + data.len();
+    if length > body.capacity() {
+        let capacity = (body.capacity() * 2).min(length_max).max(length);
+        body.reserve_exact(capacity - body.len());
+    }
+    body.extend_from_slice(data);
 }
 
 /// Reads the rest of a refused body, within limits, while the response is sent. The request has not ended before

@@ -5,11 +5,18 @@ use std::io::Read as _;
 use bytes::Bytes;
 use flate2::bufread::MultiGzDecoder;
 use http::{HeaderMap, header};
+use tokio::sync::Semaphore;
 
-use super::{answer::Answer, body::Held};
+use super::{
+    answer::Answer,
+    body::{Held, append},
+};
 
 /// The limits are checked whenever this much is decoded.
-const STEP_BYTES: u64 = 32 << 10;
+const STEP_BYTES: usize = 32 << 10;
+
+/// Each decoder has a thread. Many of them would also use up the budget together, so that none could finish.
+static DECODERS: Semaphore = Semaphore::const_new(2);
 
 /// Whether the body is compressed with gzip, or the response that refuses another encoding.
 pub(super) fn is_gzip(headers: &HeaderMap) -> Result<bool, Answer> {
@@ -25,19 +32,29 @@ pub(super) fn is_gzip(headers: &HeaderMap) -> Result<bool, Answer> {
 
 /// Decodes on a thread of its own, so that other requests go on.
 pub(super) async fn gunzip(held: Held, limit: usize) -> Result<Held, Answer> {
-    tokio::task::spawn_blocking(move || decode(held, limit)).await.unwrap_or(Err(Answer::ShuttingDown))
+    let turn = DECODERS.acquire().await;
+    let decoding = move || {
+        let _turn = turn;
+        decode(held, limit)
+    };
+    tokio::task::spawn_blocking(decoding).await.unwrap_or(Err(Answer::ShuttingDown))
 }
 
 fn decode(Held { bytes, mut taken }: Held, limit: usize) -> Result<Held, Answer> {
     let mut decoder = MultiGzDecoder::new(&bytes[..]);
-    let mut decoded = Vec::new();
-    while decoder.by_ref().take(STEP_BYTES).read_to_end(&mut decoded).map_err(|_| Answer::InvalidGzip)? > 0 {
-        if decoded.len() > limit {
+    let (mut decoded, mut step) = (Vec::new(), vec![0; STEP_BYTES]);
+    loop {
+        let read = decoder.read(&mut step).map_err(|_| Answer::InvalidGzip)?;
+        if read == 0 {
+            return Ok(Held { bytes: Bytes::from(decoded), taken });
+        }
+        let length = decoded.len() + read;
+        if length > limit {
             return Err(Answer::TooLarge(limit));
         }
-        if !taken.grow(decoded.len().saturating_sub(taken.bytes)) {
+        if !taken.grow(length.saturating_sub(taken.bytes)) {
             return Err(Answer::TooManyBytes);
         }
+        append(&mut decoded, &step[..read], limit);
     }
-    Ok(Held { bytes: Bytes::from(decoded.into_boxed_slice()), taken })
 }

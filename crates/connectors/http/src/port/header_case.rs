@@ -108,6 +108,10 @@ pub(super) fn spelled(names: &[&str], name: &HeaderName) -> String {
     found.map_or_else(|| name.as_str().to_owned(), |given| (*given).to_owned())
 }
 
+/// hyper doubles the buffer of a connection whenever a read fills it, up to 400 KiB that no budget counts. Reads of this
+/// size keep it at 16 KiB.
+const READ_BYTES_MAX: usize = 16 * 1024 - 1;
+
 /// A stream that passes what it reads to a [`HeadLog`].
 pub(super) struct Logged<S> {
     inner: S,
@@ -123,9 +127,11 @@ impl<S> Logged<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for Logged<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        let before = buf.filled().len();
-        let polled = Pin::new(&mut this.inner).poll_read(cx, buf);
-        this.log.keep(&buf.filled()[before..])?;
+        let mut part = ReadBuf::new(buf.initialize_unfilled_to(buf.remaining().min(READ_BYTES_MAX)));
+        let polled = Pin::new(&mut this.inner).poll_read(cx, &mut part);
+        this.log.keep(part.filled())?;
+        let read = part.filled().len();
+        buf.advance(read);
         polled
     }
 }

@@ -1,0 +1,71 @@
+//! No body that a worker allows ends it in 256 MiB.
+
+use futures::future::join_all;
+use queuebox_testkit::{self as testkit, Process};
+use serde_json::json;
+
+use crate::support::{Kind, PATIENCE, Worker, World, on_servers};
+
+async fn start(kind: Kind, max_body_size: &str) -> (World, Worker) {
+    let world = World::on(kind)
+        .await
+        .relay(json!({ "inbox": { "maxBodySize": max_body_size, "storeTimeout": "60s" } }))
+        .source("hooks", json!({ "idempotencyKeyPath": null, "http": { "idempotencyKeyHeader": "id" } }));
+    let (http, management) = (testkit::free_port(), testkit::free_port());
+    let process = Process::program("/bin/sh")
+        .args(["-c", r#"ulimit -d 262144 && exec "$0" run -f "$1""#])
+        .args([testkit::queuebox_binary(), world.write_manifests(http, management)])
+        .env("DATABASE_URL", &world.db.address)
+        // The limit counts the stack of each thread, so a machine with many processors would have less left.
+        .env("TOKIO_WORKER_THREADS", "2");
+    let worker = Worker::of(process.dir(world.folder()).spawn(), http, management);
+    worker.ready().await;
+    (world, worker)
+}
+
+fn body(bytes: usize) -> Vec<u8> {
+    format!(r#"{{"a":"{}"}}"#, "x".repeat(bytes - 8)).into_bytes()
+}
+
+/// Sends the body once for each id, all at the same time. Returns how many were stored.
+async fn post(worker: &Worker, ids: std::ops::Range<usize>, encoding: &str, body: &[u8]) -> i64 {
+    let client = reqwest::Client::new();
+    let request = |id| client.post(worker.url("/inbox/hooks")).header("id", id).header("content-encoding", encoding);
+    let responses = join_all(ids.map(|id| request(id).body(body.to_vec()).send())).await;
+    assert!(worker.process.is_running(), "{}", worker.process.output());
+    responses.into_iter().flatten().map(|response| i64::from(response.status() == 202)).sum()
+}
+
+async fn delivers(world: World, worker: Worker, messages: i64) {
+    world.db.wait_states("outbox", &[("sent", messages)]).await;
+    assert!(worker.process.terminate(PATIENCE).await.success(), "{}", worker.process.output());
+    world.finish().await;
+}
+
+async fn largest_bodies_are_delivered_and_larger_ones_refused(kind: Kind) {
+    let (world, worker) = start(kind, "25MiB").await;
+    assert_eq!(post(&worker, 0..1, "identity", &body(24_000_000)).await, 0);
+    worker.wait_metric("queuebox_webhooks_rejected_total", &[("status", "413")], |count| count == 1.0).await;
+    worker.process.wait_output("inbox.maxBodySize is lowered", PATIENCE).await;
+    // A little less than the limit, because MariaDB takes no statement of 16 MiB by default.
+    let largest = body(16_700_000);
+    for id in 1..3 {
+        assert_eq!(post(&worker, id..id + 1, "identity", &largest).await, 1);
+    }
+    let at_once = post(&worker, 3..6, "identity", &largest).await;
+    delivers(world, worker, 2 + at_once).await;
+}
+
+#[tokio::test]
+async fn many_compressed_bodies_at_once_end_no_worker_on_postgres() {
+    let (world, worker) = start(Kind::Postgres, "1MiB").await;
+    let file = world.folder().join("body");
+    std::fs::write(&file, body(1 << 20)).unwrap();
+    assert!(Process::program(testkit::on_path("gzip").unwrap()).arg(&file).run(PATIENCE).await.0.success());
+    let stored = post(&worker, 0..150, "gzip", &std::fs::read(file.with_extension("gz")).unwrap()).await;
+    assert!(stored >= 30, "the budget has room for 32, but {stored} were stored");
+    delivers(world, worker, stored).await;
+}
+
+// SQLite gets too little of `ulimit -d`, because the worker's own allocator reserves half of it.
+on_servers!(largest_bodies_are_delivered_and_larger_ones_refused);
