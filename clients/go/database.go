@@ -119,7 +119,7 @@ func (d sqlDatabase) beginOnce(ctx context.Context) (transaction, error) {
 		release()
 		return nil, cmp.Or(err, ctx.Err())
 	}
-	return sqlTransaction{sqlSession{tx}, tx, conn, d.dialect, release}, nil
+	return sqlTransaction{sqlSession{tx}, tx, conn, d.dialect, release, cancel}, nil
 }
 
 type sqlTransaction struct {
@@ -128,6 +128,7 @@ type sqlTransaction struct {
 	conn    *sql.Conn
 	dialect Dialect
 	release func()
+	cancel  context.CancelFunc
 }
 
 func (t sqlTransaction) execAll(ctx context.Context, texts ...string) error {
@@ -162,6 +163,8 @@ func (t sqlTransaction) close(ctx context.Context, last string) {
 	}).wait(ctx)
 }
 
+const rollbackTime = 100 * time.Millisecond
+
 func (t sqlTransaction) abort(_ <-chan struct{}, kill func()) {
 	// Each of these calls waits for a running query, which only the kill may end. The kill may in turn need this place in the pool.
 	closing := start(func() error {
@@ -169,10 +172,22 @@ func (t sqlTransaction) abort(_ <-chan struct{}, kill func()) {
 		if t.dialect == SQLite || t.dialect == SQLServer {
 			return t.tx.Rollback()
 		}
-		_ = t.conn.Raw(func(conn any) error { return conn.(driver.Conn).Close() })
+		// MySQL kills by number, so a pooler must not get the session back. A pool of pgx would take a closed connection at once.
+		if t.dialect == MySQL {
+			_ = t.conn.Raw(func(conn any) error { return conn.(driver.Conn).Close() })
+		}
 		_ = t.tx.Rollback()
 		return t.discard()
 	})
+	if t.dialect == PostgreSQL {
+		// This ends a rollback that gets no response.
+		defer t.cancel()
+		// A rollback that nothing holds up comes first, so that the kill does not meet a session on its way to other work.
+		select {
+		case <-closing.done:
+		case <-time.After(rollbackTime):
+		}
+	}
 	kill()
 	select {
 	case <-closing.done:
