@@ -34,7 +34,7 @@ export function original(tx: object): object {
 }
 
 /** What these methods return can run statements too. */
-const STATEMENT_MAKERS = new Set<string | symbol>(["prepare", "iterate", "createTagStore"]);
+const STATEMENT_MAKERS = new Set<string | symbol>(["prepare", "iterate", "createTagStore", "promise"]);
 /** Cleaning up must work after the attempt too. */
 const ALWAYS_ALLOWED = new Set<string | symbol>(["off", "removeListener"]);
 
@@ -48,7 +48,7 @@ export function gateConnection<Connection extends object>(connection: Connection
       if (name === "connection" && value) return gated(value);
       if (typeof value !== "function" || name === "constructor") return value;
       return (...given: unknown[]): unknown => {
-        if (!gate.isOpen && !ALWAYS_ALLOWED.has(name)) return refuse(name, given.at(-1));
+        if (!gate.isOpen && !ALWAYS_ALLOWED.has(name)) return refuse(target, name, given);
         const result = value.apply(target, given);
         if (result === target) return standIn;
         if (!STATEMENT_MAKERS.has(name)) return result;
@@ -60,8 +60,24 @@ export function gateConnection<Connection extends object>(connection: Connection
   return standIn;
 }
 
+/** What `query` of `pg` takes in place of a text. A cursor or a stream has `handleError`. */
+interface PgQuery {
+  callback?: unknown;
+  handleError?(error: Error): void;
+}
+
 /** Fails in the way in which the method reports its other errors. */
-function refuse(method: string | symbol, callback: unknown): unknown {
+function refuse(connection: object, method: string | symbol, given: unknown[]): unknown {
   if (method !== "query" && method !== "execute") throw refusal();
-  return typeof callback === "function" ? process.nextTick(callback, refusal()) : Promise.reject(refusal());
+  const query = given[0] as PgQuery | undefined;
+  const callback = given.find((value) => typeof value === "function") ?? query?.callback;
+  if (query?.handleError) {
+    query.callback ??= callback;
+    process.nextTick(() => query.handleError?.(refusal()));
+    return query;
+  }
+  if (typeof callback === "function") return process.nextTick(callback, refusal());
+  // The inner connection of mysql2 returns no promises, so nobody would handle a rejection.
+  if ("addCommand" in connection) throw refusal();
+  return Promise.reject(refusal());
 }
