@@ -24,7 +24,7 @@ export interface Driver<Tx> {
   transaction: Transactions<Tx>;
   /** Keeps one connection during `work`, which runs one transaction on it. Is used only on MySQL. */
   reserve?(work: (session: Session, transaction: Transactions<Tx>) => Promise<void>, timeoutMs: number): Promise<unknown>;
-  /** What a handler gets, if the package's own transaction would work on after its end. */
+  /** What a handler gets, if the package's own transaction would work on after its end or leave streams open. */
   gate?(tx: Tx, gate: Gate): Tx;
 }
 
@@ -45,7 +45,8 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
         if (!isNamed) await queries.remember(session, owner);
         await transaction(work, timeoutMs);
       } finally {
-        await (isNamed ? names.remove(session, owner) : queries.forget(owner));
+        if (isNamed) await names.remove(session, owner);
+        await queries.forget(owner);
       }
     }, timeoutMs);
   };

@@ -1,8 +1,12 @@
 // Most drivers give a handler the pooled connection itself, which works on after the attempt. So the handler gets a stand-in.
+import { watchQuery } from "./streams.js";
 
 /** Is open as long as a handler may use its transaction. */
 export class Gate {
   #isOpen = true;
+  #hasHandlerEnded = false;
+  #cause: Error | undefined;
+  readonly #streams: ((error: Error) => void)[] = [];
   readonly #operations = new Set<Promise<unknown>>();
 
   get isOpen(): boolean {
@@ -16,8 +20,26 @@ export class Gate {
     operation.then(forget, forget);
   }
 
-  async close(): Promise<void> {
+  /** Registers how to end a stream that the handler may leave open. */
+  afterHandler(end: (error: Error) => void): void {
+    this.#streams.push(end);
+    if (this.#hasHandlerEnded) this.endStreams();
+  }
+
+  endStreams(): void {
+    this.#hasHandlerEnded = true;
+    for (const end of this.#streams.splice(0)) end(this.refusal());
+  }
+
+  refusal(): Error {
+    return this.#cause ?? refusal();
+  }
+
+  /** Later calls fail with `cause`, if the transaction has ended before its attempt. */
+  async close(cause?: Error): Promise<void> {
     this.#isOpen = false;
+    this.#cause ??= cause;
+    this.endStreams();
     await Promise.allSettled(this.#operations);
   }
 }
@@ -51,6 +73,7 @@ export function gateConnection<Connection extends object>(connection: Connection
         if (!gate.isOpen && !ALWAYS_ALLOWED.has(name)) return refuse(target, name, given);
         const result = value.apply(target, given);
         if (result === target) return standIn;
+        if (name === "query" || name === "execute") watchQuery(result, target, gate);
         if (!STATEMENT_MAKERS.has(name)) return result;
         return result instanceof Promise ? result.then(gated) : gated(result);
       };

@@ -45,6 +45,7 @@ export async function guard<Given>(
   const gate = new Gate();
   // The worker's own statements must not outlast the transaction either.
   const tracked: Complete<Given> = (given) => {
+    gate.endStreams();
     const completing = checked(given);
     gate.track(completing);
     return completing;

@@ -1,7 +1,12 @@
+import type { EventEmitter } from "node:events";
+import type { Writable } from "node:stream";
+
 import type { InboxDatabase } from "./database.js";
 import { fromDriver } from "./driver.js";
+import type { Gate } from "./gate.js";
 import { listenBesideKnex } from "./listen.js";
 import { dialectOf, property, rawSession, type Session, type Value } from "./session.js";
+import { endStream, ignore } from "./streams.js";
 
 /** What Knex can do, in a transaction too. */
 export interface KnexClient {
@@ -42,7 +47,46 @@ export function fromKnex<Tx extends KnexClient>(knex: KnexPool<Tx>): InboxDataba
         await client.releaseConnection(connection);
       }
     },
+    gate: gateKnex,
   });
+}
+
+interface StreamingConnection {
+  query(...given: unknown[]): EventEmitter;
+}
+
+/** Each transaction has a client of its own. `stream` checks that the transaction is open, and `_stream` calls the driver. */
+interface TransactionClient {
+  transaction(work: (inner: KnexClient) => unknown, ...rest: unknown[]): unknown;
+  stream(connection: unknown, query: unknown, stream: Writable, options: unknown): Promise<unknown>;
+  _stream(connection: StreamingConnection, ...rest: unknown[]): Promise<unknown>;
+}
+
+/** Ends streams with the handler. Knex itself refuses later queries. */
+function gateKnex<Tx extends KnexClient>(tx: Tx, gate: Gate): Tx {
+  const client = tx.client as TransactionClient;
+  const { transaction, stream, _stream } = client;
+  client.transaction = (work, ...rest) =>
+    gate.isOpen ? transaction.call(client, (inner) => work(gateKnex(inner, gate)), ...rest) : Promise.reject(gate.refusal());
+  client.stream = (connection, query, output, options) =>
+    new Promise((resolve, reject) => {
+      if (gate.isOpen) stream.call(client, connection, query, output, options).then(resolve, reject);
+      gate.afterHandler((error) => {
+        endStream(output.on("error", ignore), error);
+        reject(error);
+      });
+    });
+  client._stream = (connection, ...rest) => {
+    const query: StreamingConnection["query"] = (...given) => {
+      // A query of mysql2 may still fail when its stream has stopped listening.
+      const sent = connection.query(...given).on("error", ignore);
+      // A stream of pg that waits for its turn would open even after it was destroyed.
+      gate.afterHandler((error) => Object.assign(sent, { submit: () => error }));
+      return sent;
+    };
+    return _stream.call(client, { query }, ...rest);
+  };
+  return tx;
 }
 
 export function knexSession(knex: KnexClient): Session {

@@ -1,7 +1,7 @@
 // A worker names its sessions, so that other workers can end them when its node is lost. clients/sql/README.md has the rules.
 import { kill } from "./cancel.js";
 import type { Claim, Parameters } from "./database.js";
-import type { Session } from "./session.js";
+import { causes, type Session } from "./session.js";
 import { bind, type Statements } from "./statements.js";
 
 /** The assignment that names a transaction of PostgreSQL, which is also the condition that finds it. */
@@ -41,14 +41,20 @@ export class MysqlNames {
 
   /** Says whether the name is gone. Otherwise the session ends itself, because it must not return to the pool with it. */
   async remove(session: Session, { source, token }: Owner): Promise<boolean> {
+    const unname = (): Promise<number> => session.execute(...bind(this.#statements.unname, { source, token }));
     try {
-      await session.execute(...bind(this.#statements.unname, { source, token }));
+      // The cancellation of the handler's query may hit this one instead.
+      await unname().catch((error: unknown) => (wasCancelled(error) ? unname() : Promise.reject(error)));
       return true;
     } catch {
       await session.execute("KILL CONNECTION_ID()", []).catch(() => {});
       return false;
     }
   }
+}
+
+function wasCancelled(error: unknown): boolean {
+  return causes(error).some((cause) => /Query execution was interrupted/.test(cause.message));
 }
 
 /** Ends the sessions of lost workers, and returns their ids. */

@@ -13,6 +13,7 @@ import knex, { type Knex } from "knex";
 import { CamelCasePlugin, type Dialect, Kysely, sql as kyselySql, MysqlDialect, PostgresDialect } from "kysely";
 import mysql from "mysql2/promise";
 import pg from "pg";
+import Cursor from "pg-cursor";
 import postgres from "postgres";
 import postgres3 from "postgres3";
 
@@ -155,7 +156,7 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
     Knex: (database) => withKnex(knex({ client: "pg", connection: { database } })),
     Kysely(database) {
       const pool = new pg.Pool({ database });
-      return withKysely(new PostgresDialect({ pool }), pool);
+      return withKysely(new PostgresDialect({ pool, cursor: Cursor }), pool);
     },
   },
   mysql: {

@@ -1,6 +1,9 @@
 // Contract tests 31 to 34 for each driver and ORM.
 import assert from "node:assert/strict";
 import { suite, type TestContext, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { Knex } from "knex";
 
 import { type InboxOptions, InboxWorker, type OutboxTransaction, publish } from "../../dist/index.js";
 import { databases, eventually, namedSessions, receive } from "../databases.ts";
@@ -129,6 +132,37 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, name: stri
         assert.deepEqual(await inbox.claim({ source: "orders", batch: 2, lease_ms: 600_000, cand_limit: 50 }, 600_000), []);
       });
       assert.equal(await handling, 2);
+    });
+  }
+
+  if (name === "Knex" && kind === "mysql") {
+    await t.test("32 a cancellation that comes too late does not cost the connection", async () => {
+      await receive(database, null);
+      let id: unknown;
+      const interrupt = ({ sql }: { sql: string }): void => {
+        if (!sql.includes("RELEASE_LOCK")) return;
+        (pool as Knex).off("query", interrupt);
+        throw new Error("Query execution was interrupted");
+      };
+      await worker().handleDue(async (_, tx) => {
+        [[{ id }]] = await (tx as Knex).raw("SELECT CONNECTION_ID() AS id");
+        (pool as Knex).on("query", interrupt);
+      });
+      assert.equal((await database.sql(`SELECT 1 FROM information_schema.processlist WHERE id = ${id}`)).length, 1);
+    });
+  }
+
+  if (name.includes("postgres.js")) {
+    await t.test("a session that the server has ended is not blamed on the handler", async () => {
+      await receive(database, null);
+      const handling = worker().handleDue(async (_, tx) => {
+        await database.sql(`SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
+          WHERE datname = current_database() AND application_name LIKE 'queuebox %-%'`);
+        await sleep(100);
+        await write(tx, "lost");
+      });
+      await assert.rejects(handling);
+      assert.match(`${await columns(database, "last_error")}`, /connection/i);
     });
   }
 
