@@ -33,12 +33,16 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
-    /// Returns `None` for a trusted key, which needs no evidence.
-    pub(super) fn of(received: &Received, origin: KeyOrigin) -> Option<Self> {
-        let digest = match origin {
-            KeyOrigin::Trusted => return None,
-            KeyOrigin::Named | KeyOrigin::DefaultPath => digest(&received.body),
-            KeyOrigin::Position | KeyOrigin::Digest => fingerprint(received),
+    /// Returns `None` for a trusted key, which needs no evidence. `event_type` is the one in the headers, if there is
+    /// one: "created" and "deleted" may have the same key and body. Its digest follows that of the body after a slash.
+    pub(super) fn of(received: &Received, origin: KeyOrigin, event_type: Option<&str>) -> Option<Self> {
+        let digest = match (origin, event_type) {
+            (KeyOrigin::Trusted, _) => return None,
+            (KeyOrigin::Position | KeyOrigin::Digest, _) => fingerprint(received),
+            (KeyOrigin::Named, Some(event_type)) => {
+                format!("{}/{}", digest(&received.body), digest(event_type.as_bytes()))
+            }
+            (KeyOrigin::Named | KeyOrigin::DefaultPath, _) => digest(&received.body),
         };
         Some(Self { digest, origin, delivery: Delivery::of(received) })
     }
@@ -57,6 +61,9 @@ impl Evidence {
             (KeyOrigin::Digest, None) if self.delivery == Delivery::Again => return None,
             (KeyOrigin::Digest, _) => "it has no key and a known body, but the broker shows no redelivery",
             (KeyOrigin::Position, Some(_)) => "its position is known, so its topic or stream was created again",
+            (_, Some(stored)) if event_types_differ(&self.digest, stored) => {
+                "the key is the same, but the event types differ"
+            }
             _ if row.format != Format::Json => "the key is the same, but the bytes differ",
             // The sender may have written the same value in another way, or the stored row has no digest.
             _ => match difference::paths(&row.payload, stored.payload.as_bytes()).as_deref() {
@@ -72,6 +79,10 @@ impl Evidence {
         };
         Some(clause.to_owned())
     }
+}
+
+fn event_types_differ(one: &str, two: &str) -> bool {
+    matches!((one.split_once('/'), two.split_once('/')), (Some((_, one)), Some((_, two))) if one != two)
 }
 
 fn stored_digest(stored: &StoredMessage) -> Option<String> {

@@ -219,7 +219,8 @@ impl SourceIntake {
         let ids = &self.parts.ids;
         let mut headers = attributes::stored_headers(received);
         headers.retain(|(name, _)| !name.eq_ignore_ascii_case(BODY_DIGEST) && is_stored(config, name));
-        let evidence = Evidence::of(received, attributes.key_origin);
+        let event_type = config.event_type.header.as_deref().and_then(|name| headers::last(&received.headers, name));
+        let evidence = Evidence::of(received, attributes.key_origin, event_type);
         headers.extend(evidence.iter().map(|evidence| (BODY_DIGEST.to_owned(), evidence.digest.clone())));
         let row = NewInboxRow {
             id: ids.next(),

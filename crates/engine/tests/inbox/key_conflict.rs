@@ -72,6 +72,15 @@ async fn another_body_with_a_chosen_key_is_a_duplicate_to_its_sender_and_kept() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn another_event_type_in_a_header_is_no_repeat() {
+    let world = world(comparing(SourceKind::Http));
+    for event_type in ["created", "deleted", "created", "deleted"] {
+        world.admit(with_headers(CREATED, &[("x-event-type", event_type)])).await;
+    }
+    assert_eq!(codes(&world), ["pending", "doubtful_repeat"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_queue_shows_a_redelivery_by_its_flag_and_headers() {
     let world = world(comparing(SourceKind::RabbitMq));
     let first = |task| with_headers("{}", &[("task", task)]);
