@@ -133,6 +133,13 @@ pub enum InboxEvent<'a> {
         /// Name of the source.
         source: &'a str,
     },
+    /// The number of webhooks that wait in memory for the inbox has changed.
+    WebhooksWaiting {
+        /// Name of the source.
+        source: &'a str,
+        /// How many wait now.
+        count: usize,
+    },
     /// Rows moved into the outbox: `queuebox_inbox_messages_total{status="forwarded"}`.
     Forwarded {
         /// How many.

@@ -76,6 +76,8 @@ pub struct SourceActivity {
     pub counts: BTreeMap<Arrival, u64>,
     /// What all workers know together.
     pub history: History,
+    /// Webhooks that wait in memory until the inbox takes them.
+    pub waiting_webhooks: u64,
     /// Messages that wait at the broker, if it tells.
     pub lag: Option<u64>,
     /// Since when the lag has been large.

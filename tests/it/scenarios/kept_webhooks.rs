@@ -134,6 +134,7 @@ async fn a_stop_waits_for_late_webhooks_and_names_those_that_it_loses_on_postgre
         let worker = world.start().await;
         world.db.execute("ALTER TABLE inbox RENAME TO away").await;
         assert_eq!(post(&worker, r#"{"id":1}"#).await, 500);
+        assert!(worker.get("/status").await.body.contains("1 webhook of Source shop waiting in memory"));
         worker.process.sigterm();
         if is_stored {
             world.db.wait_row("SELECT count(*) AS n FROM queuebox_worker", |row| row["n"] == 0).await;

@@ -16,11 +16,12 @@ pub(super) fn causes(source: &checked::Source, activity: &SourceActivity) -> Vec
     let name = &source.name;
     let mut found = Vec::new();
     found.extend(activity.history.lost.map(|lost| given_up(name, lost)));
+    found.extend((activity.waiting_webhooks > 0).then(|| waiting(name, activity.waiting_webhooks)));
     found.extend(activity.gaps.as_ref().map(|gaps| gap(name, gaps)));
     found.extend(activity.warning.as_ref().map(|warning| restricted(name, warning)));
     found.extend(activity.unmatched_paths().map(|(field, messages)| unmatched_path(name, field, messages)));
     found.extend(activity.refusals.as_ref().map(|refusals| refused(name, refusals)));
-    found.extend(activity.doubtful_repeats.as_ref().map(|repeats| doubtful_repeats(name, repeats)));
+    found.extend(activity.doubtful_repeats.as_ref().map(|repeats| doubtful_repeats(source, repeats)));
     found.extend(lagging(name, activity));
     found.extend(silent(source, activity));
     found.into_iter().map(|cause| cause.about(name).counted()).collect()
@@ -31,11 +32,20 @@ fn given_up(name: &str, lost: LostWebhooks) -> Cause {
     // Fractions of seconds are cut off, and the period must still contain the last webhook.
     let end = lost.last.checked_add(Duration::from_secs(1)).unwrap_or(lost.last);
     let why = format!(
-        "the database took too long, or inbox.maxBytesInFlight was used up; unless the sender repeats them itself, have \
+        "the database did not take them, or inbox.maxBytesInFlight was used up; unless the sender repeats them itself, have \
          it redeliver what it sent from {:.0} to {end:.0}",
         lost.first
     );
     Cause::new(CauseKind::WebhooksGivenUp, what, why)
+}
+
+fn waiting(name: &str, webhooks: u64) -> Cause {
+    let what = format!("{} of Source {name} waiting in memory", count(webhooks, "webhook"));
+    Cause::new(
+        CauseKind::WebhooksWaiting,
+        what,
+        "they are stored when the inbox takes them; a restart or a reload before that loses them",
+    )
 }
 
 fn gap(name: &str, gaps: &Recent<String>) -> Cause {
@@ -67,12 +77,19 @@ fn refused(name: &str, refusals: &Recent<RefusedWebhook>) -> Cause {
     Cause::new(CauseKind::WebhooksRefused, summary(name, refusals, "refused webhook"), why)
 }
 
-fn doubtful_repeats(name: &str, repeats: &Recent<DoubtfulRepeat>) -> Cause {
+fn doubtful_repeats(source: &checked::Source, repeats: &Recent<DoubtfulRepeat>) -> Cause {
+    let name = &source.name;
+    let header = match (&source.connector, &source.idempotency_key.header) {
+        (checked::SourceConnector::Http(_), _) | (_, None) => String::new(),
+        (_, Some(header)) => {
+            format!(". The header {header} comes before any path, unless you set spec.ignoreIdempotencyKeyHeader")
+        }
+    };
     let DoubtfulRepeat { id, difference } = &repeats.last;
     let why = format!(
         "{difference} (message {id}). If these are different events, choose a key that differs for each, or set \
          spec.idempotencyKeyFrom to None, and send the kept ones with `queuebox dead-letters replay --table inbox \
-         --source {name} --code doubtful_repeat`. If they are repeats, set spec.trustIdempotencyKey to true"
+         --source {name} --code doubtful_repeat`. If they are repeats, set spec.trustIdempotencyKey to true{header}"
     );
     Cause::new(CauseKind::DoubtfulRepeats, summary(name, repeats, "doubtful repeat"), why)
 }

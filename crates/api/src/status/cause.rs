@@ -94,6 +94,8 @@ pub enum CauseKind {
     WebhooksRefused,
     /// Webhooks could not be stored, so their sender must deliver them again.
     WebhooksGivenUp,
+    /// Webhooks wait in the memory of the worker until the inbox takes them.
+    WebhooksWaiting,
     /// Messages with a known key were kept as dead letters, because they may be other messages.
     DoubtfulRepeats,
     /// A path or an expression of a Source has never found a value.

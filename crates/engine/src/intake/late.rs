@@ -72,6 +72,18 @@ struct Index {
     aggregates: HashMap<String, u64>,
 }
 
+impl Index {
+    /// The times at which the first and the last webhook were received.
+    fn period(&self) -> Option<(String, String)> {
+        let times = || self.received_at_us.values().copied();
+        Some((iso_8601(times().min()?), iso_8601(times().max()?)))
+    }
+
+    fn report(&self, writer: &Writer) {
+        writer.count(&InboxEvent::WebhooksWaiting { source: &writer.config.name, count: self.received_at_us.len() });
+    }
+}
+
 /// The rows of one webhook. Those that are still open when it is dropped are counted as given up.
 struct Webhook {
     writer: Arc<Writer>,
@@ -120,6 +132,15 @@ impl LateWebhooks {
 
     /// Resolves when only suspects are left.
     pub(super) async fn drained(&self) {
+        // A supervisor may kill the worker before it can report a loss.
+        if let Some((from, to)) = self.index.borrow().period() {
+            tracing::warn!(
+                source = self.writer.config.name,
+                from,
+                to,
+                "the stop waits for webhooks that are not stored yet"
+            );
+        }
         let last_number = self.index.borrow().last_number;
         self.settled(last_number).await;
     }
@@ -162,6 +183,7 @@ impl LateWebhooks {
             let number = index.last_number;
             index.received_at_us.insert(number, webhook.received_at_us);
             index.aggregates.extend(webhook.aggregates().map(|aggregate| (aggregate.to_owned(), number)));
+            index.report(&self.writer);
             // Sent under the lock, so that the queue has the order of the numbers.
             let _ = queue.send(Late { webhook, number, failures: 0, due: Instant::now(), _memory: memory });
             // A new webhook ends no wait.
@@ -175,13 +197,12 @@ impl Drop for LateWebhooks {
     fn drop(&mut self) {
         self.dropped.cancel();
         let index = self.index.borrow();
-        let times = || index.received_at_us.values().copied();
-        if let Some((first, last)) = times().min().zip(times().max()) {
+        if let Some((from, to)) = index.period() {
             tracing::error!(
                 source = self.writer.config.name,
-                count = times().count(),
-                from = iso_8601(first),
-                to = iso_8601(last),
+                count = index.received_at_us.len(),
+                from,
+                to,
                 "stopping with webhooks that were not stored; let the sender redeliver this period"
             );
         }
@@ -298,6 +319,7 @@ impl Task {
             for number in &ended {
                 index.received_at_us.remove(number);
             }
+            index.report(&self.writer);
             if index.received_at_us.is_empty() {
                 tracing::info!(source = self.writer.config.name, "no webhook waits in memory any more");
             }

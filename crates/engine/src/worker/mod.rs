@@ -589,6 +589,9 @@ impl InboxObserver for Metrics {
                 let refused = RefusedWebhook { reason: reason.to_owned(), quotes_body, is_kept };
                 self.sources.with(source, |it| Recent::add(&mut it.refusals, refused));
             }
+            InboxEvent::WebhooksWaiting { source, count } => {
+                self.sources.with(source, |it| it.waiting_webhooks = *count as u64)
+            }
             InboxEvent::GivenUp { source, received_at_us } => {
                 let received_at = jiff::Timestamp::from_microsecond(*received_at_us).unwrap_or_default();
                 self.sources.with(source, |it| it.history.add_lost(received_at));
