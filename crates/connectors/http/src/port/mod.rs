@@ -12,6 +12,7 @@ mod answer;
 mod body;
 mod budget;
 mod encoding;
+mod finish_on_drop;
 mod handshake;
 mod header_case;
 mod rate;

@@ -4,7 +4,7 @@
 //!   serving ──stop──► still accepting (shutdownDelay) ──► new requests get 503, those in progress finish ──► closed
 //! ```
 
-use std::{future::Future, sync::Arc, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{convert::Infallible, future::Future, sync::Arc, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use axum::extract::ConnectInfo;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
@@ -18,6 +18,7 @@ use tokio_util::{either::Either, sync::CancellationToken};
 
 use super::{
     DataPort,
+    finish_on_drop::FinishOnDrop,
     header_case::{HEAD_BYTES_MAX, HeadLog, Logged},
 };
 
@@ -111,10 +112,10 @@ impl DataPort {
                 if port.replaced.is_cancelled() || port.stopping.load(Relaxed) {
                     response.headers_mut().insert(http::header::CONNECTION, http::HeaderValue::from_static("close"));
                 }
-                response
+                Ok::<_, Infallible>(response)
             });
             // hyper drops this future when the sender hangs up. A webhook must still be stored and counted then.
-            if is_webhook { Either::Left(tokio::spawn(handling)) } else { Either::Right(async { Ok(handling.await) }) }
+            if is_webhook { Either::Left(FinishOnDrop::new(handling)) } else { Either::Right(handling) }
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
