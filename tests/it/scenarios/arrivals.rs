@@ -12,7 +12,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use queuebox_testkit::{self as testkit, Proxy, ProxyMode};
-use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde_json::json;
 
 use self::{
@@ -143,14 +143,12 @@ async fn judge_worlds(protocol: Protocol, kind: Kind) {
     for seed in first..first + setting("QUEUEBOX_ARRIVALS", KEYS.len() as u64) {
         eprintln!("QUEUEBOX_SEED={seed}");
         let mut run = Run::start(protocol, kind, seed).await;
-        let mut faults = [Fault::Outage, Fault::LostResponses];
-        faults.shuffle(&mut run.rng);
-        for fault in [Fault::None].into_iter().chain(faults) {
+        for fault in [Fault::None, Fault::Outage, Fault::LostResponses] {
             run.round(fault).await;
-        }
-        for (sender, _) in &run.sources {
-            let counted = || oracle::counters_agree(&run.world, &run.worker, sender);
-            testkit::eventually_ok("the counters agree", PATIENCE, counted).await;
+            for (sender, _) in &run.sources {
+                let counted = || oracle::counters_agree(&run.world, &run.worker, sender, fault == Fault::LostResponses);
+                testkit::eventually_ok("the counters agree", PATIENCE, counted).await;
+            }
         }
         // A kill takes the counters with it, and the webhooks that were not confirmed.
         if protocol != Protocol::Http {
