@@ -75,7 +75,7 @@ metrics! {
     SOURCE_LAST_ARRIVAL = "queuebox_source_last_arrival_timestamp_seconds" "gauge" ["source"] "Time of the last message at any worker, in seconds since 1970. 0 = none is known";
     SOURCE_SILENCE = "queuebox_source_silence_seconds" "gauge" ["source"] "Time since the last message, or since the start of the worker if none is known";
     SOURCE_MAX_SILENCE = "queuebox_source_max_silence_seconds" "gauge" ["source"] "The maxSilence of a Source that sets it and is not paused";
-    SOURCE_LAG = "queuebox_source_lag_messages" "gauge" ["source"] "Messages that wait at the broker, for Kafka in this worker's partitions. Absent while unknown, and 0 for webhooks";
+    SOURCE_LAG = "queuebox_source_lag_messages" "gauge" ["source"] "Messages that wait at the broker, for Kafka in this worker's partitions. Absent if the broker does not tell, and 0 for webhooks";
     SOURCE_GAPS = "queuebox_source_gaps_total" "counter" ["source"] "Times that a broker no longer had the place where the source left off, so that messages may be missing";
     INBOX_OLDEST = "queuebox_inbox_oldest_pending_age_seconds" "gauge" [] "Age of the oldest waiting inbox message";
     SOURCE_PENDING = "queuebox_inbox_source_pending" "gauge" ["source", "consumption"] "Waiting inbox messages";

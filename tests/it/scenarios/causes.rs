@@ -118,7 +118,8 @@ async fn refused_inserts_of_received_messages_are_named(kind: Kind) {
     both_say(&world, &worker, &["Received messages not stored for ", "refused by refuse_all"]).await;
     worker.process.wait_output("messages wait: Received messages not stored", PATIENCE).await;
     world.db.execute(&allow.replace("ON outbox", "ON inbox")).await;
-    worker.post("work", r#"{"id":1}"#).await.accepted();
+    // The worker has kept the webhook, so its sender need not repeat it.
+    world.db.wait_row("SELECT count(*) AS n FROM inbox", |row| row["n"] == 1).await;
     said(&world, &worker, "explain", &["Nothing is blocking messages"]).await;
     world.finish().await;
 }

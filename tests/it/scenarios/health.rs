@@ -153,7 +153,7 @@ async fn metrics_of_the_whole_flow(kind: Kind) {
             "retention": { "outbox": keep, "inbox": keep },
         }))
         .source("hooks", json!({ "filter": { "exclude": [{ "header": "x-drop", "exists": true }] } }))
-        .source("work", json!({ "consumption": "pull", "topic": null }));
+        .source("work", json!({ "consumption": "pull", "topic": null, "maxSilence": "1d" }));
     let worker = world.start().await;
     for n in 0..3 {
         worker.post("hooks", json!({ "id": n }).to_string()).await.accepted();

@@ -57,7 +57,8 @@ async fn a_worker_that_needs_the_migration_refuses_webhooks_and_says_why() {
     report.execute("SET LOCAL application_name = 'report'; SELECT count(*) FROM inbox").await;
     let worker = world.spawn();
     cause(&worker, "WorkerStarting", "report").await;
-    assert_eq!(worker.post_with("orders", &[("x-id", "1")], "x").await.status, 503);
+    let refused = tokio::net::TcpStream::connect(("127.0.0.1", worker.http)).await.unwrap_err();
+    assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
     let (_, out, log) = world.program(&["status", "--url", &worker.management_url("")]).run(PATIENCE).await;
     assert!(out.starts_with("Worker starting: the migration"), "{out}{log}");
 
