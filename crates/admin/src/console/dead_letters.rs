@@ -90,7 +90,7 @@ fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
                 @for group in &failed { (card(table, group, names)) }
                 @if !stopped.is_empty() {
                     h2 { @if table == Scope::Outbox { "Cancelled or expired" } @else { "Received and cancelled, or doubtful repeats" } }
-                    p.muted { "These were stopped on purpose. They are sent again only if you choose their group." }
+                    p.muted { "These were stopped, and have not failed. They are sent again only if you choose their group." }
                     @for group in &stopped { (card(table, group, names)) }
                 }
                 @if found.others() > 0 {

@@ -180,6 +180,7 @@ async fn consequences(console: &Console, asked: &Asked, found: &DryRun) -> Marku
             } @else {
                 @if let Some(cause) = cause { li.warning { "The cause is still there. " (cause.message()) "." } }
                 li { "Each starts again with all of its attempts, under the same id." }
+                @if asked.table == Scope::Inbox { li { "A refused webhook passes its Source again instead, and gets a new id." } }
                 @if found.keys > 0 { li { "They have " (count(found.keys, "key")) ". Later messages of " @if found.keys == 1 { "this key" } @else { "these keys" } " may have been delivered already; these arrive after them." } }
             }
             @if asked.fields.get("limit").and_then(Value::as_u64) == Some(found.matched) { li { "These are the oldest " (number(found.matched)) ". Repeat it for the rest." } }
