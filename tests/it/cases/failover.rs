@@ -104,8 +104,10 @@ async fn the_standby_takes_over_and_old_connections_stay_open() {
     }
 
     let accepted = sender.accepted;
-    let all = 2 * ROWS + i64::try_from(accepted.len()).unwrap();
-    world.db.wait_states("inbox", &[("processed", i64::try_from(accepted.len()).unwrap())]).await;
+    // The worker has kept the webhooks that got 500, and stores them on the standby.
+    let webhooks = i64::from(sender.count);
+    let all = 2 * ROWS + webhooks;
+    world.db.wait_states("inbox", &[("processed", webhooks)]).await;
     world.db.wait_states("outbox", &[("sent", all)]).await;
     for (key, id) in &accepted {
         let row = world.db.row(&format!("SELECT * FROM inbox WHERE idempotency_key = '{key}'")).await;
