@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuebox_core::{Fault, ports::schema::Schema};
+use queuebox_core::{Fault, FaultCode, ports::schema::Schema};
 use tokio::{sync::Mutex, time::Instant};
 
 /// Time limit of each check.
@@ -22,7 +22,7 @@ impl DatabaseCheck {
 
     /// Why the database does not respond, if it doesn't.
     pub async fn run(&self) -> Result<(), Fault> {
-        let silent = || Fault::transient("timeout", format!("no response within {}s", CHECK_MAX.as_secs()));
+        let silent = || Fault::transient(FaultCode::Timeout, format!("no response within {}s", CHECK_MAX.as_secs()));
         tokio::time::timeout(CHECK_MAX, self.ping(Instant::now())).await.unwrap_or_else(|_| Err(silent()))
     }
 

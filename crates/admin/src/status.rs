@@ -9,7 +9,7 @@ use queuebox_api::{
         Lanes, OutboxBacklog, PullBacklog, PullState, RelayName, SourceStatus, Startable, TablesOwner, WorkerStatus,
     },
 };
-use queuebox_core::redact::redact;
+use queuebox_core::{FaultCode, redact::redact};
 use queuebox_engine::{inbox_observer::Arrival, worker::WorkerState};
 
 use crate::{
@@ -53,7 +53,7 @@ pub(crate) async fn status(parts: &ManagementParts, database: &DatabaseCheck, co
             failing: failing.map(|cause| cause.why.clone()),
             failing_for_seconds: failing.and_then(Cause::lasted).map_or(0.0, rounded),
             other_tables: false,
-            login_refused: Some(fault.is_some_and(|fault| fault.code == "login")),
+            login_refused: Some(fault.is_some_and(|fault| fault.code == FaultCode::Login)),
             missing: missing_of(&missing, Kind::Relay, &relay.name),
         },
         no_route_per_minute: signed(state.dispatcher.no_route_per_minute),

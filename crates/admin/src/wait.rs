@@ -14,7 +14,7 @@ use queuebox_api::{
     value::parse_duration,
 };
 use queuebox_core::{
-    Class, Fault,
+    Class, Fault, FaultCode,
     message::{Consumption, DeadCode, State},
     ports::{
         MessageHistory, Pauses, Scope,
@@ -180,7 +180,7 @@ pub async fn wait(
         let started = Instant::now();
         let counted = tokio::time::timeout_at(deadline + GRACE, waiter.left()).await;
         let is_late = Instant::now() >= deadline;
-        match counted.unwrap_or_else(|_| Err(Fault::transient("timeout", "no response in time"))) {
+        match counted.unwrap_or_else(|_| Err(Fault::transient(FaultCode::Timeout, "no response in time"))) {
             Ok(left) if is_late || left.is_empty() || left.iter().any(is_dead) => break left,
             Err(fault) if is_late || matches!(fault.class, Class::Misconfigured | Class::Refused) => {
                 return Err(fault.into());

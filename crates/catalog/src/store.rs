@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::PathBuf, str::FromStr, sync::Arc, time::Duration};
 
 use queuebox_api::{SecretResolver, checked};
-use queuebox_core::{Fault, Secret, ports::Store};
+use queuebox_core::{Fault, FaultCode, Secret, ports::Store};
 use queuebox_mysql::{MysqlConfig, MysqlStore};
 use queuebox_postgres::{PostgresConfig, PostgresStore, WakeState, WakeUp};
 use queuebox_sql::{
@@ -66,7 +66,7 @@ pub fn connection_string_problem(relay: &checked::Relay, secrets: &Arc<dyn Secre
         checked::DatabaseLogin::Parts { .. } | checked::DatabaseLogin::AwsIam { .. } => true,
     };
     let is_read = has_value(server) && relay.wake_up.connection.iter().all(has_value);
-    (is_read && fault.code == "url_from").then_some(fault.detail)
+    (is_read && fault.code == FaultCode::UrlFrom).then_some(fault.detail)
 }
 
 /// `HOST:PORT/DATABASE` of the Relay's server, even if these come from a Secret. Connects to nothing.
@@ -300,7 +300,7 @@ pub(crate) fn sqlserver(
 }
 
 fn url_fault(kind: &str, error: &UrlError) -> Fault {
-    Fault::misconfigured("url_from", format!("Relay.spec.database.{kind}.urlFrom: {error}"))
+    Fault::misconfigured(FaultCode::UrlFrom, format!("Relay.spec.database.{kind}.urlFrom: {error}"))
 }
 
 fn target(login: &checked::DatabaseLogin, secrets: &Arc<dyn SecretResolver>) -> Result<Target, Fault> {
@@ -311,7 +311,7 @@ fn target(login: &checked::DatabaseLogin, secrets: &Arc<dyn SecretResolver>) -> 
         checked::DatabaseLogin::AwsIam { host, port, database, username, .. } => {
             (host.clone(), *port, database.clone(), username, None)
         }
-        checked::DatabaseLogin::Url(_) => return Err(Fault::misconfigured("url_from", "a URL has no parts")),
+        checked::DatabaseLogin::Url(_) => return Err(Fault::misconfigured(FaultCode::UrlFrom, "a URL has no parts")),
     };
     Ok(Target {
         host,
@@ -333,7 +333,7 @@ fn set_tls(tls: &mut Tls, server: &checked::Server, secrets: &Arc<dyn SecretReso
         tls.mode = match server.tls.mode {
             TlsMode::Disable if tls.is_demanded => {
                 let detail = "the database URL demands TLS, but tls.mode is Disable; remove one of them";
-                return Err(Fault::misconfigured("url_from", detail));
+                return Err(Fault::misconfigured(FaultCode::UrlFrom, detail));
             }
             TlsMode::Prefer if tls.is_demanded => TlsMode::Require,
             mode => mode,

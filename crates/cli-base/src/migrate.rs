@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use queuebox_api::checked::Relay;
 use queuebox_catalog::{creation_statements, open_store, script};
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     ports::{
         Store,
         blocker::Waiter,
@@ -189,7 +189,8 @@ pub async fn migrate_and_report(
 
 /// The grants are for the user who asks, so it may not have them yet. MySQL and SQL Server then hide the tables.
 fn may_lack_rights(fault: &Fault, database: &str) -> bool {
-    fault.code == "permission" || (fault.code == "schema" && matches!(database, "mysql" | "sqlserver"))
+    let is_missing = matches!(fault.code, FaultCode::Schema | FaultCode::IncompleteSchema);
+    fault.code == FaultCode::Permission || (is_missing && matches!(database, "mysql" | "sqlserver"))
 }
 
 fn print_statements(relay: &Relay, statements: Vec<String>, output: Output) -> anyhow::Result<()> {

@@ -13,7 +13,7 @@ use futures::future::join_all;
 use queuebox::last_relay;
 use queuebox_catalog::{BrokerSource, Catalog, open_store};
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     ports::{
         Destination, Scope, Store,
         schema::{Finding, MigrateOptions},
@@ -107,7 +107,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
             Some(fix) => vec![finding("database", "error", &fault.detail, Some(fix))],
             None => vec![unreachable_database(&fault)],
         },
-        Err(_) => vec![unreachable_database(&Fault::transient("timeout", "no response within 10s"))],
+        Err(_) => vec![unreachable_database(&Fault::transient(FaultCode::Timeout, "no response within 10s"))],
     };
     if is_reachable {
         examined.extend(triggers(store.as_ref()).await);
@@ -157,7 +157,9 @@ async fn triggers(store: &dyn Store) -> Vec<Finding> {
 async fn inbox_owner(store: &dyn Store) -> Option<Finding> {
     match store.check_inbox_owner(false).await {
         Ok(hazard) => hazard.map(|it| finding("shared inbox", "warning", &it.detail, Some(&it.fix))),
-        Err(fault) => (fault.code == "shared_inbox").then(|| finding("shared inbox", "error", &fault.detail, None)),
+        Err(fault) => {
+            (fault.code == FaultCode::SharedInbox).then(|| finding("shared inbox", "error", &fault.detail, None))
+        }
     }
 }
 

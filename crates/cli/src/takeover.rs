@@ -2,7 +2,10 @@
 
 use clap::Args;
 use queuebox_catalog::open_store;
-use queuebox_core::ports::schema::{SCRIPT_WARNING, Takeover};
+use queuebox_core::{
+    FaultCode,
+    ports::schema::{SCRIPT_WARNING, Takeover},
+};
 
 use crate::{
     manifests::{self, Given},
@@ -60,7 +63,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let script = store.takeover(&takeover).await;
     // Any other failure means that QueueBox's tables are not there yet, or that the script has yet to grant them.
     let clash = match script {
-        Ok(_) => store.check_inbox_owner(false).await.err().filter(|fault| fault.code == "shared_inbox"),
+        Ok(_) => store.check_inbox_owner(false).await.err().filter(|fault| fault.code == FaultCode::SharedInbox),
         Err(_) => None,
     };
     store.close().await;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     ports::{Admission, Intake, Received},
     redact::redact,
     retry::Backoff,
@@ -49,7 +49,7 @@ pub async fn admit_through_outage<M>(
     let mut backoff = Backoff::storing();
     while let Some(fault) = admissions.iter().find_map(|admission| not_stored(Some(admission.clone()))) {
         // The proof inserts no row, so it succeeds on a full disk.
-        if !matches!(&*fault.code, "resources" | "disk_full") && intake.prove_writable().await.is_ok() {
+        if !matches!(fault.code, FaultCode::Resources | FaultCode::DiskFull) && intake.prove_writable().await.is_ok() {
             break;
         }
         down(&format!("cannot store a message: {fault}"));

@@ -3,7 +3,7 @@
 //! The engine holds the messages of such a part, and probes it. It needs the name of the part for that.
 
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     ports::{Delivery, Destination},
 };
 
@@ -12,7 +12,7 @@ const SMALL_BYTES_MAX: usize = 1 << 20;
 
 /// Adds the name of its part to the fault of an outage. The time-out of a large message is no outage.
 pub fn locate_outage(destination: &impl Destination, delivery: &Delivery, mut fault: Fault) -> Fault {
-    fault.is_outage &= fault.code != "timeout" || delivery.payload.len() <= SMALL_BYTES_MAX;
+    fault.is_outage &= fault.code != FaultCode::Timeout || delivery.payload.len() <= SMALL_BYTES_MAX;
     if fault.is_outage {
         fault.part = destination.part_of(delivery).map(Into::into);
     }
@@ -34,7 +34,11 @@ mod tests {
         }
 
         async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
-            Err(locate_outage(self, &delivery, Fault { is_outage: true, ..Fault::ambiguous("timeout", "no response") }))
+            Err(locate_outage(
+                self,
+                &delivery,
+                Fault { is_outage: true, ..Fault::ambiguous(FaultCode::Timeout, "no response") },
+            ))
         }
 
         fn part_of(&self, _: &Delivery) -> Option<String> {

@@ -35,20 +35,15 @@ pub struct FailedAttempt {
 impl FailedAttempt {
     /// The attempt that ended with `fault`.
     pub fn new(at_us: i64, duration_ms: u64, fault: &Fault) -> Self {
-        let status = fault.code.strip_prefix("http_").and_then(|status| status.parse().ok());
-        Self { at_us, duration_ms, status, error: excerpt(&redact(&fault.detail), LINE_MAX) }
+        Self { at_us, duration_ms, status: fault.status, error: excerpt(&redact(&fault.detail), LINE_MAX) }
     }
 
-    /// The same for a delivery log, which customers read. It leaves out our own failures, and the advice that follows a
-    /// semicolon. Those name our settings, and stay in `last_error`.
+    /// The same for a delivery log, which customers read. It leaves out our own failures, and the advice.
+    /// Those name our settings, and stay in `last_error`.
     pub fn at_endpoint(at_us: i64, duration_ms: u64, fault: &Fault) -> Self {
-        let attempt = Self::new(at_us, duration_ms, fault);
-        let error = match attempt.status {
-            Some(_) => attempt.error.as_str(),
-            None if fault.is_of_receiver() => attempt.error.split("; ").next().unwrap_or_default(),
-            None => "the sender could not prepare the request",
-        };
-        Self { error: excerpt(error, ENDPOINT_LINE_MAX), ..attempt }
+        let error =
+            if fault.is_of_receiver() { fault.what_happened() } else { "the sender could not prepare the request" };
+        Self { at_us, duration_ms, status: fault.status, error: excerpt(&redact(error), ENDPOINT_LINE_MAX) }
     }
 
     /// What a store appends to the column.
@@ -111,12 +106,14 @@ impl FailedAttempts {
 
 #[cfg(test)]
 mod tests {
+    use crate::FaultCode;
+
     use super::*;
 
     #[test]
     fn a_line_is_short_ascii_and_reads_back() {
         for text in ["a", "\"", "é", "🙂", "\0", "\n"] {
-            let fault = Fault::transient("http_503", format!("HTTP 503: {}", text.repeat(5_000)));
+            let fault = Fault::transient(FaultCode::Http(503), format!("HTTP 503: {}", text.repeat(5_000)));
             let attempt = FailedAttempt::new(i64::MIN, u64::MAX, &fault);
             let line = attempt.line();
             assert!(line.is_ascii() && line.len() <= LINE_MAX, "{line}");
@@ -128,14 +125,16 @@ mod tests {
     #[test]
     fn a_delivery_log_has_room_for_three_days_and_none_of_our_settings() {
         let logged = |fault: Fault| FailedAttempt::at_endpoint(i64::MAX, 30_000, &fault);
-        assert!(logged(Fault::transient("http_500", "ошибка".repeat(99))).line().len() * 24 < 8_000);
-        assert_eq!(logged(Fault::transient("tls", "refused; check tls.certFrom").tripping()).error, "refused");
-        assert!(!logged(Fault::transient("transform", "canary")).error.contains("canary"));
+        assert!(logged(Fault::transient(FaultCode::Http(500), "ошибка".repeat(99))).line().len() * 24 < 8_000);
+        let refused = Fault::transient("tls", "refused; twice").with_advice("check tls.certFrom").with_advice("or not");
+        assert_eq!(refused.detail, "refused; twice; check tls.certFrom; or not");
+        assert_eq!(logged(refused.tripping()).error, "refused; twice");
+        assert!(!logged(Fault::transient(FaultCode::Transform, "canary")).error.contains("canary"));
     }
 
     #[test]
     fn an_error_is_redacted() {
-        let fault = Fault::transient("connect", "cannot reach https://app:canary-7731@example.com/");
+        let fault = Fault::transient(FaultCode::Connect, "cannot reach https://app:canary-7731@example.com/");
         let attempt = FailedAttempt::new(0, 0, &fault);
         assert!(attempt.status.is_none() && attempt.error.starts_with("cannot reach"));
         assert!(!attempt.line().contains("canary"));

@@ -1,19 +1,20 @@
 //! What can go wrong behind a port, reduced to the few classes on which the engine decides.
 //!
 //! A backend turns each of its errors into a [`Fault`] in one place (`classify` in its crate). What happens to a message is
-//! decided by [`Class`] and [`Fault::is_outage`] (contract 7.5), never by the text.
+//! decided by [`Class`], [`FaultCode`] and [`Fault::is_outage`] (contract 7.5), never by the text.
 
-use std::{borrow::Cow, fmt, time::Duration};
+mod code;
+
+use std::{fmt, time::Duration};
+
+pub use self::code::FaultCode;
 
 /// What rustls says about a certificate of X.509 version 1. Drivers pass on only its text.
 pub const OLD_CERTIFICATE: &str = "UnsupportedCertVersion";
 
 /// Every TLS client can meet such a certificate, so the cure is added in this one place.
-fn with_certificate_cure(detail: String) -> String {
-    const CURE: &str =
-        "; the certificate has X.509 version 1: issue it again with a subjectAltName, which makes it version 3";
-    if detail.contains(OLD_CERTIFICATE) && !detail.contains(CURE) { detail + CURE } else { detail }
-}
+const CERTIFICATE_CURE: &str =
+    "the certificate has X.509 version 1: issue it again with a subjectAltName, which makes it version 3";
 
 /// What a fault means for the message, or for the port as a whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -74,10 +75,14 @@ impl Signal {
 pub struct Fault {
     /// Decides what happens next.
     pub class: Class,
-    /// Stable, for tests and metrics, such as `http_status` or `unique_violation`.
-    pub code: Cow<'static, str>,
-    /// For users.
+    /// Its kind.
+    pub code: FaultCode,
+    /// The whole text for users. It ends with the advice.
     pub detail: String,
+    /// The end of `detail` that is only for those who run QueueBox, such as the name of a setting.
+    pub advice: Option<Box<str>>,
+    /// The status of the response, if an HTTP receiver has responded.
+    pub status: Option<u16>,
     /// The pause that the server asked for, already validated (contract 7.6).
     pub retry_after: Option<Duration>,
     /// What flow control learns from it.
@@ -93,31 +98,52 @@ pub struct Fault {
 
 impl Fault {
     /// A fault of `class` with a stable `code` and a sentence for users.
-    pub fn new(class: Class, code: impl Into<Cow<'static, str>>, detail: impl Into<String>) -> Self {
-        Self {
+    pub fn new(class: Class, code: impl Into<FaultCode>, detail: impl Into<String>) -> Self {
+        let code = code.into();
+        let fault = Self {
             class,
-            code: code.into(),
-            detail: with_certificate_cure(detail.into()),
+            code,
+            detail: detail.into(),
+            advice: None,
+            status: if let FaultCode::Http(status) = code { Some(status) } else { None },
             retry_after: None,
             signal: Signal::None,
             is_outage: false,
             is_too_large: false,
             part: None,
-        }
+        };
+        let lacks_cure = fault.detail.contains(OLD_CERTIFICATE) && !fault.detail.contains(CERTIFICATE_CURE);
+        if lacks_cure { fault.with_advice(CERTIFICATE_CURE) } else { fault }
+    }
+
+    /// The same fault with further advice, which follows a semicolon in its text.
+    #[must_use]
+    pub fn with_advice(self, advice: &str) -> Self {
+        let all = match &self.advice {
+            Some(earlier) => format!("{earlier}; {advice}"),
+            None => advice.to_owned(),
+        };
+        Self { detail: format!("{}; {advice}", self.detail), advice: Some(all.into()), ..self }
+    }
+
+    /// The text without the advice.
+    pub fn what_happened(&self) -> &str {
+        let without = |advice: &str| self.detail.strip_suffix(advice)?.strip_suffix("; ");
+        self.advice.as_deref().and_then(without).unwrap_or(&self.detail)
     }
 
     /// [`Class::Transient`].
-    pub fn transient(code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn transient(code: impl Into<FaultCode>, detail: impl Into<String>) -> Self {
         Self::new(Class::Transient, code, detail)
     }
 
     /// [`Class::Refused`].
-    pub fn refused(code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn refused(code: impl Into<FaultCode>, detail: impl Into<String>) -> Self {
         Self::new(Class::Refused, code, detail)
     }
 
     /// [`Class::Ambiguous`].
-    pub fn ambiguous(code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn ambiguous(code: impl Into<FaultCode>, detail: impl Into<String>) -> Self {
         Self::new(Class::Ambiguous, code, detail)
     }
 
@@ -127,12 +153,12 @@ impl Fault {
     }
 
     /// [`Class::Misconfigured`].
-    pub fn misconfigured(code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn misconfigured(code: impl Into<FaultCode>, detail: impl Into<String>) -> Self {
         Self::new(Class::Misconfigured, code, detail)
     }
 
     /// [`Class::NotConnected`].
-    pub fn not_connected(code: &'static str, detail: impl Into<String>) -> Self {
+    pub fn not_connected(code: impl Into<FaultCode>, detail: impl Into<String>) -> Self {
         Self::new(Class::NotConnected, code, detail)
     }
 
@@ -161,12 +187,13 @@ impl Fault {
 
     /// Whether the receiver has caused it, and neither the message nor this worker.
     pub fn is_of_receiver(&self) -> bool {
-        self.class != Class::NotConnected && (self.signal != Signal::None || self.code.starts_with("http_"))
+        self.class != Class::NotConnected && (self.signal != Signal::None || self.status.is_some())
     }
 
     /// Whether the network or a proxy gave no way to the host of an HTTP receiver.
     pub fn is_unreachable(&self) -> bool {
-        matches!(&*self.code, "resolve" | "connect" | "connect_timeout" | "proxy")
+        use FaultCode::{Connect, ConnectTimeout, Proxy, ProxyLogin, Resolve};
+        matches!(self.code, Resolve | Connect | ConnectTimeout | Proxy | ProxyLogin)
     }
 
     /// The same fault with the pause that the server asked for.
@@ -179,12 +206,15 @@ impl Fault {
     /// The fault lies in a value or a trigger of one row: the others of its batch may be written without it. A store says so by
     /// [`Class::Refused`], or by the code `raised` for a trigger, which may be taken away again.
     pub fn is_of_one_row(&self) -> bool {
-        self.class == Class::Refused || self.code == "raised"
+        self.class == Class::Refused || self.code == FaultCode::Raised
     }
 
     /// The HTTP status or the code. Unlike `detail`, it cannot quote a receiver or a message, so it needs no login.
     pub fn summary(&self) -> String {
-        self.code.strip_prefix("http_").map_or_else(|| self.code.to_string(), |status| format!("HTTP {status}"))
+        match self.code {
+            FaultCode::Http(status) => format!("HTTP {status}"),
+            code => code.to_string(),
+        }
     }
 
     /// What status and health say without a login. A failure to connect is told in full, because it concerns no message.

@@ -29,7 +29,7 @@ pub mod settings;
 pub mod signature;
 pub mod template;
 
-pub use fault::{Class, Fault, Signal};
+pub use fault::{Class, Fault, FaultCode, Signal};
 pub use lane::{Lane, LaneSet};
 pub use secret::{Secret, SecretError, TlsFiles};
 pub use uuid::Uuid;

@@ -403,7 +403,7 @@ impl Relay {
                 Err(fault) if !fault.is_of_one_row() => return Err(fault),
                 Err(fault) => match rows.as_slice() {
                     [row] => {
-                        spans::end(spans.remove(&row.id), Some(&fault.code));
+                        spans::end(spans.remove(&row.id), Some(&fault.code.name()));
                         moved |= self.refused(holding, row, &fault).await?;
                         let until = self.parked.rows.get(&row.id);
                         held.extend(

@@ -3,7 +3,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use queuebox_api::status::{CauseKind, SourceState, WorkerStatus};
 use queuebox_core::{
-    Fault, Uuid,
+    Fault, FaultCode, Uuid,
     ports::schema::{Hazard, HazardKind},
 };
 use queuebox_engine::{
@@ -63,7 +63,7 @@ async fn stalls_make_their_components_unhealthy() {
 async fn failing_database_explains_all_stalls() {
     let (status, _) = seen(|state| {
         stall_everything(state);
-        state.lease.failing = Some(Fault::misconfigured("login", "in any words"));
+        state.lease.failing = Some(Fault::misconfigured(FaultCode::Login, "in any words"));
     })
     .await;
     assert_eq!((kinds(&status), status.is_login_refused()), (vec![CauseKind::DatabaseFailing], true));

@@ -8,7 +8,7 @@ use axum::{
     http::{HeaderMap, Request, StatusCode, header},
     response::Response,
 };
-use queuebox_core::{Fault, attempts::FailedAttempt, message::State, ports::Scope};
+use queuebox_core::{Fault, FaultCode, attempts::FailedAttempt, message::State, ports::Scope};
 use tower::ServiceExt as _;
 
 use super::ConsoleAccess;
@@ -106,7 +106,8 @@ async fn texts_of_messages_are_never_markup() {
     {
         let mut rows = world.memory.rows.lock().unwrap();
         rows[0].1.payload = serde_json::json!({ hostile: hostile }).to_string();
-        rows[0].1.failed_attempts = Some(FailedAttempt::new(0, 1, &Fault::transient("http_500", hostile)).line());
+        rows[0].1.failed_attempts =
+            Some(FailedAttempt::new(0, 1, &Fault::transient(FaultCode::Http(500), hostile)).line());
         rows[0].1.headers = serde_json::json!({ hostile: hostile }).to_string();
     }
     let search = "/console/messages?q=%3Cscript%3Ealert(1)%3C%2Fscript%3E";

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::HeaderName;
 use queuebox_api::{Reference, SecretResolver, checked, connectors::http as manifest};
 use queuebox_core::{
-    Class, Fault, Secret, TlsFiles, headers,
+    Class, Fault, FaultCode, Secret, TlsFiles, headers,
     ports::endpoints::Endpoint,
     settings::{BatchFormat, BodyMode, OnError},
     signature::Signatures,
@@ -88,7 +88,10 @@ impl BodyTransform for BatchTransform {
             Err(error) => (error.to_string(), error.is_too_large()),
         };
         let class = if is_too_large || self.0.on_error == OnError::Dead { Class::Refused } else { Class::Transient };
-        Err(Fault { is_too_large, ..Fault::new(class, "transform", format!("batch.transform failed: {reason}")) })
+        Err(Fault {
+            is_too_large,
+            ..Fault::new(class, FaultCode::Transform, format!("batch.transform failed: {reason}"))
+        })
     }
 }
 

@@ -11,11 +11,11 @@ use queuebox_api::{
 };
 use queuebox_catalog::{Opened, open_store};
 use queuebox_core::{
-    Class, Fault,
+    Class, Fault, FaultCode,
     message::Consumption,
     ports::{
         Store,
-        endpoints::{By, UNUSABLE_TABLE},
+        endpoints::By,
         schema::{Hazard, SchemaReport},
     },
     retry::Backoff,
@@ -41,11 +41,8 @@ pub(super) struct Usable {
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 /// Pause after a refused login.
 const LOGIN_PAUSE: Duration = Duration::from_secs(10);
-/// The code of the fault while the running workers use other tables, and the pause after it.
-const OTHER_TABLES: &str = "other_tables";
+/// Pause while the running workers use other tables, or have not returned from an outage.
 const OTHER_TABLES_PAUSE: Duration = Duration::from_secs(3);
-/// The code while they have not returned from an outage.
-const AWAITS_OTHERS: &str = "awaits_others";
 
 /// Opens the database, waiting up to `startupTimeout` for it. Then migrates and checks it.
 ///
@@ -65,13 +62,13 @@ pub(super) async fn open(
             Ok(opened) => return Ok(opened),
             Err(fault) => fault,
         };
-        if is_pod && fault.code == "login" {
+        if is_pod && fault.code == FaultCode::Login {
             startup.wait_for_login(&fault.detail);
             tracing::warn!("database refuses the login, retrying: {}", fault.detail);
             tokio::time::sleep(LOGIN_PAUSE).await;
             continue;
         }
-        if fault.code == OTHER_TABLES {
+        if fault.code == FaultCode::OtherTables {
             if differs_since.is_none() {
                 tracing::warn!("not ready, leaving the work to the running workers: {}", fault.detail);
             }
@@ -83,7 +80,7 @@ pub(super) async fn open(
             tokio::time::sleep(OTHER_TABLES_PAUSE).await;
             continue;
         }
-        if fault.code == AWAITS_OTHERS {
+        if fault.code == FaultCode::AwaitsOthers {
             startup.report_step(&fault.detail);
             tokio::time::sleep(OTHER_TABLES_PAUSE).await;
             continue;
@@ -101,9 +98,9 @@ pub(super) async fn open(
         }
         tables.iter_mut().for_each(|tables| tables.note_outage());
         startup.wait_for_database(&fault.detail, &[]);
-        let what = match fault.code.as_ref() {
-            "read_only" => "read-only",
-            "busy" | "lock" => "locked by another process",
+        let what = match fault.code {
+            FaultCode::ReadOnly => "read-only",
+            FaultCode::Busy | FaultCode::Lock => "locked by another process",
             _ => "unavailable",
         };
         tracing::warn!("database {what}, retrying: {}", fault.detail);
@@ -127,9 +124,12 @@ pub(super) async fn try_open(
                 "the running workers use other tables: check spec.database, or name their database in its movedFrom";
             match tables.compare(&*store).await {
                 Finding::Usable => {}
-                Finding::OtherTables => return Err(Fault::transient(OTHER_TABLES, why)),
+                Finding::OtherTables => return Err(Fault::transient(FaultCode::OtherTables, why)),
                 Finding::Unknown => {
-                    return Err(Fault::transient(AWAITS_OTHERS, "it waits for the running workers to reconnect"));
+                    return Err(Fault::transient(
+                        FaultCode::AwaitsOthers,
+                        "it waits for the running workers to reconnect",
+                    ));
                 }
             }
         }
@@ -141,7 +141,7 @@ pub(super) async fn try_open(
             match migration::start(&store, |step| startup.report_step(step)).await {
                 Ok(unfinished) => migration = unfinished,
                 // A login that may not change tables can still work on them.
-                Err(fault) if fault.code == "permission" && store.check().await.is_ok() => {
+                Err(fault) if fault.code == FaultCode::Permission && store.check().await.is_ok() => {
                     tracing::warn!("cannot migrate, using the tables as they are: {}", fault.detail);
                 }
                 Err(fault) => return Err(fault),
@@ -156,7 +156,7 @@ pub(super) async fn try_open(
             report = store.check().await?;
         }
         if let Some(lack) = lacking_column(relay, store.as_ref()) {
-            return Err(Fault::misconfigured("schema", lack));
+            return Err(Fault::misconfigured(FaultCode::Schema, lack));
         }
         for problem in check_endpoints(relay, store.as_ref()).await? {
             tracing::warn!("{problem}");
@@ -222,7 +222,7 @@ pub async fn check_endpoints(relay: &Relay, store: &dyn Store) -> Result<Vec<Str
         };
         match read.await {
             Ok(_) => {}
-            Err(fault) if fault.code == UNUSABLE_TABLE => {
+            Err(fault) if fault.code == FaultCode::EndpointTable => {
                 problems.push(format!("Destination {name} cannot use {}, so its messages wait: {fault}", from.table))
             }
             Err(fault) => return Err(explained(&from.table, fault)),
@@ -245,7 +245,7 @@ fn add_field_hint(relay: &Relay, mut fault: Fault) -> Fault {
         fault.detail += &format!("; {fix}");
     }
     let DatabaseServer::Postgres(server) = &relay.database.server else { return fault };
-    if fault.code == "login" && matches!(server.login, DatabaseLogin::Url(_)) {
+    if fault.code == FaultCode::Login && matches!(server.login, DatabaseLogin::Url(_)) {
         fault.detail += "; the credentials are in Relay.spec.database.postgres.urlFrom";
     }
     fault
@@ -263,9 +263,9 @@ pub fn token_login_fix(relay: &Relay, fault: &Fault) -> Option<&'static str> {
     else {
         return None;
     };
-    if fault.code == "login" && server.oauth2.is_some() {
+    if fault.code == FaultCode::Login && server.oauth2.is_some() {
         return Some("with oauth2, set no password; check oauth2.scope, and create a database user for the identity");
     }
-    (fault.code == "login" && matches!(server.login, DatabaseLogin::AwsIam { .. }))
+    (fault.code == FaultCode::Login && matches!(server.login, DatabaseLogin::AwsIam { .. }))
         .then_some("with awsIam, set no password; turn on IAM authentication for the user, and allow rds-db:connect")
 }

@@ -3,11 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use queuebox_core::{
-    Fault,
-    ports::{
-        Store,
-        schema::{MigrateOptions, NEEDS_USER},
-    },
+    Fault, FaultCode,
+    ports::{Store, schema::MigrateOptions},
     retry::Backoff,
 };
 use tokio::{
@@ -108,7 +105,7 @@ async fn run(store: Arc<dyn Store>, state: watch::Sender<MigrationState>) {
                 state.send_replace(MigrationState::Done);
                 return;
             }
-            Err(fault) if fault.code == NEEDS_USER => {
+            Err(fault) if fault.code == FaultCode::NeedsUser => {
                 if !std::mem::replace(&mut is_logged, true) {
                     tracing::warn!("the migration waits for {}", fault.detail);
                 }

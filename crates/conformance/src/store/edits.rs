@@ -1,7 +1,7 @@
 //! Failed attempts, and the changes that users make to one row.
 
 use queuebox_core::{
-    Fault, Uuid,
+    Fault, FaultCode, Uuid,
     attempts::{FailedAttempt, FailedAttempts, LINE_MAX},
     message::State,
     ports::{
@@ -30,7 +30,8 @@ pub async fn failed_attempts_are_kept_and_bounded<H: StoreHarness>() {
     let fence = w.owner().await;
     let id = w.insert(Insert::default()).await;
     let column = async || entry(&w, Scope::Outbox, id).await.failed_attempts.unwrap();
-    let attempt = |n: i64| FailedAttempt::new(n, 7, &Fault::transient("http_500", "\"a\\b\"\n'é' ".repeat(100)));
+    let attempt =
+        |n: i64| FailedAttempt::new(n, 7, &Fault::transient(FaultCode::Http(500), "\"a\\b\"\n'é' ".repeat(100)));
     let end = async |outcome: Outcome, attempt: Option<FailedAttempt>| {
         let failed_attempt = attempt.as_ref().map(FailedAttempt::line);
         let settle = Settle { failed_attempt, ..w.settle_of(&fence, id, outcome).await };

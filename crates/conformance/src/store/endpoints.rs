@@ -1,7 +1,7 @@
 //! The statements about customers' endpoints that need no table of an application.
 
 use queuebox_core::{
-    Fault, Uuid,
+    Fault, FaultCode, Uuid,
     attempts::FailedAttempt,
     ports::{
         Scope,
@@ -32,7 +32,7 @@ pub async fn the_notices_of_an_endpoint_change_only_from_the_expected_stage<H: S
     tables.add_failing(&record).await.unwrap();
     assert_eq!(tables.notice_states(&names).await.unwrap(), [(notice_id, NoticeState::default())]);
 
-    let attempt = FailedAttempt::new(1, 2, &Fault::transient("http_503", "it's 🙂".repeat(500)));
+    let attempt = FailedAttempt::new(1, 2, &Fault::transient(FaultCode::Http(503), "it's 🙂".repeat(500)));
     tables.set_last_failure(&record, &attempt).await.unwrap();
     let earlier = FailingEndpoint { notice_id: Uuid::new_v4(), ..record.clone() };
     for (record, from, to) in [(&record, Early, Due), (&record, Early, Closed), (&earlier, Due, Announced)] {

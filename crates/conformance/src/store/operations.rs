@@ -1,7 +1,7 @@
 //! What `queuebox erase` and `queuebox wait` ask of a database.
 
 use queuebox_core::{
-    Fault, Uuid,
+    Fault, FaultCode, Uuid,
     attempts::FailedAttempt,
     message::{Consumption, Format, Forward, NewInboxRow, State},
     ports::{
@@ -28,7 +28,7 @@ pub async fn erased_rows_stay_erased<H: StoreHarness>() {
     let secret = || Insert::key("ada").payload(r#"{"name":"Ada"}"#).with("headers", r#"'{"mail":"ada@example.com"}'"#);
     let [delivered, dead, read, claimed, other] = w.insert_all([(); 5].map(|()| secret())).await[..] else { panic!() };
     let failed = |settle: Settle| {
-        let attempt = FailedAttempt::new(1, 1, &Fault::transient("http_500", "no Ada"));
+        let attempt = FailedAttempt::new(1, 1, &Fault::transient(FaultCode::Http(500), "no Ada"));
         Settle { failed_attempt: Some(attempt.line()), ..settle }
     };
     let retry = || Outcome::Retry { delay_us: 0, error: "no Ada".into() };

@@ -3,7 +3,7 @@
 //! [`KafkaFault`] says what happened. Only [`classify`] decides what that means. The README of this crate has the
 //! table.
 
-use queuebox_core::{Class, Fault, redact::redact};
+use queuebox_core::{Class, Fault, FaultCode, redact::redact};
 use rdkafka::{error::KafkaError, types::RDKafkaErrorCode};
 
 /// An error of the Kafka connector.
@@ -123,22 +123,22 @@ fn limit_text(limit: Option<u64>) -> String {
 pub fn classify(fault: &KafkaFault) -> Fault {
     use KafkaFault as F;
     let (class, code) = match fault {
-        F::EmptyTopic => (Class::Transient, "empty_address"),
-        F::InvalidTopic { .. } => (Class::Transient, "invalid_topic"),
-        F::TooLarge { .. } => (Class::Refused, "too_large"),
-        F::TopicMissing { declared: true, .. } => (Class::NotConnected, "topic_missing"),
-        F::TopicMissing { declared: false, .. } => (Class::Transient, "topic_missing"),
-        F::NotAuthorized { declared: true, .. } => (Class::NotConnected, "not_authorized"),
-        F::NotAuthorized { declared: false, .. } => (Class::Transient, "not_authorized"),
-        F::Login { .. } => (Class::NotConnected, "login_refused"),
-        F::Unreachable { .. } => (Class::NotConnected, "unreachable"),
-        F::Client { .. } => (Class::NotConnected, "client_config"),
-        F::QueueFull { .. } => (Class::NotConnected, "queue_full"),
-        F::Rejected { .. } => (Class::Transient, "rejected"),
-        F::Unstorable { .. } => (Class::Refused, "unstorable"),
-        F::TimedOut { .. } => (Class::Ambiguous, "timeout"),
-        F::Lost { .. } => (Class::Ambiguous, "connection_lost"),
-        F::Closed => (Class::NotConnected, "closed"),
+        F::EmptyTopic => (Class::Transient, FaultCode::Other("empty_address")),
+        F::InvalidTopic { .. } => (Class::Transient, FaultCode::Other("invalid_topic")),
+        F::TooLarge { .. } => (Class::Refused, FaultCode::Other("too_large")),
+        F::TopicMissing { declared: true, .. } => (Class::NotConnected, FaultCode::Other("topic_missing")),
+        F::TopicMissing { declared: false, .. } => (Class::Transient, FaultCode::Other("topic_missing")),
+        F::NotAuthorized { declared: true, .. } => (Class::NotConnected, FaultCode::Other("not_authorized")),
+        F::NotAuthorized { declared: false, .. } => (Class::Transient, FaultCode::Other("not_authorized")),
+        F::Login { .. } => (Class::NotConnected, FaultCode::Other("login_refused")),
+        F::Unreachable { .. } => (Class::NotConnected, FaultCode::Other("unreachable")),
+        F::Client { .. } => (Class::NotConnected, FaultCode::Other("client_config")),
+        F::QueueFull { .. } => (Class::NotConnected, FaultCode::Other("queue_full")),
+        F::Rejected { .. } => (Class::Transient, FaultCode::Other("rejected")),
+        F::Unstorable { .. } => (Class::Refused, FaultCode::Other("unstorable")),
+        F::TimedOut { .. } => (Class::Ambiguous, FaultCode::Timeout),
+        F::Lost { .. } => (Class::Ambiguous, FaultCode::Other("connection_lost")),
+        F::Closed => (Class::NotConnected, FaultCode::Other("closed")),
     };
     let mut answer = Fault::new(class, code, redact(&fault.to_string()));
     if matches!(fault, F::Rejected { .. } | F::TimedOut { .. } | F::Lost { .. }) {

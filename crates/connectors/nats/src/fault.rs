@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_connect::NoSession;
-use queuebox_core::{Class, Fault, redact::redact};
+use queuebox_core::{Class, Fault, FaultCode, redact::redact};
 
 /// Every error of this connector. Messages name the server and the object, never a credential.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -136,23 +136,23 @@ impl From<NoSession> for Error {
 /// message is sent are [`Class::NotConnected`].
 pub fn classify(error: &Error) -> Fault {
     let (class, code, trips) = match error {
-        Error::Secret { .. } => (Class::NotConnected, "secret", false),
-        Error::Servers(_) => (Class::NotConnected, "servers", false),
-        Error::Tls(_) => (Class::NotConnected, "tls", false),
-        Error::Unreachable { .. } => (Class::NotConnected, "unreachable", false),
-        Error::Login { .. } => (Class::NotConnected, "login", false),
-        Error::Consumer { .. } => (Class::NotConnected, "consumer", false),
-        Error::NotSent(_) => (Class::NotConnected, "not_sent", false),
-        Error::EmptySubject => (Class::Transient, "empty_address", false),
-        Error::NoStream { is_fixed: true, .. } => (Class::NotConnected, "no_stream", false),
-        Error::NoStream { is_fixed: false, .. } => (Class::Transient, "no_stream", false),
-        Error::NoLeader { .. } => (Class::Transient, "no_leader", true),
-        Error::Forbidden { .. } => (Class::Transient, "forbidden", false),
-        Error::Nacked { .. } => (Class::Transient, "nack", true),
-        Error::Uncarriable { .. } => (Class::Refused, "uncarriable", false),
-        Error::TooLarge { .. } => (Class::Refused, "too_large", false),
-        Error::Lost { .. } => (Class::Ambiguous, "connection_lost", true),
-        Error::NoAck { .. } => (Class::Ambiguous, "timeout", true),
+        Error::Secret { .. } => (Class::NotConnected, FaultCode::Other("secret"), false),
+        Error::Servers(_) => (Class::NotConnected, FaultCode::Other("servers"), false),
+        Error::Tls(_) => (Class::NotConnected, FaultCode::Other("tls"), false),
+        Error::Unreachable { .. } => (Class::NotConnected, FaultCode::Other("unreachable"), false),
+        Error::Login { .. } => (Class::NotConnected, FaultCode::Login, false),
+        Error::Consumer { .. } => (Class::NotConnected, FaultCode::Other("consumer"), false),
+        Error::NotSent(_) => (Class::NotConnected, FaultCode::Other("not_sent"), false),
+        Error::EmptySubject => (Class::Transient, FaultCode::Other("empty_address"), false),
+        Error::NoStream { is_fixed: true, .. } => (Class::NotConnected, FaultCode::Other("no_stream"), false),
+        Error::NoStream { is_fixed: false, .. } => (Class::Transient, FaultCode::Other("no_stream"), false),
+        Error::NoLeader { .. } => (Class::Transient, FaultCode::Other("no_leader"), true),
+        Error::Forbidden { .. } => (Class::Transient, FaultCode::Other("forbidden"), false),
+        Error::Nacked { .. } => (Class::Transient, FaultCode::Other("nack"), true),
+        Error::Uncarriable { .. } => (Class::Refused, FaultCode::Other("uncarriable"), false),
+        Error::TooLarge { .. } => (Class::Refused, FaultCode::Other("too_large"), false),
+        Error::Lost { .. } => (Class::Ambiguous, FaultCode::Other("connection_lost"), true),
+        Error::NoAck { .. } => (Class::Ambiguous, FaultCode::Timeout, true),
     };
     let is_outage =
         matches!(error, Error::NoLeader { .. } | Error::NoAck { .. } | Error::Nacked { is_outage: true, .. });
@@ -189,7 +189,11 @@ mod tests {
         let readme = include_str!("../README.md");
         for (error, class, code, trips) in rows {
             let fault = classify(&error);
-            assert_eq!((fault.class, fault.code.as_ref(), fault.trips_breaker()), (class, code, trips), "{error:?}");
+            assert_eq!(
+                (fault.class, fault.code.name().as_ref(), fault.trips_breaker()),
+                (class, code, trips),
+                "{error:?}"
+            );
             let row = format!("| `{code}` | {class:?} | {} |", if trips { "yes" } else { "no" });
             assert!(readme.contains(&row), "the README lacks: {row}");
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_connect::NoSession;
-use queuebox_core::{Class, Fault, redact::redact};
+use queuebox_core::{Class, Fault, FaultCode, redact::redact};
 
 /// Every error of this connector. Messages name the host and the object, never a credential.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -148,24 +148,24 @@ impl From<NoSession> for Error {
 /// message is [`Class::NotConnected`].
 pub fn classify(error: &Error) -> Fault {
     let (class, code, trips) = match error {
-        Error::Secret { .. } => (Class::NotConnected, "secret", false),
-        Error::Url(_) => (Class::NotConnected, "url", false),
-        Error::Tls(_) => (Class::NotConnected, "tls", false),
-        Error::Unreachable { .. } => (Class::NotConnected, "unreachable", false),
-        Error::Login { .. } => (Class::NotConnected, "login", false),
-        Error::Blocked { .. } => (Class::NotConnected, "blocked", false),
-        Error::Exchange { declared: true, .. } => (Class::NotConnected, "exchange", false),
-        Error::Exchange { declared: false, .. } => (Class::Transient, "exchange", false),
-        Error::Queue { .. } => (Class::NotConnected, "queue", false),
-        Error::NotSent(_) => (Class::NotConnected, "not_sent", false),
-        Error::EmptyExchange => (Class::Transient, "empty_address", false),
-        Error::Returned { .. } => (Class::Transient, "unroutable", false),
-        Error::Nacked { .. } => (Class::Transient, "nack", true),
-        Error::Rejected { .. } => (Class::Transient, "rejected", false),
-        Error::TooLong { .. } => (Class::Refused, "too_long", false),
-        Error::TooLarge { .. } => (Class::Refused, "too_large", false),
-        Error::Lost { .. } => (Class::Ambiguous, "connection_lost", true),
-        Error::NoConfirm { .. } => (Class::Ambiguous, "timeout", true),
+        Error::Secret { .. } => (Class::NotConnected, FaultCode::Other("secret"), false),
+        Error::Url(_) => (Class::NotConnected, FaultCode::Other("url"), false),
+        Error::Tls(_) => (Class::NotConnected, FaultCode::Other("tls"), false),
+        Error::Unreachable { .. } => (Class::NotConnected, FaultCode::Other("unreachable"), false),
+        Error::Login { .. } => (Class::NotConnected, FaultCode::Login, false),
+        Error::Blocked { .. } => (Class::NotConnected, FaultCode::Other("blocked"), false),
+        Error::Exchange { declared: true, .. } => (Class::NotConnected, FaultCode::Other("exchange"), false),
+        Error::Exchange { declared: false, .. } => (Class::Transient, FaultCode::Other("exchange"), false),
+        Error::Queue { .. } => (Class::NotConnected, FaultCode::Other("queue"), false),
+        Error::NotSent(_) => (Class::NotConnected, FaultCode::Other("not_sent"), false),
+        Error::EmptyExchange => (Class::Transient, FaultCode::Other("empty_address"), false),
+        Error::Returned { .. } => (Class::Transient, FaultCode::Other("unroutable"), false),
+        Error::Nacked { .. } => (Class::Transient, FaultCode::Other("nack"), true),
+        Error::Rejected { .. } => (Class::Transient, FaultCode::Other("rejected"), false),
+        Error::TooLong { .. } => (Class::Refused, FaultCode::Other("too_long"), false),
+        Error::TooLarge { .. } => (Class::Refused, FaultCode::Other("too_large"), false),
+        Error::Lost { .. } => (Class::Ambiguous, FaultCode::Other("connection_lost"), true),
+        Error::NoConfirm { .. } => (Class::Ambiguous, FaultCode::Timeout, true),
     };
     let is_outage = matches!(error, Error::Nacked { .. } | Error::NoConfirm { .. });
     let fault = Fault { is_outage, ..Fault::new(class, code, redact(&error.to_string())) };
@@ -242,7 +242,11 @@ mod tests {
         let readme = include_str!("../README.md");
         for (error, class, code, trips) in rows {
             let fault = classify(&error);
-            assert_eq!((fault.class, fault.code.as_ref(), fault.trips_breaker()), (class, code, trips), "{error:?}");
+            assert_eq!(
+                (fault.class, fault.code.name().as_ref(), fault.trips_breaker()),
+                (class, code, trips),
+                "{error:?}"
+            );
             let row = format!("| `{code}` | {class:?} | {} |", if trips { "yes" } else { "no" });
             assert!(readme.contains(&row), "the README lacks: {row}");
         }

@@ -112,9 +112,6 @@ impl EndpointTable {
     }
 }
 
-/// The code of the fault for a table that exists, but whose rows would be misread or missed.
-pub const UNUSABLE_TABLE: &str = "endpoint_table";
-
 /// The column `topics`.
 #[derive(Debug, Clone)]
 pub enum Topics {
@@ -288,7 +285,7 @@ pub struct LogPage<'a> {
 /// Both tables. Each call can be repeated, also by another worker at the same time. Lists have at most [`LIST_MAX`] values.
 #[async_trait]
 pub trait Endpoints: Send + Sync {
-    /// Finds the types of a table or view. Fails with the code [`UNUSABLE_TABLE`] and the cure if a type is unsupported, or
+    /// Finds the types of a table or view. Fails with the code `endpoint_table` and the cure if a type is unsupported, or
     /// row-level security may hide rows.
     async fn describe(&self, table: &str, headers_column: Option<&str>) -> Result<EndpointTable, Fault>;
 

@@ -15,12 +15,9 @@ pub struct MigrateOptions {
     pub baseline: Option<u32>,
     /// Change the key columns marked B to a binary collation (SQL Server).
     pub binary_keys: bool,
-    /// No user has asked for it. A migration that would stop all writes of a cluster then fails with [`NEEDS_USER`].
+    /// No user has asked for it. A migration that would stop all writes of a cluster then fails with the code `needs_user`.
     pub is_automatic: bool,
 }
-
-/// The code of a fault whose detail says what an automatic migration waits for.
-pub const NEEDS_USER: &str = "needs_user";
 
 /// What `migrate` did.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -38,7 +38,7 @@ mod webhook;
 mod webhook_crashes;
 mod writer;
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use async_trait::async_trait;
 use futures::StreamExt as _;
@@ -202,7 +202,7 @@ impl SourceIntake {
     /// Ends the spans of rows, and counts the rows that were not stored in time.
     fn conclude(&self, spans: Vec<Box<dyn Span>>, admissions: &[Admission]) {
         for (span, admission) in spans.into_iter().zip(admissions) {
-            spans::end(Some(span), failure(admission));
+            spans::end(Some(span), failure(admission).as_deref());
         }
         for _ in admissions.iter().filter(|admission| matches!(admission, Admission::Failed(_))) {
             self.count(&InboxEvent::Rejected(Rejection::StorageFailed));
@@ -211,10 +211,10 @@ impl SourceIntake {
 }
 
 /// The code of why a message was not taken, for its span.
-fn failure(admission: &Admission) -> Option<&str> {
+fn failure(admission: &Admission) -> Option<Cow<'static, str>> {
     match admission {
-        Admission::Failed(fault) => Some(&fault.code),
-        Admission::Refused { .. } => Some("refused"),
+        Admission::Failed(fault) => Some(fault.code.name()),
+        Admission::Refused { .. } => Some("refused".into()),
         Admission::Stored(_) | Admission::Duplicate | Admission::Filtered | Admission::Split { .. } => None,
     }
 }

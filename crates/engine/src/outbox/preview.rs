@@ -46,7 +46,7 @@ impl Stop {
 
     fn of(failure: Failure) -> Self {
         match failure {
-            Failure::Attempt(fault) => Self::failed(&fault.code, fault.detail),
+            Failure::Attempt(fault) => Self::failed(&fault.code.name(), fault.detail),
             Failure::NoMemory => Self::failed("memory", "other requests use the memory".to_owned()),
             Failure::Dead(code, reason) => Self::failed(code.as_str(), reason),
         }

@@ -4,7 +4,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use queuebox_core::{
-    Class, Fault, cloud_events, headers,
+    Class, Fault, FaultCode, cloud_events, headers,
     message::{DeadCode, Format, OutboxRow, Payload},
     ports::{Delivery, outbox::FRESH_FOR},
     template::{Template, TemplateContext},
@@ -148,7 +148,7 @@ impl Publisher {
         }
         outcome.map_err(|fault| {
             // The connector runs `batch.transform`.
-            if fault.code == DeadCode::Transform.as_str() {
+            if fault.code == FaultCode::Transform {
                 let on_error = if fault.class == Class::Refused { OnError::Dead } else { OnError::Fail };
                 self.metrics.transform_failed(on_error.as_str());
                 if on_error == OnError::Dead && !fault.is_too_large {
@@ -304,7 +304,9 @@ impl Publisher {
             let why = |error| format!("transform failed: {error}");
             payload = match staged {
                 Staged::Output(output, _) => output,
-                Staged::Failed(error) => return Err(Failure::Attempt(Fault::transient("transform", why(error)))),
+                Staged::Failed(error) => {
+                    return Err(Failure::Attempt(Fault::transient(FaultCode::Transform, why(error))));
+                }
                 Staged::Dead(error) => return Err(Failure::Dead(DeadCode::Transform, why(error))),
             };
         }
@@ -408,19 +410,20 @@ fn panicked() -> Fault {
     Fault::ambiguous("panic", "QueueBox panicked during this delivery; please report it with the log of the worker")
 }
 
-/// Class of the status that an HTTP receiver answered with; `None` without an answer. All successful statuses count as 2xx, and the code of any
-/// other answer is `http_<status>`.
+/// Class of the status that an HTTP receiver answered with; `None` without an answer. All successful statuses count as 2xx.
 fn status_class<T>(kind: &str, outcome: &Result<T, Fault>) -> Option<&'static str> {
     if kind != "http" {
         return None;
     }
-    let Some(fault) = outcome.as_ref().err().filter(|fault| fault.code != "success_when") else { return Some("2xx") };
-    Some(match fault.code.strip_prefix("http_")?.as_bytes() {
-        [b'1', _, _] => "1xx",
-        [b'2', _, _] => "2xx",
-        [b'3', _, _] => "3xx",
-        [b'4', _, _] => "4xx",
-        [b'5', _, _] => "5xx",
+    let Some(fault) = outcome.as_ref().err().filter(|fault| fault.code != FaultCode::SuccessWhen) else {
+        return Some("2xx");
+    };
+    Some(match fault.status? / 100 {
+        1 => "1xx",
+        2 => "2xx",
+        3 => "3xx",
+        4 => "4xx",
+        5 => "5xx",
         _ => "other",
     })
 }

@@ -23,7 +23,7 @@ mod status;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use queuebox_core::{
-    Fault, Lane, LaneSet, Uuid,
+    Fault, FaultCode, Lane, LaneSet, Uuid,
     ports::{Fence, Scope, Store, lanes::Registration, pauses::Pause},
     retry::Backoff,
 };
@@ -246,7 +246,7 @@ impl LeaseManager {
         if Instant::now() >= lease.start_until {
             // The lease may just have begun in the database. Repeating the registration renews it for both sides.
             self.unconfirmed = Some(fence);
-            return Err(Fault::transient("timeout", "the database confirmed the registration too late"));
+            return Err(Fault::transient(FaultCode::Timeout, "the database confirmed the registration too late"));
         }
         self.parts.lease.send_replace(Some(lease));
         let live = Live {

@@ -145,6 +145,8 @@ async fn watch_source(name: &str, source: &dyn Source, has_admitted: &AtomicBool
 
 #[cfg(test)]
 mod tests {
+    use queuebox_core::FaultCode;
+
     use std::sync::atomic::AtomicU64;
 
     use tokio::time::sleep;
@@ -233,7 +235,7 @@ mod tests {
     async fn backlog_that_is_not_stored_is_a_stall_until_a_message_is() {
         let growing = |look| Some(BrokerBacklog { waiting: 1 + look, position: Some(7) });
         assert_eq!(stalled(growing, 50, Admission::Duplicate).await, Vec::from_iter(18..51));
-        let failed = Admission::Failed(Fault::transient("lock", "locked"));
+        let failed = Admission::Failed(Fault::transient(FaultCode::Lock, "locked"));
         assert_eq!(stalled(growing, 1, failed).await, Vec::from_iter(18..60));
     }
 

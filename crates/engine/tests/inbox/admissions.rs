@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use queuebox_core::{Fault, message::NewInboxRow, ports::Admitted};
+use queuebox_core::{Fault, FaultCode, message::NewInboxRow, ports::Admitted};
 use queuebox_engine::intake::{AdmissionLimits, Admissions};
 use tokio::sync::Notify;
 
@@ -125,7 +125,7 @@ async fn one_bad_row_harms_nobody_else() {
     let inbox = FakeInbox::new();
     *inbox.on_admit.lock().unwrap() = Some(Box::new(|batch| {
         let is_bad = batch.iter().any(|row| row.idempotency_key == "4");
-        if is_bad { Err(Fault::transient("raised", "a trigger says no")) } else { Ok(()) }
+        if is_bad { Err(Fault::transient(FaultCode::Raised, "a trigger says no")) } else { Ok(()) }
     }));
     let (admissions, _) = start(&inbox, AdmissionLimits::default());
     let mut rows: Vec<_> = (0..10).map(|n| push_row(&n.to_string())).collect();

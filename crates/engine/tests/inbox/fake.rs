@@ -11,7 +11,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, LaneSet, Uuid,
+    Fault, FaultCode, LaneSet, Uuid,
     message::{Consumption, Forward, NewInboxRow, PushRow, State},
     ports::{
         Admitted, Fence, Inbox, MessageHistory, Scope,
@@ -336,7 +336,7 @@ impl Inbox for FakeInbox {
     async fn set_aside(&self, fence: &Fence, id: Uuid, error: Option<&str>) -> Result<bool, Fault> {
         self.relay_fault(fence)?;
         if self.refuses_updates.load(Ordering::SeqCst) {
-            return Err(Fault::transient("raised", "a trigger refuses the update"));
+            return Err(Fault::transient(FaultCode::Raised, "a trigger refuses the update"));
         }
         let mut rows = lock(&self.rows);
         let Some(stored) = rows.iter_mut().find(|stored| stored.row.id == id && stored.state == State::Pending) else {

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     message::{Consumption, NewInboxRow, State},
     pattern::Pattern,
     ports::{Admission, Admitted, Intake, Received, source::Refusal},
@@ -385,13 +385,17 @@ async fn one_bad_record_fails_alone() {
     let world = world(source(SourceKind::Kafka));
     *world.inbox.on_admit.lock().unwrap() = Some(Box::new(|batch| {
         let is_bad = batch.iter().any(|row| row.idempotency_key == "4");
-        if is_bad { Err(Fault::transient("raised", "a trigger says no")) } else { Ok(()) }
+        if is_bad { Err(Fault::transient(FaultCode::Raised, "a trigger says no")) } else { Ok(()) }
     }));
     let batch = |range: std::ops::Range<u32>| range.map(|n| message(format!(r#"{{"id":{n}}}"#))).collect::<Vec<_>>();
     let before = tokio::time::Instant::now();
     let answers = world.intake.admit(batch(0..10)).await;
     for (n, answer) in answers.iter().enumerate() {
-        assert_eq!(matches!(answer, Admission::Failed(fault) if fault.code == "raised"), n == 4, "{n}: {answer:?}");
+        assert_eq!(
+            matches!(answer, Admission::Failed(fault) if fault.code.name() == "raised"),
+            n == 4,
+            "{n}: {answer:?}"
+        );
     }
     assert!(before.elapsed() > Duration::from_secs(15), "it was tried again in place: {:?}", before.elapsed());
     assert_eq!(world.counted.count("storage_failed"), 1);
@@ -483,7 +487,8 @@ async fn what_the_database_refuses_from_a_broker_is_one_dead_row() {
 async fn a_row_refused_for_a_passing_reason_is_tried_again() {
     let world = world(source(SourceKind::Kafka));
     *world.inbox.on_row.lock().unwrap() = Some(Box::new(|row| {
-        (row.idempotency_key == "1").then(|| Admitted::Refused(Fault::transient("raised", "a trigger says no")))
+        (row.idempotency_key == "1")
+            .then(|| Admitted::Refused(Fault::transient(FaultCode::Raised, "a trigger says no")))
     }));
     let (answers, ()) = tokio::join!(world.intake.admit(vec![message(r#"{"id":1}"#), message(r#"{"id":2}"#)]), async {
         tokio::time::sleep(Duration::from_secs(5)).await;
@@ -500,7 +505,7 @@ async fn existing_collation_never_loses() {
     *world.inbox.on_row.lock().unwrap() =
         Some(Box::new(|_| Some(Admitted::Collision(Fault::misconfigured("collation", "the column merges keys")))));
     assert!(
-        matches!(world.admit(message(r#"{"id":"A"}"#)).await, Admission::Failed(fault) if fault.code == "collation")
+        matches!(world.admit(message(r#"{"id":"A"}"#)).await, Admission::Failed(fault) if fault.code.name() == "collation")
     );
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     ports::{Admission, Intake, Received},
     settings::BodyMode,
 };
@@ -49,7 +49,7 @@ async fn one_that_the_database_never_takes_holds_up_no_other_and_is_given_up() {
     let world = world(source(SourceKind::Http));
     *world.inbox.on_admit.lock().unwrap() = Some(Box::new(|batch| {
         let is_bad = batch.iter().any(|row| row.idempotency_key == "0");
-        if is_bad { Err(Fault::transient("raised", "a trigger says no")) } else { Ok(()) }
+        if is_bad { Err(Fault::transient(FaultCode::Raised, "a trigger says no")) } else { Ok(()) }
     }));
     assert!(matches!(world.admit(event(0)).await, Admission::Failed(_)));
     assert!(matches!(world.admit(event(1)).await, Admission::Stored(_)));

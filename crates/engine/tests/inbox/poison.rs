@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     message::State,
     ports::{Admission, Intake, Received},
 };
@@ -35,7 +35,7 @@ async fn a_message_beyond_the_memory_is_acknowledged_when_all_its_parts_are_stor
     let body = format!(r#"{{"id":"{}"}}"#, "x".repeat(1 << 20));
     let large = with_headers(&body, &[("a", "1")]);
     *world.inbox.on_admit.lock().unwrap() = Some(Box::new(|rows| match rows[0].idempotency_key.ends_with("0002") {
-        true => Err(Fault::transient("lock", "locked")),
+        true => Err(Fault::transient(FaultCode::Lock, "locked")),
         false => Ok(()),
     }));
     assert!(matches!(world.admit(large.clone()).await, Admission::Failed(_)));

@@ -9,7 +9,7 @@ use std::{
 use futures::future::join_all;
 use proptest::prelude::*;
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     message::{NewInboxRow, State},
     ports::{Admission, Admitted, Intake as _},
 };
@@ -53,7 +53,7 @@ proptest! {
             let bad = poisoned.clone();
             *inbox.on_admit.lock().unwrap() = Some(Box::new(move |batch| {
                 let is_bad = batch.iter().any(|row| bad.contains(&row.idempotency_key));
-                if is_bad { Err(Fault::transient("raised", "no")) } else { Ok(()) }
+                if is_bad { Err(Fault::transient(FaultCode::Raised, "no")) } else { Ok(()) }
             }));
             let limits = AdmissionLimits { flush_rows_max: 16, ..AdmissionLimits::default() };
             let admissions = Admissions::start(inbox.clone(), limits, Arc::new(Notify::new()), None);

@@ -8,7 +8,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Class, Fault, Signal, Uuid,
+    Class, Fault, FaultCode, Signal, Uuid,
     message::State,
     ports::{Delivery, Destination},
     settings::BatchSettings,
@@ -63,7 +63,7 @@ impl<F: Fn(&[Delivery]) -> u16 + Send + Sync + 'static> Destination for Receiver
         let status = self.0(&deliveries);
         self.1.lock().unwrap().push((deliveries, status));
         sleep(SECOND / 50).await;
-        let fault = Fault::new(Class::Transient, format!("http_{status}"), "no");
+        let fault = Fault::new(Class::Transient, FaultCode::Http(status), "no");
         if status == 200 {
             Ok(())
         } else {

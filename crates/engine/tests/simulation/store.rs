@@ -11,7 +11,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, LaneSet, Uuid,
+    Fault, FaultCode, LaneSet, Uuid,
     message::{Forward, NewInboxRow, Position, PushRow, RowVersion, State},
     ports::{
         Fence, Inbox, Lanes, MessageHistory, Outbox, Pauses, Scope,
@@ -125,7 +125,7 @@ impl Line {
     fn refused(&self, mut ids: impl Iterator<Item = Uuid>) -> Result<(), Fault> {
         let percent = u128::from(self.weather.refused);
         let is_refused = !self.calm.load(Ordering::SeqCst) && ids.any(|id| id.as_u128() % 100 < percent);
-        if is_refused { Err(Fault::transient("raised", "a trigger refuses one of the rows")) } else { Ok(()) }
+        if is_refused { Err(Fault::transient(FaultCode::Raised, "a trigger refuses one of the rows")) } else { Ok(()) }
     }
 
     /// With `onSent: Delete` the last child deletes its parent. Of two statements at a time, each would see a child of

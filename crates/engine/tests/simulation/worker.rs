@@ -13,7 +13,7 @@ use std::{
 use async_trait::async_trait;
 use foldhash::fast::FixedState;
 use queuebox_core::{
-    Fault, LaneSet, Uuid,
+    Fault, FaultCode, LaneSet, Uuid,
     message::State,
     pattern::Pattern,
     ports::{Delivery, Destination, Fence, lanes::Registration},
@@ -295,7 +295,8 @@ impl Destination for Throttling {
             *requests
         };
         sleep(Duration::from_millis(500 + number)).await;
-        let slow_down = Fault::transient("http_429", "slow down").tripping().after(Duration::from_secs(3_600));
+        let slow_down =
+            Fault::transient(FaultCode::Http(429), "slow down").tripping().after(Duration::from_secs(3_600));
         if number < 12 { Err(slow_down) } else { Ok(()) }
     }
 

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use queuebox_core::Uuid;
+use queuebox_core::{FaultCode, Uuid};
 use queuebox_sql::{
     hanging::Hanging,
     server::Credentials,
@@ -131,7 +131,7 @@ impl Db {
         // The driver has no error of its own for this.
         if matches!(&error, sqlx::Error::Configuration(cause) if cause.to_string().contains("mysql-rsa")) {
             return Error::Misconfigured {
-                code: "login",
+                code: FaultCode::Login,
                 detail: format!("MySQL at {place}: this user needs TLS; {USE_TLS}"),
             };
         }

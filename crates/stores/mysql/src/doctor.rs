@@ -4,7 +4,10 @@
 
 use std::collections::HashMap;
 
-use queuebox_core::ports::schema::{Finding, Purpose, Schema as _};
+use queuebox_core::{
+    FaultCode,
+    ports::schema::{Finding, Purpose, Schema as _},
+};
 use queuebox_sql::{
     findings::{self, failure, ok},
     template::fill,
@@ -122,7 +125,7 @@ impl MysqlStore {
         match self.number(OLDEST_TRANSACTION).await {
             #[allow(clippy::cast_precision_loss, reason = "seconds")]
             Ok(oldest_s) => findings.push(findings::transactions(oldest_s as f64, "information_schema.innodb_trx")),
-            Err(error) if classify(&error).code == "permission" => {
+            Err(error) if classify(&error).code == FaultCode::Permission => {
                 findings.push(ok("transactions", "not looked at: this user lacks the right PROCESS"));
             }
             Err(error) => return Err(error),
@@ -156,7 +159,9 @@ impl MysqlStore {
             for (right, statement) in RIGHTS {
                 let statement = fill(statement, &[("table", &table), ("column", &column)]);
                 match self.db.rows_once(&statement, Args::new()).await {
-                    Err(error) if classify(&error).code == "permission" => lacking.push(format!("{right} on {table}")),
+                    Err(error) if classify(&error).code == FaultCode::Permission => {
+                        lacking.push(format!("{right} on {table}"))
+                    }
                     // A column without a default.
                     Err(error) if error.is_of_one_row() => {}
                     done => drop(done?),

@@ -1,6 +1,6 @@
 //! What the errors of MySQL mean. The README has the table.
 
-use queuebox_core::Class;
+use queuebox_core::{Class, FaultCode};
 use queuebox_sql::errors;
 pub use queuebox_sql::errors::classify;
 use sqlx::mysql::MySqlDatabaseError;
@@ -31,7 +31,7 @@ impl errors::Driver for Mysql {
         number(error).map_or_else(|| errors::text(error), |number| format!("error {number}: {}", errors::text(error)))
     }
 
-    fn classify(error: &sqlx::Error) -> (Class, &'static str) {
+    fn classify(error: &sqlx::Error) -> (Class, FaultCode) {
         number(error).map_or_else(|| errors::by_driver(error), by_number)
     }
 
@@ -39,7 +39,7 @@ impl errors::Driver for Mysql {
         match number(error) {
             // The server forgot a prepared statement, or a proxy mixed connections up.
             Some(1243 | 1615) => true,
-            Some(number) => matches!(by_number(number).1, "read_only" | "connection"),
+            Some(number) => matches!(by_number(number).1, FaultCode::ReadOnly | FaultCode::Connection),
             None => !matches!(error, sqlx::Error::PoolTimedOut | sqlx::Error::PoolClosed),
         }
     }
@@ -55,29 +55,34 @@ pub fn number(error: &sqlx::Error) -> Option<u16> {
 }
 
 /// Numbers are those of both servers; what they use differently is not here.
-fn by_number(number: u16) -> (Class, &'static str) {
+fn by_number(number: u16) -> (Class, FaultCode) {
     match number {
-        1213 => (Class::Transient, "deadlock"),
-        1205 | 3572 => (Class::Transient, "lock"),
+        1213 => (Class::Transient, FaultCode::Other("deadlock")),
+        1205 | 3572 => (Class::Transient, FaultCode::Lock),
         // 1015, 1036, 1874: `innodb_read_only`.
-        1015 | 1036 | 1290 | 1792 | 1836 | 1874 => (Class::Transient, "read_only"),
+        1015 | 1036 | 1290 | 1792 | 1836 | 1874 => (Class::Transient, FaultCode::ReadOnly),
         // A Galera node that has left its cluster. A new connection may lead to another one.
-        1047 => (Class::Transient, "connection"),
-        1053 | 1077 | 1079 | 1080 | 1152 | 1158..=1161 | 1184 | 1317 | 1927 | 4031 => (Class::Transient, "connection"),
-        1021 | 1037 | 1038 | 1040 | 1041 | 1114 | 1135 | 1203 | 1226 | 1461 => (Class::Transient, "resources"),
-        1045 | 1130 | 1251 | 1524 | 1698 | 1820 | 1862 | 3118 => (Class::Misconfigured, "login"),
-        1049 => (Class::Misconfigured, "database"),
-        1044 | 1142 | 1143 | 1227 | 1370 => (Class::Misconfigured, "permission"),
-        1054 | 1064 | 1072 | 1091 | 1146 | 1176 | 1305 => (Class::Misconfigured, "schema"),
+        1047 => (Class::Transient, FaultCode::Connection),
+        1053 | 1077 | 1079 | 1080 | 1152 | 1158..=1161 | 1184 | 1317 | 1927 | 4031 => {
+            (Class::Transient, FaultCode::Connection)
+        }
+        1021 | 1037 | 1038 | 1040 | 1041 | 1114 | 1135 | 1203 | 1226 | 1461 => (Class::Transient, FaultCode::Resources),
+        1045 | 1130 | 1251 | 1524 | 1698 | 1820 | 1862 | 3118 => (Class::Misconfigured, FaultCode::Login),
+        1049 => (Class::Misconfigured, FaultCode::Other("database")),
+        1044 | 1142 | 1143 | 1227 | 1370 => (Class::Misconfigured, FaultCode::Permission),
+        1054 | 1064 | 1072 | 1091 | 1146 | 1176 | 1305 => (Class::Misconfigured, FaultCode::Schema),
         // Statements are logged as text, and READ COMMITTED needs rows.
-        1665 => (Class::Misconfigured, "binlog_format"),
-        1062 | 1586 => (Class::Refused, "unique_violation"),
-        1048 | 1216 | 1217 | 1364 | 1451 | 1452 | 3819 | 4025 => (Class::Refused, "constraint"),
-        1153 | 1301 => (Class::Refused, "limit"),
-        1264 | 1265 | 1292 | 1300 | 1366 | 1406 | 1411 | 1441 | 3140 | 3141 | 3157 | 4038 => (Class::Refused, "value"),
+        1665 => (Class::Misconfigured, FaultCode::Other("binlog_format")),
+        1062 | 1586 => (Class::Refused, FaultCode::UniqueViolation),
+        1048 | 1216 | 1217 | 1364 | 1451 | 1452 | 3819 | 4025 => (Class::Refused, FaultCode::Other("constraint")),
+        1153 | 1301 => (Class::Refused, FaultCode::Other("limit")),
+        1264 | 1265 | 1292 | 1300 | 1366 | 1406 | 1411 | 1441 | 3140 | 3141 | 3157 | 4038 => {
+            (Class::Refused, FaultCode::Other("value"))
+        }
+        1267 | 1270 | 1271 | 3988 => (Class::Transient, FaultCode::Collation),
         // A trigger raised: it may be taken away again, so the row is not refused for good.
-        1644 => (Class::Transient, "raised"),
-        _ => (Class::Transient, "server"),
+        1644 => (Class::Transient, FaultCode::Raised),
+        _ => (Class::Transient, FaultCode::Other("server")),
     }
 }
 
@@ -110,7 +115,8 @@ mod tests {
     fn the_table_holds_and_is_in_the_readme() {
         let readme = include_str!("../README.md");
         for (number, class, code) in TABLE {
-            assert_eq!(by_number(*number), (*class, *code), "{number}");
+            let found = by_number(*number);
+            assert_eq!((found.0, &*found.1.name()), (*class, *code), "{number}");
             let said = format!("| `{code}` | {class:?} |");
             assert!(readme.lines().any(|line| line.contains(&said)), "the README has no row with {said}");
         }
@@ -121,12 +127,12 @@ mod tests {
         assert!(classify(&Error::Fenced).is_fenced());
         assert_eq!(classify(&Error::ReadOnly).class, Class::Transient);
         assert!(Error::ReadOnly.ends_connection() && !Error::Fenced.ends_connection());
-        assert_eq!(classify(&Error::Sql(sqlx::Error::PoolTimedOut)).code, "pool");
+        assert_eq!(classify(&Error::Sql(sqlx::Error::PoolTimedOut)).code.name(), "pool");
     }
 
     #[test]
     fn an_error_with_its_own_advice_gets_no_second_one() {
-        let error = Error::Misconfigured { code: "permission", detail: "run these statements".to_owned() };
+        let error = Error::Misconfigured { code: FaultCode::Permission, detail: "run these statements".to_owned() };
         assert_eq!(classify(&error).detail, error.to_string());
     }
 }

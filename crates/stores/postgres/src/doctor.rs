@@ -71,9 +71,8 @@ impl PostgresStore {
             self.examine_server(&mut RowReader::of(row), &mut findings)?;
         }
         let place = async { self.refuse_distributed(&self.resolved_names().await?).await };
-        if let Err(Error::Misconfigured { code, detail }) = place.await {
-            let (what, fix) = detail.split_once("; ").unwrap_or((&detail, "set database.postgres.schema"));
-            findings.push(failure(code, what.to_owned(), fix));
+        if let Err(Error::Place { code, what, advice }) = place.await {
+            findings.push(failure(&code.name(), what, &advice));
             return Ok(findings);
         }
         let look = self.look(&self.names).await?;

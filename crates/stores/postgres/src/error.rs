@@ -1,6 +1,6 @@
 //! What the errors of PostgreSQL mean. The README has the table.
 
-use queuebox_core::Class;
+use queuebox_core::{Class, FaultCode};
 use queuebox_sql::errors;
 pub use queuebox_sql::errors::classify;
 
@@ -29,42 +29,45 @@ impl errors::Driver for Postgres {
         errors::text(error)
     }
 
-    fn classify(error: &sqlx::Error) -> (Class, &'static str) {
+    fn classify(error: &sqlx::Error) -> (Class, FaultCode) {
         errors::code(error).map_or_else(|| errors::by_driver(error), |code| by_sqlstate(&code))
     }
 
     fn ends_connection(error: &sqlx::Error) -> bool {
         match errors::code(error) {
             // 0A000: a cached plan that no longer fits its table.
-            Some(code) => code == "0A000" || matches!(by_sqlstate(&code).1, "connection" | "read_only" | "pool_mode"),
+            Some(code) => {
+                code == "0A000"
+                    || matches!(by_sqlstate(&code).1, FaultCode::Connection | FaultCode::ReadOnly | FaultCode::PoolMode)
+            }
             None => !matches!(error, sqlx::Error::PoolTimedOut | sqlx::Error::PoolClosed),
         }
     }
 }
 
-fn by_sqlstate(code: &str) -> (Class, &'static str) {
+fn by_sqlstate(code: &str) -> (Class, FaultCode) {
     match code {
-        "25006" => (Class::Transient, "read_only"),
-        "40P01" => (Class::Transient, "deadlock"),
-        "55P03" => (Class::Transient, "lock"),
-        "57P01" | "57P02" | "57P03" | "57P05" | "25P03" | "25P04" => (Class::Transient, "connection"),
-        "23505" => (Class::Refused, "unique_violation"),
-        "26000" | "42P05" => (Class::Misconfigured, "pool_mode"),
-        "42501" => (Class::Misconfigured, "permission"),
-        "42P10" => (Class::Misconfigured, "unique_constraint"),
-        "3D000" => (Class::Misconfigured, "database"),
+        "25006" => (Class::Transient, FaultCode::ReadOnly),
+        "40P01" => (Class::Transient, FaultCode::Other("deadlock")),
+        "55P03" => (Class::Transient, FaultCode::Lock),
+        "57P01" | "57P02" | "57P03" | "57P05" | "25P03" | "25P04" => (Class::Transient, FaultCode::Connection),
+        "23505" => (Class::Refused, FaultCode::UniqueViolation),
+        "26000" | "42P05" => (Class::Misconfigured, FaultCode::PoolMode),
+        "42501" => (Class::Misconfigured, FaultCode::Permission),
+        "42P10" => (Class::Misconfigured, FaultCode::Other("unique_constraint")),
+        "3D000" => (Class::Misconfigured, FaultCode::Other("database")),
         _ => match &code[..2] {
-            "08" => (Class::Transient, "connection"),
-            "22" => (Class::Refused, "value"),
-            "23" => (Class::Refused, "constraint"),
-            "54" => (Class::Refused, "limit"),
-            "28" => (Class::Misconfigured, "login"),
-            "3F" | "42" => (Class::Misconfigured, "schema"),
-            "40" => (Class::Transient, "serialization"),
-            "53" => (Class::Transient, "resources"),
+            "08" => (Class::Transient, FaultCode::Connection),
+            "22" => (Class::Refused, FaultCode::Other("value")),
+            "23" => (Class::Refused, FaultCode::Other("constraint")),
+            "54" => (Class::Refused, FaultCode::Other("limit")),
+            "28" => (Class::Misconfigured, FaultCode::Login),
+            "3F" | "42" => (Class::Misconfigured, FaultCode::Schema),
+            "40" => (Class::Transient, FaultCode::Other("serialization")),
+            "53" => (Class::Transient, FaultCode::Resources),
             // A trigger raised: it may be taken away again, so the row is not refused for good.
-            "P0" => (Class::Transient, "raised"),
-            _ => (Class::Transient, "server"),
+            "P0" => (Class::Transient, FaultCode::Raised),
+            _ => (Class::Transient, FaultCode::Other("server")),
         },
     }
 }
@@ -103,7 +106,8 @@ mod tests {
     fn the_table_holds_and_is_in_the_readme() {
         let readme = include_str!("../README.md");
         for (sqlstate, class, code) in TABLE {
-            assert_eq!(by_sqlstate(sqlstate), (*class, *code), "{sqlstate}");
+            let found = by_sqlstate(sqlstate);
+            assert_eq!((found.0, &*found.1.name()), (*class, *code), "{sqlstate}");
             let said = format!("| `{code}` | {class:?} |");
             assert!(readme.lines().any(|line| line.contains(&said)), "the README has no row with {said}");
         }
@@ -114,12 +118,12 @@ mod tests {
         assert!(classify(&Error::Fenced).is_fenced());
         assert_eq!(classify(&Error::ReadOnly).class, Class::Transient);
         assert!(Error::ReadOnly.ends_connection() && !Error::Fenced.ends_connection());
-        assert_eq!(classify(&Error::Sql(sqlx::Error::PoolTimedOut)).code, "pool");
+        assert_eq!(classify(&Error::Sql(sqlx::Error::PoolTimedOut)).code.name(), "pool");
     }
 
     #[test]
     fn an_error_with_its_own_advice_gets_no_second_one() {
-        let error = Error::Misconfigured { code: "permission", detail: "run these statements".to_owned() };
+        let error = Error::Misconfigured { code: FaultCode::Permission, detail: "run these statements".to_owned() };
         assert_eq!(classify(&error).detail, error.to_string());
     }
 }

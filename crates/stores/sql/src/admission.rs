@@ -4,7 +4,7 @@
 
 use std::collections::HashSet;
 
-use queuebox_core::{Class, Fault, message::NewInboxRow, ports::Admitted};
+use queuebox_core::{Class, Fault, FaultCode, message::NewInboxRow, ports::Admitted};
 
 use crate::errors::{Driver, Error};
 
@@ -181,7 +181,7 @@ pub async fn insert_together<D: Driver, S: PlainInsert<D>>(
         // The row that it met may be deleted since, so the sender must try again.
         let may_pass = error.is_duplicate();
         let fault: Fault = error.into();
-        if may_pass { Fault::transient("unique_violation", fault.detail) } else { fault }
+        if may_pass { Fault::transient(FaultCode::UniqueViolation, fault.detail) } else { fault }
     })
 }
 
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn nothing_overtakes_a_message_that_may_be_stored_later() {
-        let (rows, fault) = (batch(4), Fault::transient("raised", "not now"));
+        let (rows, fault) = (batch(4), Fault::transient(FaultCode::Raised, "not now"));
         let (first, second) = rows.split_at(2);
         let waits = Admitted::Refused(fault.clone());
         let answers = store(vec![first, second], 2, &fault).unwrap();

@@ -2,7 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-use queuebox_core::{Class, Fault, redact::redact};
+use queuebox_core::{Class, Fault, FaultCode, redact::redact};
 
 use crate::{NameError, PlanError};
 
@@ -29,7 +29,7 @@ pub trait Driver: fmt::Debug {
     fn text(error: &Self::Error) -> String;
 
     /// What it means, and a stable name for that. Decided by the code alone, never by text.
-    fn classify(error: &Self::Error) -> (Class, &'static str);
+    fn classify(error: &Self::Error) -> (Class, FaultCode);
 
     /// The connection must not go back to the pool.
     fn ends_connection(error: &Self::Error) -> bool;
@@ -76,10 +76,19 @@ pub enum Error<D: Driver> {
     Names(Vec<NameError>),
     /// The history of migrations.
     Plan(PlanError),
+    /// The tables cannot be in the place that the manifest names.
+    Place {
+        /// Stable.
+        code: FaultCode,
+        /// What is wrong.
+        what: String,
+        /// What fixes it.
+        advice: String,
+    },
     /// The server works, but not as the manifest says.
     Misconfigured {
         /// Stable.
-        code: &'static str,
+        code: FaultCode,
         /// What is wrong and what fixes it.
         detail: String,
     },
@@ -103,12 +112,12 @@ impl<D: Driver> Error<D> {
 
     /// The fault lies in a value or in a trigger of one row: the other rows of the batch may be tried without it.
     pub fn is_of_one_row(&self) -> bool {
-        matches!(self.class(), (Class::Refused, _) | (_, "raised"))
+        matches!(self.class(), (Class::Refused, _) | (_, FaultCode::Raised))
     }
 
     /// A unique constraint refused a row.
     pub fn is_duplicate(&self) -> bool {
-        self.class().1 == "unique_violation"
+        self.class().1 == FaultCode::UniqueViolation
     }
 
     /// See [`Driver::is_conflict`].
@@ -124,22 +133,22 @@ impl<D: Driver> Error<D> {
         }
     }
 
-    fn class(&self) -> (Class, &'static str) {
+    fn class(&self) -> (Class, FaultCode) {
         match self {
             Self::Sql(error) => D::classify(error),
             Self::Connect { error, .. } => D::classify(error),
-            Self::Busy => (Class::Transient, "pool"),
-            Self::Closed => (Class::Transient, "closed"),
-            Self::Timeout(_) => (Class::Transient, "timeout"),
-            Self::ReadOnly => (Class::Transient, "read_only"),
-            Self::Fenced => (Class::Fenced, "fenced"),
-            Self::Moved => (Class::Transient, "moved"),
-            Self::Value(_) => (Class::Refused, "value"),
-            Self::Answer(_) => (Class::Misconfigured, "schema"),
-            Self::Secret(_) => (Class::Misconfigured, "secret"),
-            Self::Names(_) => (Class::Misconfigured, "names"),
-            Self::Plan(_) => (Class::Misconfigured, "migrations"),
-            Self::Misconfigured { code, .. } => (Class::Misconfigured, code),
+            Self::Busy => (Class::Transient, FaultCode::Other("pool")),
+            Self::Closed => (Class::Transient, FaultCode::Other("closed")),
+            Self::Timeout(_) => (Class::Transient, FaultCode::Timeout),
+            Self::ReadOnly => (Class::Transient, FaultCode::ReadOnly),
+            Self::Fenced => (Class::Fenced, FaultCode::Other("fenced")),
+            Self::Moved => (Class::Transient, FaultCode::Other("moved")),
+            Self::Value(_) => (Class::Refused, FaultCode::Other("value")),
+            Self::Answer(_) => (Class::Misconfigured, FaultCode::Schema),
+            Self::Secret(_) => (Class::Misconfigured, FaultCode::Other("secret")),
+            Self::Names(_) => (Class::Misconfigured, FaultCode::Other("names")),
+            Self::Plan(_) => (Class::Misconfigured, FaultCode::Other("migrations")),
+            Self::Misconfigured { code, .. } | Self::Place { code, .. } => (Class::Misconfigured, *code),
         }
     }
 }
@@ -162,6 +171,7 @@ impl<D: Driver> fmt::Display for Error<D> {
             Self::Secret(what) => write!(f, "Relay.spec.database.{}.{what}", D::FIELD),
             Self::Names(all) => f.write_str(&all.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")),
             Self::Plan(error) => write!(f, "{error}"),
+            Self::Place { what, advice, .. } => write!(f, "{what}; {advice}"),
             Self::Value(detail) | Self::Misconfigured { detail, .. } => f.write_str(detail),
         }
     }
@@ -198,24 +208,24 @@ pub fn classify<D: Driver>(error: &Error<D>) -> Fault {
     let (class, code) = error.class();
     let text = match error {
         // Our own sentences hold no secret, and a list of statements must not be cut.
-        Error::Misconfigured { .. } | Error::Names(_) | Error::Plan(_) => error.to_string(),
-        _ if code == "permission" => redact(&format!("{error}; {}", D::RIGHTS)),
+        Error::Misconfigured { .. } | Error::Place { .. } | Error::Names(_) | Error::Plan(_) => error.to_string(),
+        _ if code == FaultCode::Permission => redact(&format!("{error}; {}", D::RIGHTS)),
         _ => redact(&error.to_string()),
     };
     Fault::new(class, code, text)
 }
 
 /// What an error of sqlx means that is not the server's.
-pub fn by_driver(error: &sqlx::Error) -> (Class, &'static str) {
+pub fn by_driver(error: &sqlx::Error) -> (Class, FaultCode) {
     match error {
-        sqlx::Error::PoolTimedOut => (Class::Transient, "pool"),
-        sqlx::Error::PoolClosed => (Class::Transient, "closed"),
-        sqlx::Error::Tls(_) | sqlx::Error::Configuration(_) => (Class::Misconfigured, "connection"),
-        sqlx::Error::Encode(_) => (Class::Refused, "value"),
+        sqlx::Error::PoolTimedOut => (Class::Transient, FaultCode::Other("pool")),
+        sqlx::Error::PoolClosed => (Class::Transient, FaultCode::Other("closed")),
+        sqlx::Error::Tls(_) | sqlx::Error::Configuration(_) => (Class::Misconfigured, FaultCode::Connection),
+        sqlx::Error::Encode(_) => (Class::Refused, FaultCode::Other("value")),
         sqlx::Error::ColumnDecode { .. } | sqlx::Error::Decode(_) | sqlx::Error::ColumnIndexOutOfBounds { .. } => {
-            (Class::Misconfigured, "schema")
+            (Class::Misconfigured, FaultCode::Schema)
         }
-        _ => (Class::Transient, "connection"),
+        _ => (Class::Transient, FaultCode::Connection),
     }
 }
 
@@ -254,14 +264,14 @@ pub fn is_broken(error: &sqlx::Error) -> bool {
 /// A pause was asked for on tables that have no place for it.
 pub fn no_pause_table() -> Fault {
     let detail = "the table queuebox_pause is missing; \"queuebox doctor\" says how to create it";
-    Fault::misconfigured("schema", detail)
+    Fault::misconfigured(FaultCode::Schema, detail)
 }
 
 /// The database works, but not as the manifest says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Misconfigured {
     /// Stable.
-    pub code: &'static str,
+    pub code: FaultCode,
     /// What is wrong and what fixes it.
     pub detail: String,
 }

@@ -1,6 +1,6 @@
 //! Findings of `queuebox doctor` that are the same for every server.
 
-use queuebox_core::ports::schema::Finding;
+use queuebox_core::{FaultCode, ports::schema::Finding};
 
 use crate::{
     errors::{Driver, Error},
@@ -36,8 +36,10 @@ pub fn unusable_tables<D: Driver>(error: &Error<D>) -> Finding {
     let detail = error.to_string();
     let fix = match error {
         Error::Plan(_) => "run a newer release of QueueBox",
-        Error::Misconfigured { code: "foreign_table", .. } => "choose another schema or other table names for QueueBox",
-        _ if detail.contains("ALTER TABLE") || detail.contains("CREATE ") => {
+        Error::Misconfigured { code: FaultCode::ForeignTable, .. } => {
+            "choose another schema or other table names for QueueBox"
+        }
+        Error::Misconfigured { code: FaultCode::IncompleteSchema, .. } => {
             "run the statements as the owner of the tables"
         }
         _ => "run \"queuebox migrate\", or start with database.migrate: Auto",

@@ -18,7 +18,7 @@ use crate::{
     Names, constraints,
     refresh::{self, Refresh},
     schema::Note,
-    takeover::unusable,
+    takeover::{shortcoming, unusable},
 };
 
 /// The texts that QueueBox writes whole, with their lengths. In `last_error`, these are the marks of routed and erased rows.
@@ -59,7 +59,9 @@ pub struct Fit {
     inbox_error_max: Option<usize>,
     headers_max: Option<usize>,
     is_due_nullable: bool,
-    /// What they cannot adapt to, each with the way out.
+    /// What they cannot adapt to.
+    shortcomings: Vec<String>,
+    /// The same, each with the way out for a takeover.
     problems: Vec<String>,
     /// The same for what matters only if received messages are forwarded.
     pub forwarding_problems: Vec<String>,
@@ -68,9 +70,12 @@ pub struct Fit {
 impl Fit {
     /// `capacity` looks for a column of `outbox` or `inbox` by QueueBox's name for it.
     pub fn of(names: &Names, capacity: impl Fn(&str, &str) -> Option<Capacity>) -> Self {
-        let mut problems = Vec::new();
+        let (mut shortcomings, mut problems) = (Vec::new(), Vec::new());
         for table in ["outbox", "inbox"] {
-            let mut refuse = |column, is: &str, needed: &str| problems.push(unusable(names, table, column, is, needed));
+            let mut refuse = |column, is: &str, needed: &str| {
+                shortcomings.push(shortcoming(names, table, column, is, needed));
+                problems.push(unusable(names, table, column, is, needed));
+            };
             for (column, needed) in LENGTHS.into_iter().chain(RECEIVED.into_iter().filter(|_| table == "inbox")) {
                 match capacity(table, column).unwrap_or_default() {
                     Capacity { refuses_text: true, .. } if column != "state" => {
@@ -108,6 +113,7 @@ impl Fit {
             outbox_error_max: error_max("outbox"),
             inbox_error_max: error_max("inbox"),
             is_due_nullable,
+            shortcomings,
             problems,
             forwarding_problems,
         }
@@ -116,8 +122,7 @@ impl Fit {
     /// For the log of a start, and for `queuebox doctor`.
     pub fn notes(self) -> impl Iterator<Item = Note> {
         // On tables in use, a new column would lose the values of the old one.
-        let what = |problem: String| problem.split(": keep it").next().unwrap_or_default().to_owned();
-        self.problems.into_iter().map(move |problem| (what(problem), Some("change that column".to_owned())))
+        self.shortcomings.into_iter().map(|what| (what, Some("change that column".to_owned())))
     }
 
     /// Refuses the takeover of columns that lack room. `definitions` has SQL with the `CHECK` constraints of each table that

@@ -3,7 +3,7 @@
 //! Polls read them as one JSON object. A copy for a destination has the values of its parent. It cannot have them in the same
 //! columns, which may be unique or computed, so they are [written into its headers](copied_headers).
 
-use queuebox_core::headers;
+use queuebox_core::{FaultCode, headers};
 use serde_json::{Map, Value};
 
 use crate::{
@@ -62,7 +62,7 @@ fn wanted(names: &Names) -> impl Iterator<Item = (&str, &str)> {
 pub fn demand(names: &Names, exists: impl Fn(&str) -> bool) -> Result<(), Misconfigured> {
     let Some((header, column)) = names.header_columns.iter().find(|(_, column)| !exists(column)) else { return Ok(()) };
     let detail = format!("database.headerColumns.{header}: table {:?} has no column {column:?}", names.outbox());
-    Err(Misconfigured { code: "column_type", detail })
+    Err(Misconfigured { code: FaultCode::Other("column_type"), detail })
 }
 
 /// The arguments of a function that makes a JSON object. `text` gives the expression for a value.

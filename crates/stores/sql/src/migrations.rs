@@ -6,7 +6,7 @@
 
 use std::{fmt, time::Duration};
 
-use queuebox_core::{ports::schema::Migrated, retry::Backoff};
+use queuebox_core::{FaultCode, ports::schema::Migrated, retry::Backoff};
 use sha2::{Digest, Sha256};
 
 use crate::{Names, columns::INTRODUCED, errors::Misconfigured, schema::Note, snapshot::Checked};
@@ -255,7 +255,7 @@ pub fn refuse_renamed(names: &Names) -> Result<(), Misconfigured> {
          tables manually",
         renamed.join(", ")
     );
-    Err(Misconfigured { code: "names", detail })
+    Err(Misconfigured { code: FaultCode::Other("names"), detail })
 }
 
 /// The history is there, but `who` may not read it. `role` is the argument that gives them the right.
@@ -264,7 +264,7 @@ pub fn unreadable_history(who: &str, role: &str) -> Misconfigured {
         "{who} may not read queuebox_schema_history, so nobody knows what to migrate; as the owner of the tables run \
          what \"queuebox migrate --print-grants {role}\" prints, or set database.migrate: Manual for this worker"
     );
-    Misconfigured { code: "permission", detail }
+    Misconfigured { code: FaultCode::Permission, detail }
 }
 
 /// The newest version that the original QueueBox and this one have in common.

@@ -8,7 +8,10 @@
 //! - `{payload_format T}`, `{payload_bytes T}` and `{payload_text T}` read a payload for [`crate::payload`]. `T` is `o` or `i`,
 //!   or `o | ALIAS` if the table has another alias.
 
-use queuebox_core::message::{Format, NewInboxRow};
+use queuebox_core::{
+    FaultCode,
+    message::{Format, NewInboxRow},
+};
 
 use crate::{
     Names,
@@ -96,7 +99,9 @@ impl Names {
                 Some(_) => format!("{table} column {name:?} must have type {type_name}; change it, or set {field}"),
             };
             if name != column {
-                return Err(Misconfigured { code: "schema", detail: format!("{field}: {advice}") });
+                let code =
+                    if kind_of(table, column).is_none() { FaultCode::IncompleteSchema } else { FaultCode::Schema };
+                return Err(Misconfigured { code, detail: format!("{field}: {advice}") });
             }
             found.advice.push((word, advice));
         }
@@ -159,7 +164,7 @@ impl OptionalColumns {
     pub fn demand_place(&self, batch: &[NewInboxRow]) -> Result<(), Misconfigured> {
         let has_bytes = batch.iter().any(|row| row.format != Format::Json);
         let Some(lack) = has_bytes.then(|| self.lack("inbox", "payload_bytes")).flatten() else { return Ok(()) };
-        Err(Misconfigured { code: "schema", detail: format!("cannot store a binary payload; {lack}") })
+        Err(Misconfigured { code: FaultCode::Schema, detail: format!("cannot store a binary payload; {lack}") })
     }
 }
 

@@ -3,7 +3,10 @@
 //! A schema has one history, which belongs to the tables with the default names. So other tables are created from the same
 //! files without a record. Later migrations leave them alone, because they cannot be told from an application's.
 
-use queuebox_core::ports::schema::{MigrateOptions, Migrated};
+use queuebox_core::{
+    FaultCode,
+    ports::schema::{MigrateOptions, Migrated},
+};
 
 use crate::{Catalog, Migration, Names, errors::Misconfigured, migrations::refuse_renamed};
 
@@ -42,7 +45,7 @@ pub fn creation(
             names.inbox()
         ),
     };
-    Err(Misconfigured { code: "names", detail })
+    Err(Misconfigured { code: FaultCode::Other("names"), detail })
 }
 
 /// The result for tables that have passed the check with this version.

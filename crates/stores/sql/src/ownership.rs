@@ -6,7 +6,7 @@
 //! same way, so that the owner can report it too.
 
 use queuebox_core::{
-    Class, Fault,
+    Class, Fault, FaultCode,
     ports::{
         Scope, Store,
         inbox::position_scope,
@@ -53,7 +53,7 @@ pub async fn check_inbox_owner(
     );
     // Only an outbox that workers have served has lanes.
     if store.survey(Scope::Outbox).await?.lanes.is_empty() {
-        return Err(Fault::misconfigured("shared_inbox", format!("{found}; {fix}")));
+        return Err(Fault::misconfigured(FaultCode::SharedInbox, format!("{found}; {fix}")));
     }
     if may_claim && let Err(fault) = store.save_position(SHARER, names.outbox()).await {
         tracing::debug!("cannot record that the inbox is shared: {fault}");
@@ -115,5 +115,5 @@ async fn exists(store: &impl Portable, names: &Names, outbox: &str) -> bool {
         && !store
             .rows(crate::undelivered::Groups(Scope::Outbox), statement)
             .await
-            .is_err_and(|fault| fault.code == "schema")
+            .is_err_and(|fault| fault.code == FaultCode::Schema)
 }

@@ -4,7 +4,7 @@
 //! are skipped, and go with a later pass.
 
 use queuebox_core::{
-    Fault, Uuid,
+    Fault, FaultCode, Uuid,
     message::State,
     ports::{Scope, history::Pruned, outbox::PruneRule},
 };
@@ -24,7 +24,10 @@ pub fn demand_deleted(chosen: u64, deleted: u64) -> Result<(), Misconfigured> {
     if deleted >= chosen {
         return Ok(());
     }
-    Err(Misconfigured { code: "not_deleted", detail: format!("the database deleted only {deleted} of {chosen} rows") })
+    Err(Misconfigured {
+        code: FaultCode::Other("not_deleted"),
+        detail: format!("the database deleted only {deleted} of {chosen} rows"),
+    })
 }
 
 /// A row in the order of its age.

@@ -2,7 +2,7 @@
 //! select them. A store only says how its driver gives one value, by [`Cells`].
 
 use queuebox_core::{
-    Uuid,
+    FaultCode, Uuid,
     message::{Consumption, DeadCode, Format, OutboxRow, Payload, PushRow, State},
     ports::{
         erasure::ERASED_PREFIX,
@@ -182,7 +182,7 @@ pub fn history_row<C: Cells>(cells: &mut C) -> Result<HistoryRow, C::Error> {
     // An id that is not a UUID stands in `last_error`.
     let id = cells.optional_id()?.unwrap_or_default();
     let state = cells.text()?.as_deref().and_then(State::parse).ok_or_else(|| Misconfigured {
-        code: "state",
+        code: FaultCode::Other("state"),
         detail: format!(
             "message {id} has an unsupported state: must be one of pending, processing, sent, processed, dead"
         ),

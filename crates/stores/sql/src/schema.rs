@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use queuebox_core::ports::schema::SchemaReport;
+use queuebox_core::{FaultCode, ports::schema::SchemaReport};
 
 use crate::{
     Applied, Catalog, Found, Names, Plan, PlanError,
@@ -165,7 +165,7 @@ impl<C> Tables<C> {
              Relay.spec.database.{field}, or another name with Relay.spec.database.{table}TableName",
             columns.join(", ")
         );
-        Err(Misconfigured { code: "foreign_table", detail })
+        Err(Misconfigured { code: FaultCode::ForeignTable, detail })
     }
 
     /// Refuses an application's own table `inbox`, unless the manifest says that it is meant.
@@ -177,7 +177,7 @@ impl<C> Tables<C> {
         }
         let detail = "table \"inbox\" is not QueueBox's. Set database.inboxTableName to a new name, such as queuebox_inbox. If QueueBox \
                       should take that table over too, name its columns in database.columnMapping.inbox";
-        Err(Misconfigured { code: "foreign_table", detail: detail.to_owned() })
+        Err(Misconfigured { code: FaultCode::ForeignTable, detail: detail.to_owned() })
     }
 
     /// Version of the tables: that of their history, else the newest of which they have a column.
@@ -198,7 +198,7 @@ impl<C> Tables<C> {
             "the tables have schema version {version}, and this release needs version {base}; run \"queuebox migrate\" \
              (\"queuebox migrate --print\" gives the statements to a DBA), or set database.migrate: Auto"
         );
-        Err(Misconfigured { code: "schema_version", detail })
+        Err(Misconfigured { code: FaultCode::Other("schema_version"), detail })
     }
 
     /// Names the tables of messages that are not there. `place` is where they were looked for.
@@ -215,7 +215,7 @@ impl<C> Tables<C> {
         let can_migrate = names.renamed().is_empty() && !self.has("history");
         let (Some(absent), true) = (self.absent(names, place), can_migrate) else { return Ok(()) };
         let detail = format!("{absent}; run \"queuebox migrate\" or set database.migrate: Auto");
-        Err(Misconfigured { code: "schema", detail })
+        Err(Misconfigured { code: FaultCode::Schema, detail })
     }
 
     /// Refuses the tables if there are `statements` that add what they lack.
@@ -227,7 +227,7 @@ impl<C> Tables<C> {
         let is_in_use = takeover::is_in_use(|column| self.has_column(names, "outbox", column));
         let hint = if self.has("outbox") && !is_in_use { takeover::HINT } else { "" };
         let detail = format!("{what}{hint}; these statements add it:\n{};", statements.join(";\n"));
-        Err(Misconfigured { code: "schema", detail })
+        Err(Misconfigured { code: FaultCode::IncompleteSchema, detail })
     }
 
     /// The columns that are sent as headers.
@@ -262,7 +262,11 @@ impl<C> Tables<C> {
         let columns =
             MESSAGE_TABLES.into_iter().flat_map(|(table, columns)| columns.iter().map(move |name| (table, name)));
         let wrong: Vec<String> = columns.filter_map(|(table, name)| wrong(table, name)).collect();
-        if wrong.is_empty() { Ok(()) } else { Err(Misconfigured { code: "column_type", detail: wrong.join("\n") }) }
+        if wrong.is_empty() {
+            Ok(())
+        } else {
+            Err(Misconfigured { code: FaultCode::Other("column_type"), detail: wrong.join("\n") })
+        }
     }
 
     /// Decides what to migrate, for a database that the original QueueBox ran on. `classic` is the version that its history names.

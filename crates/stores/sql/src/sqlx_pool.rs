@@ -329,6 +329,8 @@ impl<DB: Database> Drop for Link<DB> {
 
 #[cfg(test)]
 mod tests {
+    use queuebox_core::FaultCode;
+
     use std::cell::Cell;
 
     use queuebox_core::Class;
@@ -355,8 +357,8 @@ mod tests {
             error.to_string()
         }
 
-        fn classify(_: &sqlx::Error) -> (Class, &'static str) {
-            (Class::Transient, "")
+        fn classify(_: &sqlx::Error) -> (Class, FaultCode) {
+            (Class::Transient, FaultCode::Other(""))
         }
 
         fn ends_connection(_: &sqlx::Error) -> bool {

@@ -24,7 +24,6 @@ pub fn has_own_id(names: &Names) -> bool {
 
 /// Says that a column cannot work, and what to do. `column` is QueueBox's name for it, and `is` what is wrong, such as "has type bytea".
 pub fn unusable(names: &Names, table: &str, column: &str, is: &str, needed: &str) -> String {
-    let name = if table == "outbox" { names.outbox_column(column) } else { names.inbox_column(column) };
     let field = format!("database.columnMapping.{table}.{}", camel_case(column));
     let way_out = match column {
         // Only the application can fill these.
@@ -36,7 +35,13 @@ pub fn unusable(names: &Names, table: &str, column: &str, is: &str, needed: &str
         }
         _ => format!("keep it, set {field}: queuebox_{column}, and the next start says how to add that column"),
     };
-    format!("{table} column {name:?} {is}, and QueueBox needs {needed}: {way_out}")
+    format!("{}: {way_out}", shortcoming(names, table, column, is, needed))
+}
+
+/// Says what a column lacks, without the way out.
+pub(crate) fn shortcoming(names: &Names, table: &str, column: &str, is: &str, needed: &str) -> String {
+    let name = if table == "outbox" { names.outbox_column(column) } else { names.inbox_column(column) };
+    format!("{table} column {name:?} {is}, and QueueBox needs {needed}")
 }
 
 /// Refuses a table that is not there, or has no topic or payload: new columns would send messages without content.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use queuebox_core::{Class, Fault};
+use queuebox_core::{Class, Fault, FaultCode};
 use queuebox_sql::errors;
 
 /// Result codes of SQLite that decide: primary codes, which are the low byte of the extended ones.
@@ -53,33 +53,37 @@ pub(crate) fn is_refused(error: &sqlx::Error) -> bool {
 pub fn classify(error: &sqlx::Error) -> Fault {
     let text = errors::text(error);
     let (class, name, advice) = match primary(error) {
-        Some(code::BUSY | code::LOCKED) => (Class::Transient, "busy", "another process is writing, retrying"),
-        Some(code::FULL) => (Class::Transient, "disk_full", "free space on the disk of the database file"),
+        Some(code::BUSY | code::LOCKED) => (Class::Transient, FaultCode::Busy, "another process is writing, retrying"),
+        Some(code::FULL) => (Class::Transient, FaultCode::DiskFull, "free space on the disk of the database file"),
         Some(code::READONLY) => (
             Class::Misconfigured,
-            "read_only",
+            FaultCode::ReadOnly,
             "the process must be able to write the database file, its -wal and -shm files, and their directory",
         ),
-        Some(code::CANTOPEN | code::PERM | code::AUTH) => {
-            (Class::Misconfigured, "cannot_open", "check the path and the permissions of the file and its directory")
-        }
-        Some(code::CORRUPT | code::NOTADB) => {
-            (Class::Misconfigured, "corrupt", "the file is damaged or not a SQLite database; restore it from a backup")
-        }
-        Some(code::CONSTRAINT) if is_raised(error) => (Class::Transient, "raised", ""),
-        Some(code::CONSTRAINT) => (Class::Refused, "constraint", ""),
-        Some(code::TOOBIG) => (Class::Refused, "too_big", ""),
-        Some(code::MISMATCH) => (Class::Refused, "wrong_type", ""),
+        Some(code::CANTOPEN | code::PERM | code::AUTH) => (
+            Class::Misconfigured,
+            FaultCode::Other("cannot_open"),
+            "check the path and the permissions of the file and its directory",
+        ),
+        Some(code::CORRUPT | code::NOTADB) => (
+            Class::Misconfigured,
+            FaultCode::Other("corrupt"),
+            "the file is damaged or not a SQLite database; restore it from a backup",
+        ),
+        Some(code::CONSTRAINT) if is_raised(error) => (Class::Transient, FaultCode::Raised, ""),
+        Some(code::CONSTRAINT) => (Class::Refused, FaultCode::Other("constraint"), ""),
+        Some(code::TOOBIG) => (Class::Refused, FaultCode::Other("too_big"), ""),
+        Some(code::MISMATCH) => (Class::Refused, FaultCode::Other("wrong_type"), ""),
         Some(code::ERROR) if text.contains("no such table") || text.contains("no such column") => {
-            (Class::Misconfigured, "schema", "\"queuebox doctor\" says how to create it")
+            (Class::Misconfigured, FaultCode::Schema, "\"queuebox doctor\" says how to create it")
         }
-        Some(_) => (Class::Transient, "sqlite", ""),
+        Some(_) => (Class::Transient, FaultCode::Other("sqlite"), ""),
         None => match error {
-            sqlx::Error::PoolTimedOut => (Class::Transient, "pool_timeout", ""),
+            sqlx::Error::PoolTimedOut => (Class::Transient, FaultCode::Other("pool_timeout"), ""),
             sqlx::Error::ColumnDecode { .. } | sqlx::Error::Decode(_) | sqlx::Error::ColumnNotFound(_) => {
-                (Class::Misconfigured, "unreadable", "a column contains an unexpected value")
+                (Class::Misconfigured, FaultCode::Other("unreadable"), "a column contains an unexpected value")
             }
-            _ => (Class::Transient, "connection", ""),
+            _ => (Class::Transient, FaultCode::Connection, ""),
         },
     };
     let detail = if advice.is_empty() { format!("SQLite: {text}") } else { format!("SQLite: {text}; {advice}") };
@@ -155,7 +159,7 @@ mod tests {
                     }),
                 };
                 assert_eq!(
-                    (format!("{:?}", fault.class).as_str(), fault.code.as_ref()),
+                    (format!("{:?}", fault.class).as_str(), fault.code.name().as_ref()),
                     (class, name),
                     "{names} {code}"
                 );

@@ -55,8 +55,8 @@ use std::{
 
 pub use classify::classify;
 use parking_lot::Mutex;
-use queuebox_core::Fault;
 pub use queuebox_core::settings::OnSent;
+use queuebox_core::{Fault, FaultCode};
 use queuebox_sql::{ForwardedAttempts, Names, snapshot::CurrentTables};
 pub use schema::{CATALOG, creation_statements};
 use sqlx::{
@@ -202,7 +202,7 @@ fn is_writable(path: &std::path::Path) -> Result<(), Fault> {
                 "{}: {error}; the process must be able to write the database file, its -wal and -shm files, and their directory",
                 path.display()
             );
-            Err(Fault::misconfigured("read_only", detail))
+            Err(Fault::misconfigured(FaultCode::ReadOnly, detail))
         }
         // Whatever else is wrong SQLite says itself; a file that is not there is made.
         _ => Ok(()),

@@ -9,7 +9,7 @@ use std::{
 use async_trait::async_trait;
 use queuebox_core::ports::triggers::{PublishedTable, Search, Trigger};
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     ports::schema::{Finding, Hazard, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
 };
 use queuebox_sql::{
@@ -238,7 +238,7 @@ impl Missing {
             self.what.join(", "),
             self.statements.join("\n")
         );
-        Some(Fault::misconfigured("schema", detail))
+        Some(Fault::misconfigured(FaultCode::IncompleteSchema, detail))
     }
 }
 
@@ -362,7 +362,8 @@ impl SqliteStore {
     async fn plan(&self, connection: &mut SqliteConnection, options: &MigrateOptions) -> Result<Plan, Fault> {
         let found = self.found(connection).await.map_err(|error| classify(&error))?;
         self.refuse_foreign(connection).await?;
-        plan(&CATALOG, &found, options.baseline).map_err(|error| Fault::misconfigured("migrate", error.to_string()))
+        plan(&CATALOG, &found, options.baseline)
+            .map_err(|error| Fault::misconfigured(FaultCode::Migrations, error.to_string()))
     }
 
     /// Rows that no worker ever reads.
@@ -444,7 +445,7 @@ impl Schema for SqliteStore {
             let (missing, _) = self.missing(session.connection()).await.map_err(|error| classify(&error))?;
             if let Some(fault) = missing.into_fault() {
                 let detail = format!("--baseline is not possible: {}", fault.detail);
-                return Err(Fault::misconfigured("migrate", detail));
+                return Err(Fault::misconfigured(FaultCode::Migrations, detail));
             }
         }
         for statement in statements_of(&plan) {
@@ -479,7 +480,7 @@ impl Schema for SqliteStore {
         let history = found.history.unwrap_or_default();
         self.refuse_foreign(session.connection()).await?;
         let recorded = queuebox_sql::migrations::verify(&CATALOG, &history)
-            .map_err(|error| Fault::misconfigured("migrate", error.to_string()))?;
+            .map_err(|error| Fault::misconfigured(FaultCode::Migrations, error.to_string()))?;
         let (missing, mut notes) = self.missing(session.connection()).await.map_err(|error| classify(&error))?;
         let outbox = self.outbox_columns(session.connection()).await.map_err(|error| classify(&error))?;
         let inbox = self.columns(session.connection(), self.names().inbox()).await.map_err(|error| classify(&error))?;
@@ -560,10 +561,10 @@ impl Schema for SqliteStore {
         let mut findings = vec![match checked {
             Ok(report) => finding("schema", "ok", format!("version {}", report.version), None),
             Err(fault) => {
-                let fix = match fault.code.as_ref() {
-                    "migrate" => "run a newer release of QueueBox",
-                    "foreign_table" => "choose another file or other table names for QueueBox",
-                    _ if fault.detail.contains("CREATE ") || fault.detail.contains("ALTER TABLE") => {
+                let fix = match fault.code {
+                    FaultCode::Migrations => "run a newer release of QueueBox",
+                    FaultCode::ForeignTable => "choose another file or other table names for QueueBox",
+                    FaultCode::IncompleteSchema => {
                         "queuebox migrate on an empty database, otherwise run the statements"
                     }
                     _ => "queuebox migrate",
@@ -573,7 +574,7 @@ impl Schema for SqliteStore {
         }];
         findings.push(match self.try_write().await {
             Ok(()) => finding("write lock", "ok", "available".to_owned(), None),
-            Err(fault) if fault.code == "busy" => {
+            Err(fault) if fault.code == FaultCode::Busy => {
                 finding("write lock", "error", fault.detail, Some("end the transaction that holds it"))
             }
             Err(fault) => finding(

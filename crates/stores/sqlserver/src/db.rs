@@ -7,7 +7,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use queuebox_core::Fault;
+use queuebox_core::{Fault, FaultCode};
 use queuebox_sql::{
     pool::{Connector, Pool, PoolError, Pooled},
     server::Credentials,
@@ -225,7 +225,7 @@ impl Connector for Server {
         }
         if target.host.contains('\\') {
             let detail = format!("Relay.spec.database.sqlserver.host must not contain a backslash: {INSTANCE}");
-            return Err(Error::Misconfigured { code: "connection", detail });
+            return Err(Error::Misconfigured { code: FaultCode::Connection, detail });
         }
         let mut connection = Box::pin(self.log_in(&credentials)).await.map_err(|error| {
             let username = credentials.username.as_deref().unwrap_or_default();

@@ -1,6 +1,6 @@
 //! What the errors of SQL Server mean. The README has the table.
 
-use queuebox_core::{Class, redact::redact};
+use queuebox_core::{Class, FaultCode, redact::redact};
 use queuebox_sql::errors;
 pub use queuebox_sql::errors::classify;
 use tiberius::error::Error as Driver;
@@ -51,9 +51,9 @@ impl errors::Driver for SqlServer {
         redact(&text)
     }
 
-    fn classify(error: &Driver) -> (Class, &'static str) {
+    fn classify(error: &Driver) -> (Class, FaultCode) {
         if babelfish_says(error, "invalid input syntax for type") || babelfish_says(error, "is out of range for type") {
-            return (Class::Refused, "value");
+            return (Class::Refused, FaultCode::Other("value"));
         }
         error.code().map_or_else(|| by_driver(error), by_number)
     }
@@ -61,7 +61,7 @@ impl errors::Driver for SqlServer {
     fn ends_connection(error: &Driver) -> bool {
         let Driver::Server(answer) = error else { return true };
         // From this severity on the server closes the connection itself.
-        answer.class() >= 20 || matches!(by_number(answer.code()).1, "read_only" | "connection")
+        answer.class() >= 20 || matches!(by_number(answer.code()).1, FaultCode::ReadOnly | FaultCode::Connection)
     }
 
     fn is_conflict(error: &Driver) -> bool {
@@ -81,21 +81,23 @@ pub(crate) fn may_pass(error: &Error) -> bool {
     matches!(error, Error::Connect { .. }) && classify(error).class == Class::Transient && error.code() != Some(4060)
 }
 
-fn by_driver(error: &Driver) -> (Class, &'static str) {
+fn by_driver(error: &Driver) -> (Class, FaultCode) {
     match error {
-        Driver::Tls(_) => (Class::Misconfigured, "connection"),
-        Driver::Conversion(_) | Driver::Encoding(_) | Driver::Utf8 | Driver::Utf16 => (Class::Misconfigured, "schema"),
-        _ => (Class::Transient, "connection"),
+        Driver::Tls(_) => (Class::Misconfigured, FaultCode::Connection),
+        Driver::Conversion(_) | Driver::Encoding(_) | Driver::Utf8 | Driver::Utf16 => {
+            (Class::Misconfigured, FaultCode::Schema)
+        }
+        _ => (Class::Transient, FaultCode::Connection),
     }
 }
 
 /// Numbers above 40000 and below 50000 are those of the cloud service.
-fn by_number(number: u32) -> (Class, &'static str) {
+fn by_number(number: u32) -> (Class, FaultCode) {
     match number {
-        FENCED => (Class::Fenced, "fenced"),
-        1205 => (Class::Transient, "deadlock"),
-        1222 => (Class::Transient, "lock"),
-        978 | 3906 | 3908 => (Class::Transient, "read_only"),
+        FENCED => (Class::Fenced, FaultCode::Other("fenced")),
+        1205 => (Class::Transient, FaultCode::Other("deadlock")),
+        1222 => (Class::Transient, FaultCode::Lock),
+        978 | 3906 | 3908 => (Class::Transient, FaultCode::ReadOnly),
         // Being started, stopped, restored, or moved to another replica.
         596
         | 921
@@ -113,7 +115,7 @@ fn by_number(number: u32) -> (Class, &'static str) {
         | 40166
         | 40197
         | 40540
-        | 40613 => (Class::Transient, "connection"),
+        | 40613 => (Class::Transient, FaultCode::Connection),
         701
         | 802
         | 845
@@ -128,24 +130,30 @@ fn by_number(number: u32) -> (Class, &'static str) {
         | 17809
         | 40501
         | 40544
-        | 49918..=49920 => (Class::Transient, "resources"),
+        | 49918..=49920 => (Class::Transient, FaultCode::Resources),
         18450..=18452 | 18456 | 18461 | 18470 | 18486..=18488 | 40531 | 40532 | 40615 => {
-            (Class::Misconfigured, "login")
+            (Class::Misconfigured, FaultCode::Login)
         }
-        911 => (Class::Misconfigured, "database"),
+        911 => (Class::Misconfigured, FaultCode::Other("database")),
         // Also the answer for a database that is being recovered, or moved by the cloud service.
-        4060 => (Class::Transient, "database"),
-        229 | 230 | 262 | 297 | 300 | 916 | 1088 | 2760 | 4902 | 15151 | 15247 => (Class::Misconfigured, "permission"),
+        4060 => (Class::Transient, FaultCode::Other("database")),
+        229 | 230 | 262 | 297 | 300 | 916 | 1088 | 2760 | 4902 | 15151 | 15247 => {
+            (Class::Misconfigured, FaultCode::Permission)
+        }
         // 468: collations; 1934: settings of the connection; 8622: an index that is named is not of use.
-        102 | 156 | 207 | 208 | 213 | 308 | 468 | 1934 | 2812 | 8622 | 8655 => (Class::Misconfigured, "schema"),
-        2601 | 2627 => (Class::Refused, "unique_violation"),
-        515 | 547 => (Class::Refused, "constraint"),
-        511 | 1946 => (Class::Refused, "limit"),
-        220 | 241 | 242 | 244 | 245 | 248 | 2628 | 8114 | 8115 | 8152 | 8169 | 13609 => (Class::Refused, "value"),
+        102 | 156 | 207 | 208 | 213 | 308 | 468 | 1934 | 2812 | 8622 | 8655 => {
+            (Class::Misconfigured, FaultCode::Schema)
+        }
+        2601 | 2627 => (Class::Refused, FaultCode::UniqueViolation),
+        515 | 547 => (Class::Refused, FaultCode::Other("constraint")),
+        511 | 1946 => (Class::Refused, FaultCode::Other("limit")),
+        220 | 241 | 242 | 244 | 245 | 248 | 2628 | 8114 | 8115 | 8152 | 8169 | 13609 => {
+            (Class::Refused, FaultCode::Other("value"))
+        }
         // A trigger raised: it may be taken away again, so the row is not refused for good. 3609: it also rolled back.
-        BABELFISH => (Class::Transient, "server"),
-        3609 | 50000.. => (Class::Transient, "raised"),
-        _ => (Class::Transient, "server"),
+        BABELFISH => (Class::Transient, FaultCode::Other("server")),
+        3609 | 50000.. => (Class::Transient, FaultCode::Raised),
+        _ => (Class::Transient, FaultCode::Other("server")),
     }
 }
 
@@ -177,7 +185,8 @@ mod tests {
     fn the_table_holds_and_is_in_the_readme() {
         let readme = include_str!("../README.md");
         for (number, class, code) in TABLE {
-            assert_eq!(by_number(*number), (*class, *code), "{number}");
+            let found = by_number(*number);
+            assert_eq!((found.0, &*found.1.name()), (*class, *code), "{number}");
             let said = format!("| `{code}` | {class:?} |");
             assert!(readme.lines().any(|line| line.contains(&said)), "the README has no row with {said}");
         }
@@ -188,7 +197,7 @@ mod tests {
         assert!(classify(&Error::Fenced).is_fenced());
         assert_eq!(classify(&Error::ReadOnly).class, Class::Transient);
         assert!(Error::ReadOnly.ends_connection() && !Error::Fenced.ends_connection());
-        assert_eq!(classify(&Error::Busy).code, "pool");
+        assert_eq!(classify(&Error::Busy).code.name(), "pool");
     }
 
     #[test]
@@ -201,7 +210,7 @@ mod tests {
 
     #[test]
     fn an_error_with_its_own_advice_gets_no_second_one() {
-        let error = Error::Misconfigured { code: "permission", detail: "run these statements".to_owned() };
+        let error = Error::Misconfigured { code: FaultCode::Permission, detail: "run these statements".to_owned() };
         assert_eq!(classify(&error).detail, error.to_string());
     }
 }

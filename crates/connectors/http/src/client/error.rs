@@ -1,6 +1,6 @@
 //! Why a client cannot be created, or a request has no response.
 
-use super::tls::TlsError;
+use super::{proxy::TunnelError, tls::TlsError};
 use crate::SecretError;
 
 /// Why there is no response.
@@ -15,12 +15,12 @@ pub(crate) enum SendError {
     #[error("no connection to {server} within {limit_ms} ms (half of the time-out)")]
     ConnectTimeout { server: String, limit_ms: u128 },
     #[error("the proxy {proxy} opened no tunnel to {server}: {reason}")]
-    Tunnel { proxy: String, server: String, reason: String },
+    Tunnel { proxy: String, server: String, reason: TunnelError },
     #[error(transparent)]
     Secret(#[from] SecretError),
     #[error("the TLS handshake with {server} failed: {reason}")]
     Handshake { server: String, reason: String },
-    #[error("{server} refused the TLS connection: {reason}; check the client certificate in tls.certFrom")]
+    #[error("{server} refused the TLS connection: {reason}")]
     CertificateRefused { server: String, reason: String },
     #[error(transparent)]
     Tls(#[from] TlsError),

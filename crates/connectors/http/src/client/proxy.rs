@@ -16,9 +16,18 @@ use crate::{Secret, SecretError};
 /// Longest response to `CONNECT`.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
-/// Why a proxy that does not accept our login opens no tunnel.
-pub(crate) const LOGIN_REFUSED: &str =
-    "it responded HTTP 407 Proxy Authentication Required; check username and passwordFrom of http.proxy";
+/// Why a proxy has opened no tunnel. It holds no text of the proxy.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TunnelError {
+    #[error("it responded HTTP 407 Proxy Authentication Required; check username and passwordFrom of http.proxy")]
+    LoginRefused,
+    #[error("it responded HTTP {0}")]
+    Status(StatusCode),
+    #[error("{0}")]
+    Protocol(&'static str),
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+}
 
 /// `Destination.spec.http.proxy`.
 #[derive(Debug, Clone)]
@@ -48,29 +57,33 @@ impl Proxy {
     }
 }
 
-/// Asks the proxy on `stream` for a tunnel to `server`. The error is the reason, without any text of the proxy.
-pub(super) async fn tunnel(stream: &mut TcpStream, server: &str, login: Option<HeaderValue>) -> Result<(), String> {
+/// Asks the proxy on `stream` for a tunnel to `server`.
+pub(super) async fn tunnel(
+    stream: &mut TcpStream,
+    server: &str,
+    login: Option<HeaderValue>,
+) -> Result<(), TunnelError> {
     let mut request = format!("CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n").into_bytes();
     if let Some(login) = login {
         request.extend([b"Proxy-Authorization: ".as_slice(), login.as_bytes(), b"\r\n"].concat());
     }
     request.extend(b"\r\n");
-    stream.write_all(&request).await.map_err(|error| error.to_string())?;
+    stream.write_all(&request).await?;
     // In TLS the client speaks first, so this reads nothing that belongs to the tunnel.
     let mut response = Vec::with_capacity(512);
     while !response.windows(4).any(|end| end == b"\r\n\r\n") {
         if response.len() > RESPONSE_BYTES_MAX {
-            return Err("its response is too long".to_owned());
+            return Err(TunnelError::Protocol("its response is too long"));
         }
-        if stream.read_buf(&mut response).await.map_err(|error| error.to_string())? == 0 {
-            return Err("it closed the connection".to_owned());
+        if stream.read_buf(&mut response).await? == 0 {
+            return Err(TunnelError::Protocol("it closed the connection"));
         }
     }
     let status = response.get(9..12).filter(|_| response.starts_with(b"HTTP/1."));
     match status.and_then(|digits| StatusCode::from_bytes(digits).ok()) {
         Some(status) if status.is_success() => Ok(()),
-        Some(StatusCode::PROXY_AUTHENTICATION_REQUIRED) => Err(LOGIN_REFUSED.to_owned()),
-        Some(status) => Err(format!("it responded HTTP {status}")),
-        None => Err("its response is not HTTP".to_owned()),
+        Some(StatusCode::PROXY_AUTHENTICATION_REQUIRED) => Err(TunnelError::LoginRefused),
+        Some(status) => Err(TunnelError::Status(status)),
+        None => Err(TunnelError::Protocol("its response is not HTTP")),
     }
 }

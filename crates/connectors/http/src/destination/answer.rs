@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use http::{HeaderMap, StatusCode, header, response};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use queuebox_core::{Class, Fault, Signal, redact::redact_with, settings::StatusRule};
+use queuebox_core::{Class, Fault, FaultCode, Signal, redact::redact_with, settings::StatusRule};
 use url::Url;
 
 use super::status_name;
@@ -91,10 +91,9 @@ impl Rule<'_> {
         self.body_bytes_max + margin(&self.secrets)
     }
 
-    /// The code is `http_<status>`. Metrics derive the status class from it.
     pub(super) fn fault(&self, head: &response::Parts, body: &Result<Kept, String>) -> Fault {
         let status = head.status;
-        let code = format!("http_{}", status.as_u16());
+        let code = FaultCode::Http(status.as_u16());
         let mut detail = status_name(status);
         if let Some(location) = self.location(head) {
             let location = redact_with(location.as_str(), &self.secrets);

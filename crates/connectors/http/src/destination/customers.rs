@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use parking_lot::Mutex;
-use queuebox_core::{Class, Fault, Signal, ports::endpoints, signature::Signatures};
+use queuebox_core::{Class, Fault, FaultCode, Signal, ports::endpoints, signature::Signatures};
 use queuebox_tls::SystemRoots;
 use tokio::sync::Semaphore;
 use url::{Host, Position, Url};
@@ -13,10 +13,7 @@ use super::{
     credentials::{self, OwnHeaders},
     endpoint::Endpoint,
 };
-use crate::client::{
-    Client, ClientConfig, SendError, UrlError, lookups::BoundedLookups, progress::Progress, proxy::LOGIN_REFUSED,
-    tls::Tls,
-};
+use crate::client::{Client, ClientConfig, SendError, UrlError, lookups::BoundedLookups, progress::Progress, tls::Tls};
 
 const URL_BYTES_MAX: usize = 2_048;
 /// Connections that all endpoints together keep without a request.
@@ -64,7 +61,8 @@ impl Customers {
         self.check_secrets()?;
         let Some(proxy) = &self.config.proxy else { return Ok(()) };
         // The client of an `http` URL connects to the proxy, and asks it for no tunnel.
-        let client = self.client(&proxy.url).map_err(|error| Fault::not_connected("proxy", error.to_string()))?;
+        let client =
+            self.client(&proxy.url).map_err(|error| Fault::not_connected(FaultCode::Proxy, error.to_string()))?;
         let (progress, limit) = (Progress::new(), self.config.timeout);
         let connected = tokio::time::timeout(limit, client.connect(&progress, false)).await;
         connected.map_err(|_| super::timed_out(&progress, limit))?.map_err(|error| of_proxy(super::classify(&error)))
@@ -83,9 +81,7 @@ impl Customers {
 
     /// A bad row fails like an attempt, so that its messages are delivered once it is corrected.
     pub(super) fn open(&self, row: &endpoints::Endpoint) -> Result<Endpoint, Fault> {
-        let bad_url =
-            |reason: &str| Fault::transient("endpoint_url", format!("the url of the endpoint {reason}")).tripping();
-        let mut url = self.parse(&row.url).map_err(bad_url)?;
+        let mut url = self.parse(&row.url)?;
         let signing = credentials::signing(&self.signatures, row)?;
         let OwnHeaders { mut headers, secrets } = OwnHeaders::of(row, &mut url)?;
         // Those of the manifest come later, so that a customer cannot replace them.
@@ -104,20 +100,22 @@ impl Customers {
             host => (host == Some(Host::Domain("localhost"))).then_some([127, 0, 0, 1].into()),
         };
         if address.is_some_and(|address| self.config.guard().refuses(address)) {
-            return Err(Fault::transient("private_address", "the url of the endpoint has a private address"));
+            return Err(Fault::transient(FaultCode::PrivateAddress, "the url of the endpoint has a private address"));
         }
         Ok(format!("endpoint {}", row.id))
     }
 
-    fn parse(&self, text: &str) -> Result<Url, &'static str> {
+    fn parse(&self, text: &str) -> Result<Url, Fault> {
         if text.len() > URL_BYTES_MAX {
-            return Err("must have at most 2048 bytes");
+            return Err(bad_url("must have at most 2048 bytes"));
         }
-        let url = Url::parse(text).map_err(|_| "must be an absolute URL")?;
+        let url = Url::parse(text).map_err(|_| bad_url("must be an absolute URL"))?;
         match url.scheme() {
-            "http" if !self.allows_http => Err("must use HTTPS; endpointsFrom.allowHttp is not set"),
+            "http" if !self.allows_http => {
+                Err(bad_url("must use HTTPS").with_advice("endpointsFrom.allowHttp is not set"))
+            }
             "http" | "https" => Ok(url),
-            _ => Err("must use HTTPS"),
+            _ => Err(bad_url("must use HTTPS")),
         }
     }
 
@@ -136,36 +134,43 @@ impl Customers {
         Ok(client)
     }
 
-    /// A failure to connect is a failed attempt of one endpoint, unless our own secrets or our proxy have caused it.
     /// Customers read the errors of their attempts, so those name neither our proxy nor the addresses of internal names.
+    pub(super) fn classify(&self, error: &SendError) -> Fault {
+        let fault = super::classify(error);
+        let reworded = |what: &str, advice: &str| Fault::not_connected(fault.code, what).with_advice(advice);
+        match error {
+            SendError::Tunnel { reason, .. } if fault.code != FaultCode::ProxyLogin => {
+                reworded("no connection to the host of the endpoint", &format!("the proxy opened no tunnel: {reason}"))
+            }
+            SendError::Private { .. } => {
+                let advice = if self.config.blocked_networks.is_empty() {
+                    "endpointsFrom.allowPrivateAddresses is not set"
+                } else {
+                    "see blockedNetworks and allowPrivateAddresses of endpointsFrom"
+                };
+                reworded("the host of the endpoint has no public address", advice)
+            }
+            _ => fault,
+        }
+    }
+
+    /// A failure to connect is a failed attempt of one endpoint, unless our own secrets or our proxy have caused it.
     pub(super) async fn blame(&self, mut fault: Fault) -> Fault {
         let has_proxy = self.config.proxy.is_some();
         if fault.class != Class::NotConnected || self.check_secrets().is_err() {
             return fault;
         }
-        match &*fault.code {
+        match fault.code {
             // With a proxy, the worker resolves and connects to no other host.
-            "resolve" | "connect" | "connect_timeout" if has_proxy => return of_proxy(fault),
-            "proxy" if fault.detail.ends_with(LOGIN_REFUSED) => return fault,
-            "proxy" => {
-                let reason = fault.detail.rsplit(": ").next().unwrap_or_default();
-                fault.detail =
-                    format!("no connection to the host of the endpoint; the proxy opened no tunnel: {reason}");
-            }
-            "timeout" => match Box::pin(self.probe()).await {
-                Ok(()) => fault.code = "connect_timeout".into(),
+            FaultCode::Resolve | FaultCode::Connect | FaultCode::ConnectTimeout if has_proxy => return of_proxy(fault),
+            FaultCode::ProxyLogin => return fault,
+            FaultCode::Timeout => match Box::pin(self.probe()).await {
+                Ok(()) => fault.code = FaultCode::ConnectTimeout,
                 Err(ours) => return ours,
             },
-            "private_address" if !self.config.blocked_networks.is_empty() => {
-                "the host of the endpoint has no public address; see blockedNetworks and allowPrivateAddresses of endpointsFrom".clone_into(&mut fault.detail);
-            }
-            "private_address" => {
-                "the host of the endpoint has no public address; endpointsFrom.allowPrivateAddresses is not set"
-                    .clone_into(&mut fault.detail);
-            }
             _ => {}
         }
-        let signal = if fault.code.ends_with("timeout") { Signal::TimedOut } else { Signal::Failed };
+        let signal = if fault.code == FaultCode::ConnectTimeout { Signal::TimedOut } else { Signal::Failed };
         Fault { class: Class::Transient, signal, ..fault }
     }
 
@@ -176,4 +181,8 @@ impl Customers {
 
 fn of_proxy(fault: Fault) -> Fault {
     Fault { detail: format!("cannot reach http.proxy: {fault}"), ..fault }
+}
+
+fn bad_url(reason: &str) -> Fault {
+    Fault::transient(FaultCode::EndpointUrl, format!("the url of the endpoint {reason}")).tripping()
 }

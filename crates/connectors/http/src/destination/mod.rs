@@ -27,7 +27,7 @@ use http_body_util::Full;
 use hyper::body::Body as _;
 pub use queuebox_core::settings::StatusRule;
 use queuebox_core::{
-    Class, Fault, Signal,
+    Class, Fault, FaultCode, Signal,
     ports::{Delivery, Destination, destination::Outgoing, endpoints},
     settings::{BatchSettings, HttpMethod},
 };
@@ -54,6 +54,7 @@ use crate::{
         Answer, Client, ClientConfig, SendError,
         address::Guard,
         progress::{Phase, Progress},
+        proxy::TunnelError,
         tls::{Tls, TlsError},
     },
 };
@@ -289,7 +290,11 @@ impl HttpDestination {
         let credential = self.auth.current(progress).await?;
         let request = || self.request(endpoint, deliveries, body, credential.header());
         let answer = endpoint.client.send(request()?, || request().ok(), progress).await;
-        Ok((answer.map_err(|error| endpoint.redact(classify(&error)))?, credential))
+        let answer = answer.map_err(|error| match &self.endpoints {
+            Endpoints::Customers(customers) => customers.classify(&error),
+            _ => endpoint.redact(classify(&error)),
+        });
+        Ok((answer?, credential))
     }
 
     fn request(
@@ -475,13 +480,13 @@ fn timed_out(progress: &Progress, budget: Duration) -> Fault {
 }
 
 fn out_of_time(class: Class, phase: Phase, budget: Duration, what: &str) -> Fault {
-    let detail = format!("{what} within {} ms; timed out while {phase}", budget.as_millis());
+    let detail = format!("{what} within {} ms", budget.as_millis());
     let signal = if class == Class::NotConnected { Signal::None } else { Signal::TimedOut };
-    Fault::new(class, "timeout", detail).with_signal(signal)
+    Fault::new(class, FaultCode::Timeout, detail).with_advice(&format!("timed out while {phase}")).with_signal(signal)
 }
 
 /// The breaker counts only what the receiver may have seen.
-fn failure(class: Class, code: &'static str, detail: String) -> Fault {
+fn failure(class: Class, code: FaultCode, detail: String) -> Fault {
     let fault = Fault::new(class, code, detail);
     if class == Class::NotConnected { fault } else { fault.tripping() }
 }
@@ -490,22 +495,24 @@ fn failure(class: Class, code: &'static str, detail: String) -> Fault {
 fn classify(error: &SendError) -> Fault {
     let (class, code) = match error {
         SendError::Tls(TlsError::Secret(error)) | SendError::Secret(error) => return secret_fault(error),
-        SendError::Resolve { .. } => (Class::NotConnected, "resolve"),
-        SendError::Private { .. } => (Class::NotConnected, "private_address"),
-        SendError::Connect { .. } => (Class::NotConnected, "connect"),
-        SendError::ConnectTimeout { .. } => (Class::NotConnected, "connect_timeout"),
-        SendError::Tunnel { .. } => (Class::NotConnected, "proxy"),
+        SendError::Resolve { .. } => (Class::NotConnected, FaultCode::Resolve),
+        SendError::Private { .. } => (Class::NotConnected, FaultCode::PrivateAddress),
+        SendError::Connect { .. } => (Class::NotConnected, FaultCode::Connect),
+        SendError::ConnectTimeout { .. } => (Class::NotConnected, FaultCode::ConnectTimeout),
+        SendError::Tunnel { reason: TunnelError::LoginRefused, .. } => (Class::NotConnected, FaultCode::ProxyLogin),
+        SendError::Tunnel { .. } => (Class::NotConnected, FaultCode::Proxy),
         SendError::Handshake { .. } | SendError::CertificateRefused { .. } | SendError::Tls(_) => {
-            (Class::NotConnected, "tls")
+            (Class::NotConnected, FaultCode::Other("tls"))
         }
-        SendError::Lost { began: true, .. } => (Class::Ambiguous, "connection_lost"),
-        SendError::Lost { began: false, .. } => (Class::NotConnected, "connection_lost"),
+        SendError::Lost { began: true, .. } => (Class::Ambiguous, FaultCode::Other("connection_lost")),
+        SendError::Lost { began: false, .. } => (Class::NotConnected, FaultCode::Other("connection_lost")),
     };
-    let mut detail = error.to_string();
-    if let SendError::ConnectTimeout { .. } = error {
-        detail.push_str(&format!("; timed out while {}", Phase::Connecting));
+    let fault = failure(class, code, queuebox_core::redact::redact(&error.to_string()));
+    match error {
+        SendError::ConnectTimeout { .. } => fault.with_advice(&format!("timed out while {}", Phase::Connecting)),
+        SendError::CertificateRefused { .. } => fault.with_advice("check the client certificate in tls.certFrom"),
+        _ => fault,
     }
-    failure(class, code, queuebox_core::redact::redact(&detail))
 }
 
 /// Our own secret is missing or invalid. The message was never sent, so it waits without using up attempts

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use http::response;
 use hyper::body::{Body, Incoming};
-use queuebox_core::{Fault, Signal, redact::redact_with};
+use queuebox_core::{Fault, FaultCode, Signal, redact::redact_with};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{
@@ -72,6 +72,7 @@ pub(super) fn fault(reason: &str, head: &response::Parts, mut body: Kept, rule: 
     body.is_cut |= body.bytes.len() > rule.keep();
     body.bytes.truncate(rule.keep());
     let shown = body.redacted(rule.body_bytes_max, &rule.secrets);
-    let fault = Fault::transient("success_when", format!("{}, but {reason}: {shown}", status_name(head.status)));
-    Fault { is_too_large, signal, ..fault }
+    let fault =
+        Fault::transient(FaultCode::SuccessWhen, format!("{}, but {reason}: {shown}", status_name(head.status)));
+    Fault { is_too_large, signal, status: Some(head.status.as_u16()), ..fault }
 }

@@ -51,7 +51,7 @@ async fn a_missing_secret_is_no_attempt() {
     let destinations = that_need(secret, &receiver);
     for destination in &destinations {
         for fault in [publish(destination).await.unwrap_err(), destination.probe().await.unwrap_err()] {
-            assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "secret"), "{fault}");
+            assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "secret"), "{fault}");
             assert!(fault.detail.contains("env TOKEN"), "{fault}");
         }
     }
@@ -229,7 +229,7 @@ async fn oauth2_token_is_used_until_it_ends_if_its_renewal_fails() {
         skip(seconds).await;
     }
     assert!(endpoint.seen().len() <= 2, "not each message tries to renew it");
-    assert_eq!(publish(&destination).await.unwrap_err().code, "token");
+    assert_eq!(publish(&destination).await.unwrap_err().code.name(), "token");
     assert_eq!(tokens_used(&receiver), ["Bearer one"; 5]);
 }
 
@@ -299,7 +299,7 @@ async fn oauth2_failing_endpoint_costs_no_attempt() {
             config.auth = Some(OutboundAuth::OAuth2(oauth2(&endpoint)));
         });
         let fault = publish(&destination).await.unwrap_err();
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "token"));
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "token"));
         assert!(fault.detail.contains(words) && !fault.detail.contains("canary"), "{fault}");
     }
     let silent = listen(|stream| async move {
@@ -314,7 +314,7 @@ async fn oauth2_failing_endpoint_costs_no_attempt() {
         config.auth = Some(OutboundAuth::OAuth2(OAuth2 { token_url, ..oauth2(&endpoint) }));
     });
     let fault = publish(&slow).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "timeout"), "the message has not left");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "timeout"), "the message has not left");
     assert!(fault.detail.ends_with("while fetching the access token"), "{fault}");
     assert!(receiver.seen().is_empty(), "without a token nothing is sent");
 }
@@ -371,12 +371,12 @@ async fn private_ca_and_client_certificate() {
         async |tls: TlsFiles, url: &str| publish(&destination(url, |config| config.tls = tls)).await.unwrap_err();
     let anonymous = destination(&receiver.url(), |config| config.tls.ca = ca);
     let refused = publish(&anonymous).await.unwrap_err();
-    assert_eq!((refused.class, refused.code.as_ref()), (Class::NotConnected, "tls"), "{refused}");
+    assert_eq!((refused.class, refused.code.name().as_ref()), (Class::NotConnected, "tls"), "{refused}");
     assert!(refused.detail.contains("CertificateRequired"), "{refused}");
     let unknown = outcome(TlsFiles { ca: None, ..complete.clone() }, &receiver.url()).await;
-    assert_eq!((unknown.class, unknown.code.as_ref()), (Class::NotConnected, "tls"), "{unknown}");
+    assert_eq!((unknown.class, unknown.code.name().as_ref()), (Class::NotConnected, "tls"), "{unknown}");
     let other_name = outcome(complete.clone(), &format!("https://127.0.0.1:{}/", receiver.address.port())).await;
-    assert_eq!(other_name.code, "tls", "{other_name}");
+    assert_eq!(other_name.code.name(), "tls", "{other_name}");
     let half = outcome(TlsFiles { key: None, ..complete.clone() }, &receiver.url()).await;
     assert!(half.detail.contains("certFrom and keyFrom must be set together"), "{half}");
     let junk = TlsFiles { key: Some(Secret::fixed("canary-7731")), ..complete };
@@ -415,7 +415,7 @@ async fn expired_client_certificate_costs_no_attempt_until_it_is_renewed() {
     let tls = TlsFiles { ca: Some(Secret::fixed(authority.pem())), cert: Some(cert), key: Some(key) };
     let destination = destination(&receiver.url(), |config| config.tls = tls);
     for fault in [publish(&destination).await.unwrap_err(), destination.probe().await.unwrap_err()] {
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "tls"), "{fault}");
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "tls"), "{fault}");
         assert!(fault.detail.contains("the client certificate expired at 2020-01-01T00:00:00Z"), "{fault}");
     }
 

@@ -71,7 +71,7 @@ async fn only_https_and_public_addresses_are_connected_to() {
     ] {
         let row = endpoint(&format!("{origin}:{}/canary", receiver.address.port()));
         let fault = destination.publish_to(&row, delivery()).await.unwrap_err();
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, code), "{origin}: {fault}");
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, code), "{origin}: {fault}");
         assert!(!fault.detail.contains("canary") && !fault.detail.contains("127."), "{fault}");
     }
     assert_eq!(receiver.connections(), 0);
@@ -164,7 +164,7 @@ async fn own_headers_and_logins_stay_with_their_endpoint_and_out_of_errors() {
     for headers in ["canary", r#"["canary"]"#, r#"{"a: canary": ""}"#, r#"{"a": "canary\r\nb: c"}"#] {
         let fault = destination.publish_to(&with(headers), delivery()).await.unwrap_err();
         assert_eq!(
-            (fault.class, &*fault.code, fault.detail.contains("canary")),
+            (fault.class, &*fault.code.name(), fault.detail.contains("canary")),
             (Class::Transient, "endpoint_headers", false)
         );
     }

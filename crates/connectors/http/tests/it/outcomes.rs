@@ -55,7 +55,7 @@ async fn redirects_are_not_followed() {
             config.auth = Some(OutboundAuth::Bearer(Secret::fixed("t0ken")));
         });
         let fault = publish(&destination).await.unwrap_err();
-        assert_eq!((fault.class, fault.code.into_owned()), (Class::Transient, format!("http_{status}")));
+        assert_eq!((fault.class, fault.code.name().into_owned()), (Class::Transient, format!("http_{status}")));
         let shown = format!("http://{}/next", elsewhere.address);
         assert!(fault.detail.contains(&status.to_string()) && fault.detail.contains(&shown), "{}", fault.detail);
         assert!(!fault.detail.contains("canary-7731"), "{}", fault.detail);
@@ -169,7 +169,7 @@ async fn names_the_phases_before_the_connection() {
 
     let (_full, address) = full_backlog().await;
     let fault = publish(&hasty(&format!("http://{address}/"))).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "connect_timeout"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "connect_timeout"), "{fault}");
     assert!(fault.detail.contains("within 150 ms") && fault.detail.ends_with("while connecting"), "{fault}");
 }
 
@@ -208,14 +208,14 @@ async fn only_what_may_have_left_is_ambiguous() {
     drop(closed);
     let fault = publish(&destination(&format!("http://{address}/"), |_| {})).await.unwrap_err();
     assert_eq!(
-        (fault.class, fault.code.as_ref(), fault.trips_breaker()),
+        (fault.class, fault.code.name().as_ref(), fault.trips_breaker()),
         (Class::NotConnected, "connect", false),
         "{fault}"
     );
 
     let receiver = Receiver::start(vec![String::new()]).await;
     let fault = publish(&destination(&receiver.url(), |_| {})).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Ambiguous, "connection_lost"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Ambiguous, "connection_lost"), "{fault}");
     assert!(fault.trips_breaker());
     assert_eq!(receiver.seen().len(), 1, "an attempt is one request");
 
@@ -259,7 +259,7 @@ async fn request_on_a_kept_connection_that_closes_is_sent_again_once() {
     let destination = self::destination(&format!("http://{address}/"), |_| {});
     publish(&destination).await.unwrap();
     let fault = publish(&destination).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Ambiguous, "connection_lost"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Ambiguous, "connection_lost"), "{fault}");
     assert_eq!(requests.load(Relaxed), 3);
 }
 
@@ -330,7 +330,7 @@ impl<F: Fn() -> Option<Vec<SocketAddr>> + Send + Sync + 'static> Resolve for Nam
 }
 
 fn assert_forbidden(fault: &Fault) {
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "private_address"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "private_address"), "{fault}");
     assert!(fault.detail.contains("blockPrivateAddresses"), "{fault}");
 }
 
@@ -373,7 +373,7 @@ async fn each_connection_is_checked() {
         config.block_private_addresses = true;
         config.resolver = Arc::new(Names(move || Some(names.lock().unwrap().remove(0))));
     });
-    assert_eq!(publish(&destination).await.unwrap_err().code, "resolve");
+    assert_eq!(publish(&destination).await.unwrap_err().code.name(), "resolve");
     assert_forbidden(&publish(&destination).await.unwrap_err());
     assert!(answers.lock().unwrap().is_empty(), "every connection asks anew");
     assert_eq!(receiver.connections(), 0);

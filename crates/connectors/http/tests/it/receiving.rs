@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Fault, Uuid,
+    Fault, FaultCode, Uuid,
     ports::{Admission, source::Refusal},
 };
 use queuebox_http::{Auth, DataPortConfig, HttpSource, Secret, port::ByteBudget};
@@ -43,7 +43,7 @@ async fn webhook_answers_match_the_table() {
         (refused(Refusal::BadAttribute, r#"no "key""#), 400, r#"{"error":"no \"key\""}"#.to_owned()),
         (refused(Refusal::Transform, "T1"), 422, r#"{"error":"Transform failed: T1"}"#.to_owned()),
         (
-            Admission::Failed(Fault::transient("connection", "the database is away")),
+            Admission::Failed(Fault::transient(FaultCode::Connection, "the database is away")),
             500,
             r#"{"error":"Storage failed"}"#.to_owned(),
         ),

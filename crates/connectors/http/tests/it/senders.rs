@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
+    FaultCode,
     senders::{self, Success},
     settings::{Encoding, HmacAlgorithm},
     signature::{Algorithm, Scheme},
@@ -104,7 +105,7 @@ fn twilio_signs_the_url_with_its_query() {
 #[tokio::test]
 async fn a_filtered_webhook_gets_200_too_but_an_error_keeps_its_status() {
     use queuebox_core::{Fault, ports::Admission};
-    let failed = Admission::Failed(Fault::transient("connection", "the database is away"));
+    let failed = Admission::Failed(Fault::transient(FaultCode::Connection, "the database is away"));
     for (admission, status) in [(Admission::Filtered, 200), (failed, 500)] {
         for success in [Success::Ok, Success::Empty, Success::Twiml] {
             let (source, admission) =

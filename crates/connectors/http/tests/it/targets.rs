@@ -90,12 +90,12 @@ async fn http_goes_to_the_proxy_with_the_whole_url() {
     assert_eq!(request.header("Proxy-Authorization"), Some(LOGIN));
     assert_eq!(request.header("Host"), Some(receiver.address.to_string().as_str()));
     let fault = publish(&proxied).await.unwrap_err();
-    assert!(fault.code == "http_407" && !fault.detail.contains("sesame"), "{fault}");
+    assert!(fault.code.name() == "http_407" && !fault.detail.contains("sesame"), "{fault}");
 
     let blocked = destination(&url, |config| {
         (config.proxy, config.block_private_addresses) = (proxy(forwarder.address, "open sesame"), true);
     });
-    assert_eq!(publish(&blocked).await.unwrap_err().code, "private_address");
+    assert_eq!(publish(&blocked).await.unwrap_err().code.name(), "private_address");
     assert_eq!((forwarder.connections(), receiver.connections()), (1, 0));
 }
 
@@ -125,7 +125,7 @@ async fn https_goes_through_a_tunnel() {
         })
     };
     let fault = publish(&with("wrong")).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "proxy"));
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "proxy"));
     assert!(fault.detail.contains("HTTP 407"), "{fault}");
     publish(&with("open sesame")).await.unwrap();
     assert_eq!(*lines.lock().unwrap(), [format!("CONNECT localhost:{} HTTP/1.1", behind.port())]);

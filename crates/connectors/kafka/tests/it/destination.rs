@@ -122,7 +122,7 @@ async fn a_missing_topic_of_a_template_fails_its_own_row() {
     let (good, bad) = bounded("both", async { tokio::join!(to(&there), to(&missing)) }).await;
     good.unwrap();
     let fault = bad.expect_err("it does not exist");
-    assert_eq!((fault.class, &*fault.code), (Class::Transient, "topic_missing"), "{fault}");
+    assert_eq!((fault.class, &*fault.code.name()), (Class::Transient, "topic_missing"), "{fault}");
     assert!(fault.detail.contains(&missing), "{fault}");
     direct.make_topic(&missing, 1, &[]).await;
     until("the new topic takes it", || async { to(&missing).await.ok() }).await;
@@ -139,7 +139,7 @@ async fn a_declared_topic_that_is_made_again_is_used_again() {
     bounded("publish", kafka.publish(delivery(0))).await.unwrap();
     direct.remove_topic(&topic).await;
     let fault = bounded("probe", kafka.probe()).await.expect_err("it is gone");
-    assert_eq!((fault.class, &*fault.code), (Class::NotConnected, "topic_missing"), "{fault}");
+    assert_eq!((fault.class, &*fault.code.name()), (Class::NotConnected, "topic_missing"), "{fault}");
     until("the topic can be made", || async {
         direct.make_topic(&topic, 1, &[]).await;
         Some(())
@@ -153,7 +153,7 @@ async fn an_address_that_is_empty_fails_the_attempt() {
     let world = world().await;
     let kafka = KafkaDestination::new(destination(world.cluster(), "{{ payload.none }}", TIMEOUT));
     let fault = bounded("publish", kafka.publish(delivery(0))).await.expect_err("no address");
-    assert_eq!((fault.class, &*fault.code), (Class::Transient, "empty_address"));
+    assert_eq!((fault.class, &*fault.code.name()), (Class::Transient, "empty_address"));
 }
 
 /// Contract 7.3: the route's routing key is the record key.

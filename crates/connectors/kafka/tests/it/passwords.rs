@@ -28,7 +28,7 @@ async fn passwords_are_taken_as_they_are_and_rotated() {
 
     let kafka = KafkaDestination::new(destination(cluster.clone(), &topic, Duration::from_secs(5)));
     let fault = bounded("probe", kafka.probe()).await.expect_err("wrong password");
-    assert_eq!((fault.class, &*fault.code), (Class::NotConnected, "login_refused"), "{fault}");
+    assert_eq!((fault.class, &*fault.code.name()), (Class::NotConnected, "login_refused"), "{fault}");
     assert!(!fault.detail.contains(CANARY), "{fault}");
 
     let running = Running::start(Arc::new(KafkaSource::new(source(cluster, &group, &[&topic], 10))), FakeIntake::new());

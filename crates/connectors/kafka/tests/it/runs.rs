@@ -53,7 +53,7 @@ async fn nothing_passes_a_record_that_is_too_large() {
                 Err(fault) => break fault,
             }
         };
-        assert_eq!((next, fault.class, &*fault.code), (large, Class::Refused, "too_large"));
+        assert_eq!((next, fault.class, &*fault.code.name()), (large, Class::Refused, "too_large"));
         wait_until_runs_pass(&kafka, &run[0].topic).await;
         let mut stored = stored(&direct, &run).await;
         let mut seen = std::collections::HashSet::new();

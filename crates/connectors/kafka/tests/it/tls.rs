@@ -103,7 +103,7 @@ async fn passwords_log_in(guarded: &Guarded) {
         let wrong = guarded.sasl_tls_cluster(mechanism, user, CANARY);
         let fault = bounded("probe", KafkaDestination::new(destination(wrong, &topic, TIMEOUT)).probe()).await;
         let fault = fault.expect_err("a wrong password");
-        assert_eq!((fault.class, &*fault.code), (Class::NotConnected, "login_refused"), "{mechanism}: {fault}");
+        assert_eq!((fault.class, &*fault.code.name()), (Class::NotConnected, "login_refused"), "{mechanism}: {fault}");
         assert!(!fault.detail.contains(CANARY), "{fault}");
     }
     let mut stranger = guarded.sasl_tls_cluster("PLAIN", USER, PASSWORD);
@@ -123,7 +123,7 @@ async fn tokens_log_in_and_are_rotated(guarded: &Guarded) {
     let source = Arc::new(KafkaSource::new(source(cluster, &unique("qb-"), &[&topic], 10)));
     let refused = async |reason: &str| {
         let fault = until(reason, || async { kafka.probe().await.err().filter(|it| it.detail.contains(reason)) }).await;
-        assert_eq!((fault.class, &*fault.code), (Class::NotConnected, "login_refused"), "{fault}");
+        assert_eq!((fault.class, &*fault.code.name()), (Class::NotConnected, "login_refused"), "{fault}");
         assert!(!fault.detail.contains(CANARY), "{fault}");
     };
     refused("one word of ASCII").await;

@@ -85,7 +85,7 @@ async fn every_compression_makes_a_record_fit_that_is_too_large_without() {
         until("the connection", || async { kafka.probe().await.ok() }).await;
         bounded("publish", kafka.publish(Delivery { payload: body.clone().into(), ..delivery(0) })).await
     };
-    assert_eq!(publish(Compression::None).await.unwrap_err().code, "too_large");
+    assert_eq!(publish(Compression::None).await.unwrap_err().code.name(), "too_large");
     for compression in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
         assert_eq!(publish(compression).await, Ok(()), "{compression:?}");
     }

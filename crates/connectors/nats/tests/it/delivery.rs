@@ -108,9 +108,9 @@ async fn subject_without_a_stream_waits_until_there_is_one() {
     let name = server.prefix();
     let destination = NatsDestination::new(support::destination(server.port(), &format!("{name}.x")));
     let fault = destination.publish(support::row(0)).await.expect_err("no stream");
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "no_stream"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "no_stream"), "{fault}");
     assert!(fault.detail.contains(&name), "{fault}");
-    assert_eq!(destination.probe().await.unwrap_err().code, "no_stream");
+    assert_eq!(destination.probe().await.unwrap_err().code.name(), "no_stream");
     Direct::connect(&server.url()).await.make_stream(&name).await;
     destination.probe().await.unwrap();
     destination.publish(support::row(0)).await.unwrap();
@@ -158,11 +158,15 @@ async fn a_forbidden_subject_and_a_full_stream_fail_the_row_with_the_servers_wor
         NatsDestination::new(config)
     };
     let fault = to("secret.x").publish(support::row(0)).await.expect_err("forbidden");
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "forbidden"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "forbidden"), "{fault}");
     let destination = to("full.x");
     destination.publish(support::row(0)).await.unwrap();
     let fault = destination.publish(support::row(1)).await.expect_err("full");
-    assert_eq!((fault.class, fault.code.as_ref(), fault.trips_breaker()), (Class::Transient, "nack", true), "{fault}");
+    assert_eq!(
+        (fault.class, fault.code.name().as_ref(), fault.trips_breaker()),
+        (Class::Transient, "nack", true),
+        "{fault}"
+    );
     assert!(fault.is_outage && fault.detail.contains("maximum messages"), "{fault}");
 }
 

@@ -54,7 +54,7 @@ async fn a_missing_stream_costs_no_attempt_although_a_subscriber_listens() {
     let destination = NatsDestination::new(config);
     // On a slow machine, connecting or the look-up may take too long.
     let fault = until("the missing stream is named", || async {
-        destination.publish(row(0)).await.err().filter(|fault| fault.code == "no_stream")
+        destination.publish(row(0)).await.err().filter(|fault| fault.code.name() == "no_stream")
     })
     .await;
     assert_eq!(fault.class, Class::NotConnected);

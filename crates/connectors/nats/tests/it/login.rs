@@ -65,7 +65,7 @@ async fn a_rotated_password_is_used_from_the_next_connection_on() {
     };
     let destination = NatsDestination::new(config);
     let fault = destination.probe().await.expect_err("the password is wrong");
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "login"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "login"), "{fault}");
     assert!(fault.detail.contains("app") && !fault.detail.contains("canary"), "{fault}");
     *current.lock().unwrap() = "old";
     eventually_ok("the right password", Duration::from_secs(30), || destination.probe()).await;

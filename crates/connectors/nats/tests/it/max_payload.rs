@@ -30,7 +30,7 @@ async fn only_what_is_too_large_fails_and_the_connection_is_kept() {
     for (n, outcome) in outcomes.into_iter().enumerate() {
         match (n, outcome) {
             (1 | 2, Err(fault)) => {
-                assert_eq!((fault.class, fault.code.as_ref()), (Class::Refused, "too_large"), "{fault}");
+                assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Refused, "too_large"), "{fault}");
                 assert!(fault.detail.contains("65536") && fault.detail.contains("headers"), "{fault}");
             }
             (1 | 2, Ok(())) => panic!("row {n} is too large"),
@@ -66,7 +66,7 @@ async fn the_streams_own_limit_refuses_as_well() {
     direct.context.create_stream(config).await.unwrap();
     let destination = NatsDestination::new(support::destination(server.port(), &format!("{name}.x")));
     let fault = destination.publish(sized(2_000, 0)).await.expect_err("too large for the stream");
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Refused, "too_large"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Refused, "too_large"), "{fault}");
     assert!(fault.detail.contains("max_msg_size"), "{fault}");
     destination.publish(sized(100, 0)).await.unwrap();
 }

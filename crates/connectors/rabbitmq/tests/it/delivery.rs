@@ -95,7 +95,11 @@ async fn a_message_that_closes_the_channel_fails_alone() {
         match outcome {
             Ok(()) => assert_eq!(row.topic, "good"),
             Err(fault) => {
-                assert_eq!((row.topic.as_str(), fault.code.as_ref()), ("amq.rabbitmq.trace", "rejected"), "{fault}");
+                assert_eq!(
+                    (row.topic.as_str(), fault.code.name().as_ref()),
+                    ("amq.rabbitmq.trace", "rejected"),
+                    "{fault}"
+                );
             }
         }
     }
@@ -112,7 +116,7 @@ async fn an_exchange_of_another_type_is_named() {
     let destination = RabbitDestination::new(config);
     for outcome in [destination.probe().await, destination.publish(support::row(0, "t")).await] {
         let fault = outcome.expect_err("it is a topic exchange");
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "exchange"));
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "exchange"));
         assert!(fault.detail.contains("\"ex\"") && fault.detail.contains("inequivalent"), "{fault}");
     }
 }
@@ -160,11 +164,11 @@ async fn a_broker_with_an_alarm_holds_the_rows() {
     let destination = RabbitDestination::new(config);
     // The broker tells a publisher when it publishes, and still handles that message.
     eventually("the broker tells", Duration::from_secs(60), || async {
-        destination.publish(support::row(0, "t")).await.err().filter(|fault| fault.code == "blocked")
+        destination.publish(support::row(0, "t")).await.err().filter(|fault| fault.code.name() == "blocked")
     })
     .await;
     for outcome in [destination.publish(support::row(0, "t")).await, destination.probe().await] {
         let fault = outcome.expect_err("held");
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "blocked"), "{fault}");
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "blocked"), "{fault}");
     }
 }

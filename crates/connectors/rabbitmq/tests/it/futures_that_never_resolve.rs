@@ -91,7 +91,7 @@ async fn nothing_is_lost_and_nothing_hangs_through_every_trouble() {
     let exchange = "/exchanges/%2f/ex";
     broker.api("DELETE", exchange, None).await;
     let fault = eventually("unroutable, no longer missing", BACK, || async {
-        destination.publish(support::row(0, "t")).await.err().filter(|fault| fault.code == "unroutable")
+        destination.publish(support::row(0, "t")).await.err().filter(|fault| fault.code.name() == "unroutable")
     });
     assert_eq!(fault.await.class, Class::Transient);
     let binding = "/bindings/%2f/e/ex/q/q";
@@ -151,6 +151,6 @@ async fn a_peer_that_says_nothing_and_a_missing_virtual_host_are_not_connected()
     let broker = support::broker().await;
     let destination = RabbitDestination::new(support::destination(&broker.url_of("no-such-vhost")));
     let fault = destination.probe().await.expect_err("there is no such virtual host");
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "login"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "login"), "{fault}");
     assert!(fault.detail.contains("no-such-vhost"), "{fault}");
 }

@@ -80,7 +80,7 @@ async fn tls_asks_for_our_certificate_and_checks_the_brokers() {
     let other = authority.client("nobody");
     let nobody = TlsFiles { cert: secret(other.cert_pem()), key: secret(other.key_pem()), ..good };
     let fault = by_certificate(&nobody).probe().await.expect_err("there is no such user");
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "login"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "login"), "{fault}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -106,7 +106,7 @@ async fn a_rotated_password_is_used_from_the_next_connection_on() {
         ..support::connection("")
     });
     let fault = destination.probe().await.expect_err("the password is wrong");
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::NotConnected, "login"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "login"), "{fault}");
     assert!(fault.detail.contains(&user) && !fault.detail.contains("canary"), "{fault}");
     *current.lock().unwrap() = "old";
     eventually_ok("the right password", Duration::from_secs(30), || destination.probe()).await;

@@ -1,7 +1,7 @@
 //! Records what becomes of messages, for the [comparison](crate::worker::health) with other workers.
 
 use queuebox_core::{
-    Class, Fault,
+    Class, Fault, FaultCode,
     message::DeadCode,
     ports::outbox::{FoundRow, Outcome},
 };
@@ -14,7 +14,7 @@ use crate::outbox::{
 };
 
 /// With these codes, the worker's own settings have kept it from calling an endpoint.
-const FORBIDDEN_ENDPOINT: [&str; 2] = ["private_address", "endpoint_url"];
+const FORBIDDEN_ENDPOINT: [FaultCode; 2] = [FaultCode::PrivateAddress, FaultCode::EndpointUrl];
 
 impl Dispatcher {
     /// Records the result of a request.
@@ -26,23 +26,22 @@ impl Dispatcher {
         let fault = match &published.result {
             Ok(_) => return messages().for_each(|message| attempts.delivered(to, &message.row, group, now)),
             Err(Failure::Attempt(fault)) => fault,
-            Err(Failure::Dead(code @ (DeadCode::Transform | DeadCode::Condition), _)) => {
-                &Fault::refused(code.as_str(), "")
-            }
+            Err(Failure::Dead(DeadCode::Transform, _)) => &Fault::refused(FaultCode::Transform, ""),
+            Err(Failure::Dead(DeadCode::Condition, _)) => &Fault::refused(FaultCode::Condition, ""),
             Err(_) => return,
         };
         // A customer's failure says nothing about this worker.
         let counts = self.publishers[to].directory.is_none()
             || fault.class == Class::NotConnected
-            || matches!(&*fault.code, "transform" | "condition")
-            || (attempts.endings.is_on_trial() && FORBIDDEN_ENDPOINT.contains(&&*fault.code));
+            || matches!(fault.code, FaultCode::Transform | FaultCode::Condition)
+            || (attempts.endings.is_on_trial() && FORBIDDEN_ENDPOINT.contains(&fault.code));
         for message in messages() {
             let is_attempt = published.attempted().contains(&message.row.position.id);
             if is_attempt {
                 attempts.failed_too(to, &message.row, group, fault);
             }
             // Each further attempt would fail in the same way.
-            if is_attempt && fault.code == "transform" && attempts.endings.is_on_trial() {
+            if is_attempt && fault.code == FaultCode::Transform && attempts.endings.is_on_trial() {
                 attempts.endings.ended(&message.row, NonDelivery::Undeliverable, "transform", now);
             }
             if counts {

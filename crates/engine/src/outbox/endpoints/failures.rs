@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use foldhash::{HashMap, HashSet};
 use queuebox_core::{
-    Class, Fault, Uuid,
+    Class, Fault, FaultCode, Uuid,
     attempts::FailedAttempt,
     message::OutboxRow,
     ports::endpoints::{By, Endpoint, Endpoints, FailingEndpoint, LIST_MAX, NoticeStage, Recipient},
@@ -23,7 +23,7 @@ const SAVE_EVERY: Duration = Duration::from_millis(500);
 /// This often a worker looks for records that are out of date, and for disablings that were interrupted.
 const REVIEW_EVERY: Duration = Duration::from_secs(30);
 /// The code of a response with status 410.
-const GONE: &str = "http_410";
+const GONE: FaultCode = FaultCode::Http(410);
 
 /// The attempts at one endpoint that are not saved yet.
 #[derive(Default)]

@@ -62,7 +62,7 @@ impl Directory {
     pub async fn blame(&self, endpoint: &Endpoint, result: Result<u16, Fault>) -> Result<u16, Fault> {
         match &result {
             Err(fault) if fault.is_of_receiver() && fault.is_unreachable() => Box::pin(self.check_network()).await?,
-            Err(fault) if !fault.code.starts_with("http_") => {}
+            Err(fault) if fault.status.is_none() => {}
             _ => self.network.note_reached(&endpoint.url),
         }
         result

@@ -13,7 +13,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, Signal,
+    Fault, FaultCode, Signal,
     message::State,
     ports::{
         Delivery, Destination,
@@ -155,11 +155,13 @@ impl Destination for Customers {
         self.judge(endpoint, &delivery);
         sleep(if endpoint.url == "hangs" { 10 * SECOND } else { SECOND / 50 }).await;
         let (code, signal) = match endpoint.url.as_str() {
-            "hangs" => ("connect_timeout", Signal::TimedOut),
-            "down" => ("connect", Signal::Failed),
-            "gone" => ("http_410", Signal::Rejected(410)),
-            "limited" => ("http_429", Signal::RateLimited),
-            "flaky" if delivery.attempt == 0 && delivery.id.as_u128().is_multiple_of(3) => ("http_500", Signal::Failed),
+            "hangs" => (FaultCode::ConnectTimeout, Signal::TimedOut),
+            "down" => (FaultCode::Connect, Signal::Failed),
+            "gone" => (FaultCode::Http(410), Signal::Rejected(410)),
+            "limited" => (FaultCode::Http(429), Signal::RateLimited),
+            "flaky" if delivery.attempt == 0 && delivery.id.as_u128().is_multiple_of(3) => {
+                (FaultCode::Http(500), Signal::Failed)
+            }
             _ => {
                 self.arrive(&endpoint.id, &delivery);
                 return Ok(200);

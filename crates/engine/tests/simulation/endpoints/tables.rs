@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, Uuid,
+    Fault, FaultCode, Uuid,
     attempts::FailedAttempt,
     message::State,
     ports::{
@@ -90,7 +90,7 @@ impl Endpoints for Connection<'_> {
         let tenants: foldhash::HashSet<_> =
             values.iter().flat_map(|it| [it.to_lowercase(), it.to_uppercase()]).collect();
         self.run(|tables| match by {
-            _ if tables.is_unreadable => Err(Fault::misconfigured("schema", "no such table")),
+            _ if tables.is_unreadable => Err(Fault::misconfigured(FaultCode::Schema, "no such table")),
             _ if values.contains(&UNSTORABLE) => Err(Fault::refused("value", "invalid input")),
             By::Id => values.iter().filter_map(|id| tables.rows.get(*id)).map(|row| tables.read(row)).collect(),
             By::Tenant => {
@@ -158,7 +158,7 @@ impl Endpoints for Connection<'_> {
     async fn failure_times(&self, _: &[&str]) -> Result<Vec<(Uuid, FailureTime)>, Fault> {
         let times =
             self.run(|tables| (!tables.lacks_times).then(|| tables.times.clone().into_iter().collect())).await?;
-        times.ok_or_else(|| Fault::misconfigured("schema", "no such column"))
+        times.ok_or_else(|| Fault::misconfigured(FaultCode::Schema, "no such column"))
     }
 
     async fn set_failure_time(&self, record: &FailingEndpoint, time: FailureTime) -> Result<(), Fault> {

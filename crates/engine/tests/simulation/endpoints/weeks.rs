@@ -12,7 +12,7 @@ use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, Signal,
+    Fault, FaultCode, Signal,
     ending::NO_SUBSCRIBER,
     message::{DROPPED, DeadCode, State},
     ports::{Delivery, Destination, endpoints::Endpoint},
@@ -89,14 +89,14 @@ impl Destination for Network {
         let (world, hour) = (&self.world, self.world.hour());
         world.customers.judge(endpoint, &delivery);
         if self.reaches(&endpoint.url).await == Some(false) {
-            return Err(Fault::transient("connect", "no connection").tripping());
+            return Err(Fault::transient(FaultCode::Connect, "no connection").tripping());
         }
         let row = world.customers.database.lock().find(delivery.id).unwrap().clone();
         // In each of the first two hours, every customer gets a message.
         let round = usize::try_from(row.sequence - 1).unwrap() / CUSTOMERS.len();
         let fails = match customer_of(&row) {
             customer @ (Blocked | Picky) if round <= usize::from(customer == Blocked) => {
-                return Err(Fault::transient("http_422", "no").with_signal(Signal::Rejected(422)));
+                return Err(Fault::transient(FaultCode::Http(422), "no").with_signal(Signal::Rejected(422)));
             }
             Quiet => round < 2 || delivery.attempt == 0,
             Repaired => hour < world.repaired_at,
@@ -104,7 +104,7 @@ impl Destination for Network {
             _ => false,
         };
         if fails {
-            return Err(Fault::transient("http_500", "no").tripping());
+            return Err(Fault::transient(FaultCode::Http(500), "no").tripping());
         }
         world.customers.arrive(&endpoint.id, &delivery);
         Ok(200)

@@ -1,6 +1,6 @@
 //! The breaker tells a receiver that is down from one that fails for a part of the messages.
 
-use queuebox_core::{Fault, Signal, message::State};
+use queuebox_core::{Fault, FaultCode, Signal, message::State};
 use queuebox_engine::config::BreakerConfig;
 use tokio::time::sleep;
 
@@ -74,7 +74,7 @@ async fn only_a_long_run_of_the_same_rejection_is_an_outage() {
 
 #[tokio::test(start_paused = true)]
 async fn permanent_rejections_are_never_an_outage() {
-    let relay = Relay::start(1, defaults, |_| (OK.0, Err(Fault::refused("http_404", "gone")))).await;
+    let relay = Relay::start(1, defaults, |_| (OK.0, Err(Fault::refused(FaultCode::Http(404), "gone")))).await;
     relay.insert("all", 300);
     sleep(2 * SECOND).await;
     assert_eq!((relay.state().breaker, relay.count(State::Dead)), (0, 300));

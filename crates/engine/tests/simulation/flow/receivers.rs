@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Mutex, time::Duration};
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Class, Fault, Signal, Uuid,
+    Class, Fault, FaultCode, Signal, Uuid,
     ports::{Delivery, Destination},
 };
 use tokio::time::{Instant, sleep};
@@ -21,7 +21,7 @@ pub const OK: Reply = (QUICK, Ok(()));
 pub const HANG: Reply = (Duration::MAX, Ok(()));
 
 pub fn status(status: u16) -> Reply {
-    let fault = Fault::new(Class::Transient, format!("http_{status}"), format!("status {status}"));
+    let fault = Fault::new(Class::Transient, FaultCode::Http(status), format!("status {status}"));
     let fault = fault.with_signal(Signal::of_status(status));
     (QUICK, Err(if status == 429 { fault.after(SECOND) } else { fault }))
 }
@@ -119,7 +119,7 @@ impl Destination for Receiver {
         self.log.lock().unwrap().requests.push(request);
         sleep(takes.min(TIMEOUT)).await;
         if takes >= TIMEOUT {
-            return Err(Fault::ambiguous("timeout", "no response").with_signal(Signal::TimedOut));
+            return Err(Fault::ambiguous(FaultCode::Timeout, "no response").with_signal(Signal::TimedOut));
         }
         result?;
         if let Some(message) = self.log.lock().unwrap().messages.get_mut(&delivery.id) {

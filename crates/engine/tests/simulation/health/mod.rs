@@ -17,7 +17,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, Signal,
+    Fault, FaultCode, Signal,
     message::State,
     pattern::Pattern,
     ports::{Delivery, Destination},
@@ -93,7 +93,11 @@ impl Destination for Receiver {
 
     async fn publish_batch(&self, deliveries: Vec<Delivery>) -> Result<(), Fault> {
         for delivery in deliveries {
-            self.publish(delivery).await.map_err(|fault| Fault { code: "http_500".into(), ..fault })?;
+            self.publish(delivery).await.map_err(|fault| Fault {
+                code: FaultCode::Http(500),
+                status: Some(500),
+                ..fault
+            })?;
         }
         Ok(())
     }
@@ -103,7 +107,7 @@ impl Destination for Receiver {
         sleep(if way == Way::DropsPackets { 10 * SECOND } else { SECOND / 50 }).await;
         let connects = matches!(way, Way::Open | Way::Status(_) | Way::FailsSlowly);
         self.failures.fetch_add(usize::from(!connects), Ordering::SeqCst);
-        if connects { Ok(()) } else { Err(Fault::not_connected("connect", "no connection")) }
+        if connects { Ok(()) } else { Err(Fault::not_connected(FaultCode::Connect, "no connection")) }
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, Signal, Uuid, headers,
+    Fault, FaultCode, Signal, Uuid, headers,
     ports::{Delivery, Destination},
 };
 use queuebox_engine::outbox::copies::ORIGINAL_ID;
@@ -116,7 +116,7 @@ impl Destination for Receiver {
         }
         if roll - weather.answer_lost < weather.publish_hangs {
             tokio::time::sleep(Duration::from_secs(8)).await;
-            return Err(Fault::ambiguous("timeout", "no answer in time").with_signal(Signal::TimedOut));
+            return Err(Fault::ambiguous(FaultCode::Timeout, "no answer in time").with_signal(Signal::TimedOut));
         }
         Ok(())
     }

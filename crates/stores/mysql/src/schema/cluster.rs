@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use queuebox_core::{Uuid, ports::schema::NEEDS_USER};
+use queuebox_core::{FaultCode, Uuid};
 use tokio::time::sleep;
 
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
@@ -61,7 +61,7 @@ impl MysqlStore {
                     "you to run \"queuebox migrate\" at a quiet time: {table} has more than {SMALL_TABLE} rows, and Galera \
                      stops all writes of the cluster while it changes a table"
                 );
-                return Err(Error::Misconfigured { code: NEEDS_USER, detail });
+                return Err(Error::Misconfigured { code: FaultCode::NeedsUser, detail });
             }
         }
         Ok(())

@@ -5,6 +5,7 @@ use std::{
     ops::Deref,
 };
 
+use queuebox_core::FaultCode;
 use queuebox_sql::{
     Applied,
     rows::{APPLIED, Cells, applied},
@@ -106,7 +107,7 @@ impl MysqlStore {
                 "this server has version {}; QueueBox needs MySQL 8.0.17 or later, or MariaDB 10.6 or later",
                 server.version
             );
-            return Err(Error::Misconfigured { code: "server_version", detail });
+            return Err(Error::Misconfigured { code: FaultCode::Other("server_version"), detail });
         }
         Ok(server)
     }

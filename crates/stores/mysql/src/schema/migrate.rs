@@ -6,7 +6,10 @@
 
 use std::time::Duration;
 
-use queuebox_core::ports::schema::{MigrateOptions, Migrated};
+use queuebox_core::{
+    FaultCode,
+    ports::schema::{MigrateOptions, Migrated},
+};
 use queuebox_sql::{
     Found, Names, Plan,
     definitions::one_line,
@@ -130,7 +133,10 @@ impl MysqlStore {
         if options.baseline.is_some()
             && let Err(error) = self.demand(&look)
         {
-            return Err(Error::Misconfigured { code: "migrations", detail: format!("--baseline is refused: {error}") });
+            return Err(Error::Misconfigured {
+                code: FaultCode::Other("migrations"),
+                detail: format!("--baseline is refused: {error}"),
+            });
         }
         Ok(plan)
     }

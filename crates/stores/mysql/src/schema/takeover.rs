@@ -2,7 +2,7 @@
 //!
 //! No transaction can hold it, so the table is locked until each row has its number and state.
 
-use queuebox_core::ports::schema::Takeover;
+use queuebox_core::{FaultCode, ports::schema::Takeover};
 use queuebox_sql::{
     columns::ATTRIBUTES,
     constraints,
@@ -41,7 +41,7 @@ impl MysqlStore {
         self.prepare().await?;
         let look = self.look().await?;
         let has = |column: &str| look.has_column(&self.names, "outbox", column);
-        let refuse = |detail| Error::Misconfigured { code: "takeover", detail };
+        let refuse = |detail| Error::Misconfigured { code: FaultCode::Other("takeover"), detail };
         takeover::demand_message(takeover, &self.names, look.has("outbox"), has).map_err(refuse)?;
         look.refuse_foreign_inbox(&self.names)?;
         look.demand_types(&self.names)?;

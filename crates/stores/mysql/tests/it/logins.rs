@@ -28,7 +28,7 @@ async fn a_login_that_needs_tls_says_so_on_private_mysql() {
     };
     for host in ["127.0.0.1", h.server.folder().join("data/socket").to_str().unwrap()] {
         let fault = open(TlsMode::Disable, host).check().await.unwrap_err();
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "login"), "{fault}");
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "login"), "{fault}");
         assert!(fault.detail.contains("needs TLS") && !fault.detail.contains("keyFrom"), "{fault}");
     }
     assert_eq!(open(TlsMode::Prefer, "127.0.0.1").check().await.unwrap().notes, [""; 0]);

@@ -39,7 +39,7 @@ async fn a_binary_id_is_refused_by_name(server: MySql) {
     let mut config = h.config();
     config.names.column_mapping.outbox.insert("id".into(), "event_id".into());
     let fault = MysqlStore::open(config).unwrap().check().await.unwrap_err();
-    assert_eq!(fault.code.as_ref(), "column_type");
+    assert_eq!(fault.code.name().as_ref(), "column_type");
     assert!(fault.detail.contains("\"event_id\" has type binary(16)"), "{fault}");
 }
 

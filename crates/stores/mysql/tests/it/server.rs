@@ -41,9 +41,9 @@ async fn a_server_that_became_read_only_is_neither_read_nor_written(server: MySq
     w.insert(Insert::default()).await;
     w.h.server.sql(&w.h.database, "SET GLOBAL read_only = 1").await;
     let fault = eventually("the server is read-only", SOON, async || w.store.ping().await.err()).await;
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "read_only"));
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "read_only"));
     let fault = w.store.poll(&worker, &[], Some(&everything())).await.unwrap_err();
-    assert_eq!(fault.code.as_ref(), "read_only", "a read alone would lead to a publish that cannot be marked");
+    assert_eq!(fault.code.name().as_ref(), "read_only", "a read alone would lead to a publish that cannot be marked");
     w.h.server.sql(&w.h.database, "SET GLOBAL read_only = 0").await;
     eventually_ok("writes again", SOON, async || w.store.ping().await).await;
     assert_eq!(w.pending(&worker).await.len(), 1);
@@ -77,10 +77,10 @@ async fn a_rotated_password_is_read_again(server: MySql) {
     h.execute(&format!("ALTER USER '{user}'@'%' IDENTIFIED BY 'new'")).await;
     cut(&h, &format!("user = '{user}'")).await;
     let fault = eventually("the login is refused", SOON, async || {
-        store.ping().await.err().filter(|fault| fault.code != "connection")
+        store.ping().await.err().filter(|fault| fault.code.name() != "connection")
     });
     let fault = fault.await;
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "login"));
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "login"));
     assert!(fault.detail.contains("passwordFrom"), "{fault}");
     *password.lock().unwrap() = "new".to_owned();
     store.ping().await.unwrap();
@@ -233,9 +233,9 @@ async fn a_reader_is_recognized_on_private_mysql() {
     std::fs::write(w.h.server.folder().join("my.cnf"), "[mysqld]\ninnodb_read_only = 1\n").unwrap();
     w.h.server.start().await;
     let store = w.other_process().await;
-    assert_eq!(store.ping().await.unwrap_err().code.as_ref(), "read_only");
-    assert_eq!(store.poll(&worker, &[], Some(&everything())).await.unwrap_err().code.as_ref(), "read_only");
-    assert_eq!(store.renew(&worker, 1_000).await.unwrap_err().code.as_ref(), "read_only");
+    assert_eq!(store.ping().await.unwrap_err().code.name().as_ref(), "read_only");
+    assert_eq!(store.poll(&worker, &[], Some(&everything())).await.unwrap_err().code.name().as_ref(), "read_only");
+    assert_eq!(store.renew(&worker, 1_000).await.unwrap_err().code.name().as_ref(), "read_only");
     let findings = store.examine().await.unwrap();
     assert!(
         findings.iter().any(|finding| finding.level == "error" && finding.detail.contains("read-only")),

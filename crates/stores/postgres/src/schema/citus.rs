@@ -1,5 +1,6 @@
 //! Refuses tables that Citus manages. It cannot plan the statements of a worker, and each node numbers rows on its own.
 
+use queuebox_core::FaultCode;
 use queuebox_sql::Names;
 
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader};
@@ -28,11 +29,11 @@ impl PostgresStore {
         if managed.is_empty() {
             return Ok(());
         }
-        let detail = format!(
-            "Citus manages {}, and QueueBox needs plain tables on the coordinator; call undistribute_table, or set \
-             database.postgres.schema to a schema that is not distributed",
-            managed.join(", ")
-        );
-        Err(Error::Misconfigured { code: "distributed", detail })
+        Err(Error::Place {
+            code: FaultCode::Other("distributed"),
+            what: format!("Citus manages {}, and QueueBox needs plain tables on the coordinator", managed.join(", ")),
+            advice: "call undistribute_table, or set database.postgres.schema to a schema that is not distributed"
+                .to_owned(),
+        })
     }
 }

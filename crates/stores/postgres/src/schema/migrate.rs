@@ -6,7 +6,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuebox_core::ports::schema::{MigrateOptions, Migrated};
+use queuebox_core::{
+    FaultCode,
+    ports::schema::{MigrateOptions, Migrated},
+};
 use queuebox_sql::{
     Migration, Names, Plan, Step,
     definitions::one_line,
@@ -118,20 +121,21 @@ impl PostgresStore {
         let row = rows.first().ok_or(Error::Fenced)?;
         let mut cells = RowReader::of(row);
         let (schema, there): (Option<String>, Option<bool>) = (cells.next()?, cells.next()?);
-        let detail = match schema {
-            Some(schema) if there != Some(true) => {
-                format!(
-                    "schema \"{schema}\" not found; create it (CREATE SCHEMA \"{schema}\"), or set database.postgres.schema"
-                )
-            }
-            Some(schema) if queuebox_sql::names::is_schema_name(&schema) => return Ok(self.names.in_schema(&schema)),
-            Some(schema) => format!(
-                "the schema \"{schema}\" cannot be used: its name must consist of letters, digits, \"_\" and \"-\"; set \
-                 database.postgres.schema to another one"
+        let (what, advice) = match schema {
+            Some(schema) if there != Some(true) => (
+                format!("schema \"{schema}\" not found"),
+                format!("create it (CREATE SCHEMA \"{schema}\"), or set database.postgres.schema"),
             ),
-            None => "this role has no schema for its tables; set database.postgres.schema".to_owned(),
+            Some(schema) if queuebox_sql::names::is_schema_name(&schema) => return Ok(self.names.in_schema(&schema)),
+            Some(schema) => (
+                format!(
+                    "the schema \"{schema}\" cannot be used: its name must consist of letters, digits, \"_\" and \"-\""
+                ),
+                "set database.postgres.schema to another one".to_owned(),
+            ),
+            None => ("this role has no schema for its tables".to_owned(), "set database.postgres.schema".to_owned()),
         };
-        Err(Error::Misconfigured { code: "schema", detail })
+        Err(Error::Place { code: FaultCode::Schema, what, advice })
     }
 
     async fn migrators_lock(&self, names: &Names) -> Result<Conn, Error> {
@@ -236,7 +240,7 @@ impl PostgresStore {
                 // The server lacks a feature, which is no outage.
                 Err(error) if error.code().as_deref() == Some("0A000") => {
                     let detail = format!("migration {} cannot run on these tables: {error}", file.version);
-                    return Err(Error::Misconfigured { code: "migrations", detail });
+                    return Err(Error::Misconfigured { code: FaultCode::Other("migrations"), detail });
                 }
                 done => return done,
             }

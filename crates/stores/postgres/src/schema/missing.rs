@@ -1,5 +1,6 @@
 //! What the tables lack, with the statements that add it (contract 2.6).
 
+use queuebox_core::FaultCode;
 use queuebox_sql::{
     Migration, Names,
     columns::{ATTRIBUTES, placeholder},
@@ -88,7 +89,7 @@ impl PostgresStore {
                     "database.columnMapping.inbox.updatedAt names a column of type {}; it must be timestamptz",
                     column.type_name
                 );
-                return Err(Error::Misconfigured { code: "column_type", detail });
+                return Err(Error::Misconfigured { code: FaultCode::Other("column_type"), detail });
             }
             _ => {}
         }
@@ -108,7 +109,7 @@ impl PostgresStore {
                          recognize repeats; set database.inboxTableName to a table without partitions",
                         self.names.inbox()
                     );
-                    return Err(Error::Misconfigured { code: "partitioned", detail });
+                    return Err(Error::Misconfigured { code: FaultCode::Other("partitioned"), detail });
                 }
                 _ => {
                     let name = self.names.with_own_indexes(name);

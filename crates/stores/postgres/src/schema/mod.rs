@@ -16,7 +16,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use queuebox_core::ports::triggers::{PublishedTable, Search, Trigger};
 use queuebox_core::{
-    Fault,
+    Fault, FaultCode,
     ports::{
         blocker::{Blocker, Waiter},
         schema::{Finding, Hazard, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
@@ -170,7 +170,7 @@ impl PostgresStore {
         let mut tx = match self.db.begin().await {
             Err(error) if error.code().as_deref().is_some_and(|code| code.starts_with("08")) => {
                 return Err(Error::Misconfigured {
-                    code: "pool_mode",
+                    code: FaultCode::PoolMode,
                     detail: "the connection pooler does not support transactions; set its pool_mode to \"transaction\""
                         .to_owned(),
                 });

@@ -1,6 +1,6 @@
 //! The script of `queuebox takeover`.
 
-use queuebox_core::ports::schema::Takeover;
+use queuebox_core::{FaultCode, ports::schema::Takeover};
 use queuebox_sql::{
     constraints,
     takeover::{self, Script},
@@ -51,7 +51,7 @@ impl PostgresStore {
     pub(super) async fn takeover_script(&self, takeover: &Takeover) -> Result<String, Error> {
         let look = self.look(&self.names).await?;
         let has = |column: &str| look.has_column(&self.names, "outbox", column);
-        let refuse = |detail| Error::Misconfigured { code: "takeover", detail };
+        let refuse = |detail| Error::Misconfigured { code: FaultCode::Other("takeover"), detail };
         takeover::demand_message(takeover, &self.names, look.has("outbox"), has).map_err(refuse)?;
         look.refuse_foreign_inbox(&self.names)?;
         let is_in_use = takeover::is_in_use(has);

@@ -232,11 +232,12 @@ async fn a_rotated_password_is_read_again() {
     // A connection returns to the pool in the background, so one that was cut may turn up at either ping.
     let ping = || {
         queuebox_testkit::eventually("a new connection", std::time::Duration::from_secs(30), async || {
-            Some(store.ping().await).filter(|result| !result.as_ref().is_err_and(|fault| fault.code == "connection"))
+            Some(store.ping().await)
+                .filter(|result| !result.as_ref().is_err_and(|fault| fault.code.name() == "connection"))
         })
     };
     let fault = ping().await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "login"));
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "login"));
     *password.lock().unwrap() = "new".to_owned();
     ping().await.unwrap();
     store.close().await;

@@ -131,11 +131,11 @@ async fn a_reader_is_recognized_and_left_for_the_writer() {
         address.cut();
         let poll = async || store.poll(&worker, &[], Some(&scan(10))).await;
         let fault = eventually("the reader responds", SOON, async || {
-            Some(poll().await.unwrap_err()).filter(|fault| fault.code != "connection")
+            Some(poll().await.unwrap_err()).filter(|fault| fault.code.name() != "connection")
         })
         .await;
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "read_only"));
-        assert_eq!(store.ping().await.unwrap_err().code, "read_only");
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "read_only"));
+        assert_eq!(store.ping().await.unwrap_err().code.name(), "read_only");
 
         // Connections to the reader stay open.
         address.lead_to(h.server.port());

@@ -56,12 +56,16 @@ mod read_only_after_failover {
         h.server.psql("postgres", "SELECT pg_reload_conf()").await;
         let fault =
             queuebox_testkit::eventually("the server is read-only", SOON, async || store.ping().await.err()).await;
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "read_only"));
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "read_only"));
         let settle = sent(&row);
         let fault = store.poll(&worker, std::slice::from_ref(&settle), Some(&scan(10))).await.unwrap_err();
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "read_only"));
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "read_only"));
         let fault = store.poll(&worker, &[], Some(&scan(10))).await.unwrap_err();
-        assert_eq!(fault.code.as_ref(), "read_only", "a read alone would lead to a publish that cannot be marked");
+        assert_eq!(
+            fault.code.name().as_ref(),
+            "read_only",
+            "a read alone would lead to a publish that cannot be marked"
+        );
 
         h.server.psql("postgres", "ALTER SYSTEM RESET default_transaction_read_only").await;
         h.server.psql("postgres", "SELECT pg_reload_conf()").await;
@@ -332,7 +336,7 @@ async fn a_row_that_a_trigger_refuses_is_no_refusal() {
     h.execute("CREATE TRIGGER refuse BEFORE INSERT ON inbox FOR EACH ROW EXECUTE FUNCTION refuse()").await;
     let batch: Vec<_> = (0..20).map(|n| message(&n.to_string())).collect();
     let fault = store.admit(&batch).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "raised"));
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "raised"));
     assert_eq!(h.one("SELECT count(*)::text FROM inbox").await, "0");
     assert_eq!(store.admit(&batch[12..13]).await.unwrap(), [Admitted::New(batch[12].id)]);
     // A value that is refused for good sends the batch into halves; the trigger ends it where it is met.

@@ -87,7 +87,7 @@ async fn a_partitioned_table() {
 async fn what_cannot_work_is_refused_by_name_with_the_way_out() {
     let w = world("CREATE TABLE events (id bigserial, kind text, entity bytea, payload oid, headers oid, state word, created_at bigint)", &[]).await;
     for fault in [w.store.check().await.unwrap_err(), script(&w, None).await.unwrap_err()] {
-        assert_eq!(fault.code, "column_type");
+        assert_eq!(fault.code.name(), "column_type");
         for part in [
             "\"id\" has type bigint",
             "columnMapping.outbox.id: queuebox_id",

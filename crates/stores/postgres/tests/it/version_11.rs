@@ -45,7 +45,7 @@ async fn an_older_schema_is_refused() {
     let store = h.open();
     for (version, next) in [(11, 12), (12, 13)] {
         let fault = store.check().await.unwrap_err();
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "schema_version"));
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "schema_version"));
         for part in [&format!("version {version}"), "version 14", "queuebox migrate", "migrate: Auto"] {
             assert!(fault.detail.contains(part), "{part}: {fault}");
         }

@@ -1,8 +1,8 @@
 //! Finds out whether the application's table can be read correctly, so that nothing unreadable passes for "no match".
 
 use queuebox_core::{
-    Fault,
-    ports::endpoints::{EndpointTable, KeyType, UNUSABLE_TABLE},
+    Fault, FaultCode,
+    ports::endpoints::{EndpointTable, KeyType},
 };
 
 use super::Dialect;
@@ -164,5 +164,9 @@ pub(super) async fn describe<P: Portable>(
             ));
         }
     }
-    if problems.is_empty() { Ok(table) } else { Err(Fault::misconfigured(UNUSABLE_TABLE, problems.join("; "))) }
+    if problems.is_empty() {
+        Ok(table)
+    } else {
+        Err(Fault::misconfigured(FaultCode::EndpointTable, problems.join("; ")))
+    }
 }

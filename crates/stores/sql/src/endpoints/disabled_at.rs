@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
+use queuebox_core::FaultCode;
 
 use crate::errors::Misconfigured;
 
@@ -14,7 +15,7 @@ pub(super) fn elapsed(text: &str, now_us: i64) -> Result<Duration, Misconfigured
     // Applications write these instead of NULL, the last one as the zero time of Go or MySQL.
     if matches!(text, "" | "0" | "f" | "false") || text.starts_with("000") {
         let detail = format!("disabled_at is {text:?}: make it NULL for an enabled endpoint, for example in a view");
-        return Err(Misconfigured { code: "value", detail });
+        return Err(Misconfigured { code: FaultCode::Other("value"), detail });
     }
     let elapsed_us = unix_us(text).map_or(0, |at| now_us.saturating_sub(at));
     Ok(Duration::from_micros(elapsed_us.max(0).unsigned_abs()))

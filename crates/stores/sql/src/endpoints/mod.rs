@@ -10,7 +10,7 @@ mod script;
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Class, Fault, Uuid,
+    Class, Fault, FaultCode, Uuid,
     attempts::FailedAttempt,
     ports::{
         endpoints::{
@@ -205,7 +205,7 @@ fn with_cure(fault: Fault, cure: &str) -> Fault {
 
 /// Another worker may insert the same row at the same time.
 fn unless_duplicate(inserted: Result<(), Fault>) -> Result<(), Fault> {
-    inserted.or_else(|fault| if fault.code == "unique_violation" { Ok(()) } else { Err(fault) })
+    inserted.or_else(|fault| if fault.code == FaultCode::UniqueViolation { Ok(()) } else { Err(fault) })
 }
 
 #[async_trait]
@@ -242,9 +242,7 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
             Err(fault) => fault,
         };
         // MySQL reports a value outside of the column's character set as a conflict of collations.
-        let is_of_value = |fault: &Fault| {
-            fault.class == Class::Refused || (self.1 == Dialect::Mysql && fault.detail.contains("collation"))
-        };
+        let is_of_value = |fault: &Fault| fault.class == Class::Refused || fault.code == FaultCode::Collation;
         if !is_of_value(&fault) {
             return Err(fault);
         }

@@ -96,7 +96,7 @@ mod sqlite_read_to_write_upgrade {
         let held = w.h.begin().await;
         let message = || [queuebox_conformance::store::inbox::message("s", "k")];
         let fault = store.admit(&message()).await.unwrap_err();
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "busy"));
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "busy"));
         assert_eq!(store.poll(&fence, &[], Some(&everything())).await.unwrap().scanned.len(), 1, "reads go on");
         held.rollback().await;
         assert!(matches!(store.admit(&message()).await.unwrap()[..], [Admitted::New(_)]));
@@ -271,7 +271,7 @@ async fn a_row_that_a_trigger_refuses_is_no_refusal() {
     let message = queuebox_conformance::store::inbox::message;
     let batch = [message("s", "a"), message("s", "b"), message("s", "c")];
     let fault = w.store.admit(&batch).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "raised"));
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "raised"));
     assert_eq!(w.store.admit(&batch[..1]).await.unwrap(), [Admitted::New(batch[0].id)], "it was not stored before");
     run(&mut app, "DROP TRIGGER refuse").await;
     let answers = w.store.admit(&batch).await.unwrap();
@@ -374,7 +374,7 @@ async fn a_file_that_cannot_be_opened_is_named() {
     let folder = tempfile::tempdir().unwrap();
     let missing = folder.path().join("nowhere").join("queuebox.db");
     let fault = open(SqliteConfig::new(&missing)).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "cannot_open"));
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "cannot_open"));
     assert!(fault.detail.contains("nowhere"), "{}", fault.detail);
     let text = folder.path().join("text.db");
     std::fs::write(
@@ -383,7 +383,7 @@ async fn a_file_that_cannot_be_opened_is_named() {
     )
     .unwrap();
     let fault = open(SqliteConfig::new(&text)).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "corrupt"));
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "corrupt"));
     let fault = open(SqliteConfig::new(":memory:")).await.unwrap_err();
     assert_eq!(fault.class, Class::Misconfigured);
 }
@@ -393,7 +393,7 @@ async fn a_file_that_cannot_be_opened_is_named() {
 async fn a_file_that_may_not_be_written_is_refused() {
     // Nobody may write there, not even root.
     let fault = open(SqliteConfig::new("/sys/kernel/uevent_seqnum")).await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "read_only"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "read_only"), "{fault}");
     assert!(fault.detail.contains("uevent_seqnum") && fault.detail.contains("must be able to write"), "{fault}");
 }
 
@@ -434,7 +434,7 @@ async fn a_file_that_is_gone_is_told() {
             std::fs::write(&path, "").unwrap();
         }
         let fault = store.ping().await.unwrap_err();
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "file_gone"), "{fault}");
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "file_gone"), "{fault}");
         assert!(fault.detail.contains("removed or replaced") && fault.detail.contains("restart"), "{fault}");
         assert!(
             !matches!(store.admit(&[message("s", "key")]).await, Ok(answers) if matches!(answers[..], [Admitted::New(_)]))

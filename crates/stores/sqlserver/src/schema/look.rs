@@ -6,7 +6,7 @@ use std::{
     ops::Deref,
 };
 
-use queuebox_core::Fault;
+use queuebox_core::{Fault, FaultCode};
 use queuebox_sql::{
     Applied,
     columns::ATTRIBUTES,
@@ -188,7 +188,7 @@ impl SqlServerStore {
         if !server.is_supported(edition) {
             let detail =
                 format!("this server has version {}; QueueBox needs SQL Server 2019 (15.0) or later", server.version);
-            return Err(Error::Misconfigured { code: "server_version", detail });
+            return Err(Error::Misconfigured { code: FaultCode::Other("server_version"), detail });
         }
         // Babelfish reports level 120, and has the function all the same.
         if let Some(level) = cells.next::<Option<i64>>()?.filter(|level| *level < LEVEL_MIN && !server.is_babelfish) {
@@ -196,7 +196,7 @@ impl SqlServerStore {
                 "this database has compatibility level {level}, and QueueBox needs {LEVEL_MIN} or higher; test your application with it, \
                  then run: ALTER DATABASE CURRENT SET COMPATIBILITY_LEVEL = {LEVEL_MIN}"
             );
-            return Err(Error::Misconfigured { code: "compatibility_level", detail });
+            return Err(Error::Misconfigured { code: FaultCode::Other("compatibility_level"), detail });
         }
         Ok(server)
     }

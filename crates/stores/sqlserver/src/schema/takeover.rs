@@ -1,6 +1,6 @@
 //! The script of `queuebox takeover`.
 
-use queuebox_core::ports::schema::Takeover;
+use queuebox_core::{FaultCode, ports::schema::Takeover};
 use queuebox_sql::{
     constraints,
     takeover::{self, Script},
@@ -32,7 +32,7 @@ impl SqlServerStore {
         let look = self.look().await?;
         let column = |name: &str| look.column(&self.names, "outbox", name);
         let has = |name: &str| column(name).is_some();
-        let refuse = |detail| Error::Misconfigured { code: "takeover", detail };
+        let refuse = |detail| Error::Misconfigured { code: FaultCode::Other("takeover"), detail };
         takeover::demand_message(takeover, &self.names, look.has("outbox"), has).map_err(refuse)?;
         look.refuse_foreign_inbox(&self.names)?;
         let missing = takeover::with_topic(takeover, "NVARCHAR(255)", self.missing(&look)?);

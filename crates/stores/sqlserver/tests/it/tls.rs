@@ -97,7 +97,7 @@ async fn the_certificate_is_verified() {
     for (ca, name) in [(Some(&other), "localhost"), (None, wrong_name)] {
         let (has_login, fault) = ping(TlsMode::VerifyFull, ca, name).await;
         assert!(!has_login, "the password must not be sent");
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "connection"), "{fault}");
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "connection"), "{fault}");
         assert!(fault.detail.contains("tls.caFrom"), "{fault}");
         let (has_login, fault) = ping(TlsMode::Require, ca, name).await;
         assert!(has_login, "nothing is verified: {fault}");

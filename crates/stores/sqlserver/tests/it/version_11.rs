@@ -44,7 +44,7 @@ async fn the_original_tables_are_taken_over() {
         w.h.execute(sql).await;
     }
     let fault = w.store.check().await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "schema_version"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "schema_version"), "{fault}");
     let migrated = w.store.migrate(MigrateOptions::default()).await.unwrap();
     assert_eq!((migrated.adopted, migrated.to, migrated.applied.len()), (Some(11), 20, 9));
     let notes = w.store.check().await.unwrap().notes;

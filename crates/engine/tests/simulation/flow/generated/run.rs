@@ -7,7 +7,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, Signal,
+    Fault, FaultCode, Signal,
     message::State,
     ports::{Delivery, Destination},
 };
@@ -54,7 +54,7 @@ impl Destination for Receiver {
         match request.failure {
             None => Ok(()),
             Some(Failure::Status(code)) => status(code).1.map_err(|fault| Fault { retry_after, ..fault }),
-            Some(_) => Err(Fault::ambiguous("timeout", "no response").with_signal(Signal::TimedOut)),
+            Some(_) => Err(Fault::ambiguous(FaultCode::Timeout, "no response").with_signal(Signal::TimedOut)),
         }
     }
 

@@ -7,7 +7,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, Signal,
+    Fault, FaultCode, Signal,
     pattern::Pattern,
     ports::{Delivery, Destination, endpoints::Endpoint},
     retry::RetrySchedule,
@@ -135,10 +135,10 @@ impl Connector {
         let status = |status: u16| Err(Fault::transient("status", "no").with_signal(Signal::of_status(status)));
         let arrivals = &mut *self.arrivals.lock().unwrap();
         match self.change {
-            Change::WrongPath if !endpoint.is_empty() => return Err(Fault::transient("private_address", "no")),
+            Change::WrongPath if !endpoint.is_empty() => return Err(Fault::transient(FaultCode::PrivateAddress, "no")),
             _ if arrivals.is_down => return status(503),
             Change::WrongPath => return status(404),
-            Change::RefusedForGood => return Err(Fault::refused("http_404", "no")),
+            Change::RefusedForGood => return Err(Fault::refused(FaultCode::Http(404), "no")),
             _ => {}
         }
         for delivery in deliveries {
@@ -173,7 +173,11 @@ impl Destination for Connector {
 
     async fn probe(&self) -> Result<(), Fault> {
         sleep(SECOND / 50).await;
-        if self.change == Change::WrongPort { Err(Fault::not_connected("connect", "no connection")) } else { Ok(()) }
+        if self.change == Change::WrongPort {
+            Err(Fault::not_connected(FaultCode::Connect, "no connection"))
+        } else {
+            Ok(())
+        }
     }
 }
 

@@ -54,7 +54,7 @@ async fn a_redirect_to_a_named_instance_is_followed() {
 async fn a_database_that_cannot_be_opened_may_come_back() {
     let mock = Mock::start_with(None, Answer::Error(4060), |_| Answer::OK);
     let fault = SqlServerStore::open(mock.config()).unwrap().check().await.unwrap_err();
-    assert_eq!((fault.class, fault.code.as_ref()), (Class::Transient, "database"), "{fault}");
+    assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "database"), "{fault}");
     assert!(fault.detail.contains("CREATE DATABASE [shop]"), "{fault}");
     assert_eq!(mock.logins().len(), 1);
 }

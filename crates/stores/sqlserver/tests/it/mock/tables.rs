@@ -145,7 +145,7 @@ async fn a_compatibility_level_without_openjson_is_refused() {
     let (_, store) = Database { level: 120, ..Database::version_14() }.open(|_| {});
     let migrated = store.migrate(MigrateOptions::default()).await;
     for fault in [migrated.unwrap_err(), store.check().await.unwrap_err(), store.examine().await.unwrap_err()] {
-        assert_eq!((fault.class, fault.code.as_ref()), (Class::Misconfigured, "compatibility_level"), "{fault}");
+        assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "compatibility_level"), "{fault}");
         assert!(fault.detail.ends_with("SET COMPATIBILITY_LEVEL = 130"), "{fault}");
     }
     Database { level: 130, ..Database::version_14() }.open(|_| {}).1.check().await.unwrap();
@@ -222,7 +222,7 @@ async fn fan_out_writes_into_an_identity_column() {
 async fn a_key_column_without_one_text_for_each_value_is_refused() {
     let (_, store) = Database::version_14().with("outbox", "key", "float").open(renamed);
     let fault = store.check().await.unwrap_err();
-    assert!(fault.code == "column_type" && fault.detail.contains("\"key\" has type float"), "{fault}");
+    assert!(fault.code.name() == "column_type" && fault.detail.contains("\"key\" has type float"), "{fault}");
 }
 
 #[tokio::test]
