@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use queuebox_core::{
     Class, Fault, Uuid,
-    ports::{Delivery, Destination},
+    ports::{Delivery, Destination, destination::Freshness},
 };
 
 /// The time-out that the harness gives its destinations: short, so that cases with a silent peer end soon.
@@ -103,6 +103,7 @@ macro_rules! destination_tests {
         $crate::destination_tests!(@each $harness;
             done_means_the_peer_has_it
             standard_headers_win
+            a_message_that_has_changed_does_not_leave
             an_answer_that_stays_out_is_ambiguous
             a_silent_peer_ends_within_the_time_left
             a_cut_connection_is_accounted_for
@@ -151,6 +152,7 @@ pub fn delivery(n: usize) -> Delivery {
         scheduled_at: 0,
         routing_key: None,
         time_left: Duration::from_secs(30),
+        freshness: None,
     }
 }
 
@@ -307,6 +309,35 @@ pub async fn a_broker_that_stores_nothing_costs_no_attempt<H: DestinationHarness
     }
     harness.trouble(Trouble::None).await;
     publish_at_last(&destination).await;
+}
+
+/// A row whose read is too old to be trusted.
+#[derive(Debug)]
+struct OldRead {
+    has_changed: bool,
+}
+
+#[async_trait]
+impl Freshness for OldRead {
+    fn is_fresh(&self) -> bool {
+        false
+    }
+
+    async fn refresh(&self) -> bool {
+        !self.has_changed
+    }
+}
+
+/// A message may be cancelled while it waits. The connector asks on a new connection and on an open one.
+pub async fn a_message_that_has_changed_does_not_leave<H: DestinationHarness>() {
+    let harness = H::start().await;
+    let destination = harness.destination(Which::Working).await;
+    let message = |has_changed| Delivery { freshness: Some(Arc::new(OldRead { has_changed })), ..delivery(0) };
+    for has_changed in [true, false, true, false] {
+        let outcome = bounded("publish", destination.publish(message(has_changed))).await;
+        assert_eq!(outcome.err(), has_changed.then(Fault::stale));
+    }
+    assert_eq!(harness.arrived().await.len(), 2);
 }
 
 /// Contract 7.5: what may have arrived is ambiguous, never anything milder.

@@ -162,6 +162,11 @@ impl Fault {
         Self::new(Class::NotConnected, code, detail)
     }
 
+    /// [`FaultCode::Stale`].
+    pub fn stale() -> Self {
+        Self::not_connected(FaultCode::Stale, "not sent, because the message may have changed while it waited")
+    }
+
     /// Several messages together exceed `batch.maxBytes`.
     pub fn batch_too_large() -> Self {
         Self { is_too_large: true, ..Self::refused("batch_too_large", "the body exceeds batch.maxBytes") }

@@ -164,6 +164,7 @@ async fn fill(connector: Arc<dyn Destination>, count: u64, keys: u64) -> anyhow:
                 scheduled_at: 0,
                 routing_key: None,
                 time_left: Duration::from_secs(60),
+                freshness: None,
             };
             connector.publish(delivery).await
         }

@@ -58,6 +58,9 @@ impl NatsDestination {
         let deadline = began + given;
         let message = prepare(config, delivery, message_id)?;
         let link = self.link(Caller::Publish, deadline).await?;
+        if !delivery.may_leave().await {
+            return Err(Error::Stale);
+        }
         message.check_size(link.client.max_payload())?;
         if !config.jetstream {
             return message.write(&link, deadline, given).await;

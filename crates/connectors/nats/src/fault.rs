@@ -124,6 +124,9 @@ pub enum Error {
     /// The connection ended before the message was handed to it, or the destination is closed.
     #[error("not sent: {0}")]
     NotSent(String),
+    /// The row of the message may have changed while it waited for the connection.
+    #[error("{}", Fault::stale())]
+    Stale,
 }
 
 impl From<NoSession> for Error {
@@ -142,6 +145,7 @@ pub fn classify(error: &Error) -> Fault {
         Error::Unreachable { .. } => (Class::NotConnected, FaultCode::Other("unreachable"), false),
         Error::Login { .. } => (Class::NotConnected, FaultCode::Login, false),
         Error::Consumer { .. } => (Class::NotConnected, FaultCode::Other("consumer"), false),
+        Error::Stale => return Fault::stale(),
         Error::NotSent(_) => (Class::NotConnected, FaultCode::Other("not_sent"), false),
         Error::EmptySubject => (Class::Transient, FaultCode::Other("empty_address"), false),
         Error::NoStream { is_fixed: true, .. } => (Class::NotConnected, FaultCode::Other("no_stream"), false),

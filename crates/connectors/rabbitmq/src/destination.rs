@@ -105,6 +105,9 @@ impl RabbitDestination {
         }
         message.check_headers(session.link.frame_max())?;
         session.require(&self.config, &message.exchange, deadline).await?;
+        if !delivery.may_leave().await {
+            return Err(Error::Stale);
+        }
         let (verdict, answer) = oneshot::channel();
         match timeout_at(deadline, session.pipe.send(message.publish(delivery, verdict))).await {
             Ok(Ok(())) => Ok(Some(timeout_at(deadline, answer).await.ok())),
@@ -130,6 +133,9 @@ impl RabbitDestination {
             Some(pipe) => pipe,
             None => open_confirm_channel(&session.link, self.size_max.clone()).await?,
         };
+        if !delivery.may_leave().await {
+            return Err(Error::Stale);
+        }
         let (verdict, answer) = oneshot::channel();
         if !matches!(timeout_at(deadline, pipe.send(message.publish(delivery, verdict))).await, Ok(Ok(()))) {
             return Ok(None);

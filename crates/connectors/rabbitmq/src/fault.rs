@@ -136,6 +136,9 @@ pub enum Error {
     /// The channel ended before the message was handed to it, or the destination is closed.
     #[error("not sent: {0}")]
     NotSent(String),
+    /// The row of the message may have changed while it waited for the connection.
+    #[error("{}", Fault::stale())]
+    Stale,
 }
 
 impl From<NoSession> for Error {
@@ -157,6 +160,7 @@ pub fn classify(error: &Error) -> Fault {
         Error::Exchange { declared: true, .. } => (Class::NotConnected, FaultCode::Other("exchange"), false),
         Error::Exchange { declared: false, .. } => (Class::Transient, FaultCode::Other("exchange"), false),
         Error::Queue { .. } => (Class::NotConnected, FaultCode::Other("queue"), false),
+        Error::Stale => return Fault::stale(),
         Error::NotSent(_) => (Class::NotConnected, FaultCode::Other("not_sent"), false),
         Error::EmptyExchange => (Class::Transient, FaultCode::Other("empty_address"), false),
         Error::Returned { .. } => (Class::Transient, FaultCode::Other("unroutable"), false),

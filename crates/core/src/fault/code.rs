@@ -71,6 +71,8 @@ pub enum FaultCode {
     Transform,
     /// The condition of a route has failed.
     Condition,
+    /// The message was not sent, because its row may have changed since it was read.
+    Stale,
     /// An HTTP receiver has responded with this status, which is no success.
     Http(u16),
     /// A kind that is only shown to users, under this name.
@@ -112,6 +114,7 @@ impl FaultCode {
             Self::SuccessWhen => "success_when",
             Self::Transform => "transform",
             Self::Condition => "condition",
+            Self::Stale => "stale",
             Self::Http(status) => return Cow::Owned(format!("http_{status}")),
             Self::Other(name) => name,
         })

@@ -40,9 +40,30 @@ pub struct Delivery {
     pub routing_key: Option<Arc<Template>>,
     /// The publish must end within this time: the worker's lease ends then.
     pub time_left: Duration,
+    /// The same for all messages of a request. `None` for a message that has no row.
+    pub freshness: Option<Arc<dyn Freshness>>,
+}
+
+/// Knows whether the messages of a request are still what their rows say.
+#[async_trait]
+pub trait Freshness: std::fmt::Debug + Send + Sync {
+    /// Whether the rows were read so recently that they can be trusted.
+    fn is_fresh(&self) -> bool;
+
+    /// Reads the rows again, and returns whether the request may still be sent.
+    async fn refresh(&self) -> bool;
 }
 
 impl Delivery {
+    /// Whether the request with this message may still be sent. A connector asks after its last wait, such as for a token
+    /// or a connection, because the message may have been cancelled or erased meanwhile.
+    pub async fn may_leave(&self) -> bool {
+        match &self.freshness {
+            Some(freshness) => freshness.is_fresh() || freshness.refresh().await,
+            None => true,
+        }
+    }
+
     /// Refuses a message that is not JSON if a template of its address or key has a placeholder for the payload.
     ///
     /// # Errors
@@ -75,6 +96,7 @@ pub struct Outgoing {
 /// - A failure that cannot be the fault of the message is `NotConnected` or has [`Fault::is_outage`].
 /// - Ends within the destination's time-out and `time_left`, whatever the server does, and names the phase in which it ended.
 /// - Many calls run at the same time; each has its own outcome. Dropping the future gives up waiting and leaks nothing.
+/// - Once it is connected, it asks [`Delivery::may_leave`]. If not, it sends nothing and fails with [`Fault::stale`].
 /// - No secret in a fault's text.
 #[async_trait]
 pub trait Destination: Send + Sync + 'static {

@@ -163,6 +163,7 @@ mod tests {
             scheduled_at: 0,
             routing_key: None,
             time_left: Duration::from_secs(30),
+            freshness: None,
         };
         let settings = CloudEvents {
             mode,

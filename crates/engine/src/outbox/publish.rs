@@ -324,6 +324,7 @@ impl Publisher {
             scheduled_at,
             routing_key: route.routing_key.clone(),
             time_left: PUBLISH_MAX,
+            freshness: None,
         };
         add_headers(&mut delivery, &self.destination.header_templates).map_err(Failure::Attempt)?;
         // The template of the event's type may still read the other headers, so those go last.
@@ -402,6 +403,7 @@ pub fn part_of(destination: &DestinationConfig, row: &OutboxRow, route: &Route) 
         scheduled_at: row.scheduled_at,
         routing_key: route.routing_key.clone(),
         time_left: PUBLISH_MAX,
+        freshness: None,
     })
 }
 

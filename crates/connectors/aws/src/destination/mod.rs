@@ -40,10 +40,15 @@ impl AwsDestination {
         Self { config: Arc::new(config), links: Reconnecting::default(), message_ids: MessageIds::default() }
     }
 
-    async fn deliver(&self, delivery: &Delivery, deduplication_id: Option<&str>) -> Result<(), Error> {
+    async fn deliver(&self, delivery: &Delivery, deduplication_id: Option<&str>) -> Result<(), Fault> {
+        let fault = |error: Error| error.fault(&self.config.target);
         let deadline = Instant::now() + self.config.timeout.min(delivery.time_left);
-        let message = Message::new(&self.config, delivery, deduplication_id)?;
-        self.link(Caller::Publish, deadline).await?.send(message, deadline).await
+        let message = Message::new(&self.config, delivery, deduplication_id).map_err(fault)?;
+        let link = self.link(Caller::Publish, deadline).await.map_err(fault)?;
+        if !delivery.may_leave().await {
+            return Err(Fault::stale());
+        }
+        link.send(message, deadline).await.map_err(fault)
     }
 
     async fn link(&self, caller: Caller, deadline: Instant) -> Result<Arc<Link>, Error> {
@@ -76,7 +81,6 @@ impl Destination for AwsDestination {
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         let id = self.config.target.is_fifo().then(|| self.message_ids.next(&delivery));
         let result = self.deliver(&delivery, id.as_ref().map(|id| id.text.as_str())).await;
-        let result = result.map_err(|error| error.fault(&self.config.target));
         if let Some(id) = id {
             self.message_ids.learn(&delivery, id, result.as_ref().err());
         }

@@ -21,6 +21,7 @@ mod to_sqs {
     destination_tests!(@each Harness<false, false>;
         done_means_the_peer_has_it
         standard_headers_win
+        a_message_that_has_changed_does_not_leave
         a_cut_connection_is_accounted_for
         calls_that_are_dropped_leave_nothing_behind
         closing_waits_for_what_is_in_flight

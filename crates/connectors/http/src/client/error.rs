@@ -26,6 +26,8 @@ pub(crate) enum SendError {
     Tls(#[from] TlsError),
     #[error("the connection was lost: {reason}")]
     Lost { reason: String, began: bool },
+    #[error("the message may have changed while it waited")]
+    Stale,
 }
 
 /// An invalid URL.

@@ -32,6 +32,7 @@ use http::{HeaderValue, Request, Uri, header, response};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use queuebox_connect::Caller;
+use queuebox_core::ports::Delivery;
 use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
@@ -114,10 +115,13 @@ impl Client {
 
     /// Sends `request` and waits for status and headers of the response. If the receiver closes a kept connection
     /// first, that is not its failure: the request is made `again` and sent once more, on a new connection.
+    ///
+    /// A request with a `delivery` is sent only if that [may leave](Delivery::may_leave) once the connection is open.
     pub(crate) async fn send(
         &self,
         mut request: Request<Full<Bytes>>,
         again: impl Fn() -> Option<Request<Full<Bytes>>>,
+        delivery: Option<&Delivery>,
         progress: &Progress,
     ) -> Result<Answer, SendError> {
         self.address_to_proxy(&mut request)?;
@@ -126,6 +130,7 @@ impl Client {
             if connection.sender.ready().await.is_err() {
                 continue;
             }
+            demand_fresh(delivery).await?;
             let error = match exchange(connection, request, progress).await {
                 Err(error) if !progress.was_answered() => error,
                 answered => return answered,
@@ -142,7 +147,11 @@ impl Client {
         }
         // If no new connection can be opened, the first loss counts: this very message may have crashed the
         // receiver.
-        let opened = Box::pin(self.shared.open(progress, Caller::Publish)).await;
+        let opening = async {
+            let connection = self.shared.open(progress, Caller::Publish).await?;
+            demand_fresh(delivery).await.map(|()| connection)
+        };
+        let opened = Box::pin(opening).await;
         let mut connection = opened.map_err(|error| lost.unwrap_or(error))?;
         let result = match connection.sender.ready().await {
             Ok(()) => exchange(connection, request, progress).await,
@@ -185,6 +194,11 @@ impl Client {
     pub(crate) fn close(&self) {
         self.shared.pool.close();
     }
+}
+
+async fn demand_fresh(delivery: Option<&Delivery>) -> Result<(), SendError> {
+    let Some(delivery) = delivery else { return Ok(()) };
+    if delivery.may_leave().await { Ok(()) } else { Err(SendError::Stale) }
 }
 
 /// Sends one request, and reads status and headers of its response.

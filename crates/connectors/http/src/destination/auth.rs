@@ -339,7 +339,7 @@ impl Grant {
         let request = self.request(&secret)?;
         let login = request.headers().get(header::AUTHORIZATION).cloned();
         let mut answer =
-            self.client.send(request, || self.request(&secret).ok(), &progress).await.map_err(|error| {
+            self.client.send(request, || self.request(&secret).ok(), None, &progress).await.map_err(|error| {
                 Fault::not_connected("token", format!("OAuth2 sign-in failed, {}", classify(&error).detail))
             })?;
         let body = answer::read(&mut answer.body, token_response::BYTES_MAX).await;

@@ -163,7 +163,7 @@ impl Customers {
         match fault.code {
             // With a proxy, the worker resolves and connects to no other host.
             FaultCode::Resolve | FaultCode::Connect | FaultCode::ConnectTimeout if has_proxy => return of_proxy(fault),
-            FaultCode::ProxyLogin => return fault,
+            FaultCode::ProxyLogin | FaultCode::Stale => return fault,
             FaultCode::Timeout => match Box::pin(self.probe()).await {
                 Ok(()) => fault.code = FaultCode::ConnectTimeout,
                 Err(ours) => return ours,

@@ -289,7 +289,7 @@ impl HttpDestination {
     ) -> Result<(Answer, auth::Used), Fault> {
         let credential = self.auth.current(progress).await?;
         let request = || self.request(endpoint, deliveries, body, credential.header());
-        let answer = endpoint.client.send(request()?, || request().ok(), progress).await;
+        let answer = endpoint.client.send(request()?, || request().ok(), deliveries.first(), progress).await;
         let answer = answer.map_err(|error| match &self.endpoints {
             Endpoints::Customers(customers) => customers.classify(&error),
             _ => endpoint.redact(classify(&error)),
@@ -495,6 +495,7 @@ fn failure(class: Class, code: FaultCode, detail: String) -> Fault {
 fn classify(error: &SendError) -> Fault {
     let (class, code) = match error {
         SendError::Tls(TlsError::Secret(error)) | SendError::Secret(error) => return secret_fault(error),
+        SendError::Stale => return Fault::stale(),
         SendError::Resolve { .. } => (Class::NotConnected, FaultCode::Resolve),
         SendError::Private { .. } => (Class::NotConnected, FaultCode::PrivateAddress),
         SendError::Connect { .. } => (Class::NotConnected, FaultCode::Connect),

@@ -151,6 +151,7 @@ pub fn delivery() -> Delivery {
         scheduled_at: 0,
         routing_key: None,
         time_left: Duration::from_secs(60),
+        freshness: None,
     }
 }
 

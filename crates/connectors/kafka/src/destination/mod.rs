@@ -90,6 +90,9 @@ impl KafkaDestination {
         let began = Instant::now();
         let deadline = began + budget;
         let producers = self.connected(deadline).await.map_err(|fault| classify(&fault))?;
+        if !delivery.may_leave().await {
+            return Err(Fault::stale());
+        }
         let acks = producers.link().acks();
         let outcome = match self.run_after(record, next, &producers) {
             None => producers.send(record, deadline).await.map(|()| 1),

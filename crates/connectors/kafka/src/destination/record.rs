@@ -134,6 +134,7 @@ mod tests {
             scheduled_at: 0,
             routing_key: None,
             time_left: Duration::from_secs(30),
+            freshness: None,
         }
     }
 

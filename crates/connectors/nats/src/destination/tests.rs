@@ -45,6 +45,7 @@ fn delivery() -> Delivery {
         scheduled_at: 0,
         routing_key: None,
         time_left: Duration::from_secs(30),
+        freshness: None,
     }
 }
 
