@@ -113,7 +113,7 @@ async fn columns_are_read_as_each_version_maps_them(kind: Kind) {
     let world = world.destination("receiver", url("{{ aggregateType }}/{{ headers.region }}"));
     assert_eq!(changes(&world, &[]).await, ["order fails 2 receiver: url"]);
     let world = world.relay(json!({ "database": { "headerColumns": { "region": "region" } } }));
-    assert_eq!(changes(&world, &[]).await, ["order address 1 receiver"]);
+    assert_eq!(changes(&world, &[]).await, ["order address 1 receiver", "order headers 2 receiver"]);
     world.finish().await;
 }
 
@@ -160,6 +160,27 @@ async fn bodies_are_compared_by_value_and_shown_on_request() {
     assert_eq!(changes(&world, &FILE).await, ["a body 1 receiver"]);
     let world = world.destination("receiver", transform("$error(card)"));
     assert_eq!(changes(&world, &FILE).await, ["a fails 1 receiver: transform"]);
+}
+
+#[tokio::test]
+async fn signatures_and_the_names_of_headers_are_compared() {
+    let hmac = |fields: Value| json!({ "http": { "signing": { "hmac": fields } } });
+    let mut world = with_file(LINE).await;
+    for (change, expected) in [
+        (hmac(json!({ "secretFrom": { "env": "UNSET" } })), &["a signing 1 receiver: (none) -> x-signature"][..]),
+        (hmac(json!({ "headerName": "X-Sig" })), &["a signing 1 receiver: x-signature -> x-sig"]),
+        (hmac(json!({ "headerName": "X-SIG" })), &[]),
+        (hmac(json!({ "signatureEncoding": "Base64" })), &["a signing 1 receiver: another form of x-sig"]),
+        (json!({ "http": { "signing": null } }), &["a signing 1 receiver: x-sig -> (none)"]),
+        (json!({ "headers": { "X-Card": "1" } }), &["a headers 1 receiver"]),
+        (json!({ "headers": null, "headerTemplates": { "x-card": "{{ payload.card }}" } }), &[]),
+        (json!({ "headerTemplates": { "x-card": "{{ payload.cart }}" } }), &["a headers 1 receiver"]),
+        (json!({ "http": { "auth": { "bearer": { "tokenFrom": { "env": "UNSET" } } } } }), &["a headers 1 receiver"]),
+    ] {
+        world = world.destination("receiver", change.clone());
+        assert_eq!(changes(&world, &FILE).await, expected, "{change}");
+        release(&world);
+    }
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use queuebox_engine::outbox::preview::{Forecast, Stop};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-use super::Comparison;
+use super::{Comparison, headers};
 
 /// What would change for a message, with the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,6 +26,10 @@ pub enum Kind {
     Tenant,
     /// It would go to another URL, server, queue or endpoint of the same destination.
     Address,
+    /// Its signature would be added, removed or of another form.
+    Signing,
+    /// It would have headers with other names.
+    Headers,
     /// It would have another body.
     Body,
     /// It would be sent to a destination at which it was dropped or has failed.
@@ -41,6 +45,8 @@ impl Kind {
             Self::Destination => "destination",
             Self::Tenant => "tenant",
             Self::Address => "address",
+            Self::Signing => "signing",
+            Self::Headers => "headers",
             Self::Body => "body",
             Self::Sent => "sent",
         }
@@ -125,6 +131,7 @@ impl Comparison {
         if from != to {
             changes.push(self.change(Kind::Address, name, || [redact(&from), redact(&to)]));
         }
+        changes.extend(self.changes_of_headers(name, old, new));
         let varies_anyway = old.varying_transforms.is_some()
             && old.varying_transforms == new.varying_transforms
             && self.has_same_envelope(old, new);
@@ -134,6 +141,27 @@ impl Comparison {
                     [before, after].map(|it| String::from_utf8_lossy(&it.body).into_owned())
                 }),
             );
+        }
+        changes
+    }
+
+    /// The differences in the signatures, and in the names of the other headers.
+    fn changes_of_headers(&self, name: &str, old: &Forecast, new: &Forecast) -> Vec<Change> {
+        let mut changes = Vec::new();
+        let Some((before, after)) = destination_of(&self.old.relay, old).zip(destination_of(&self.new.relay, new))
+        else {
+            return changes;
+        };
+        let signatures = [before, after].map(headers::signatures);
+        if signatures[0] != signatures[1] {
+            let [from, to] = signatures.map(|it| joined(it.headers().into_iter()));
+            let detail =
+                if from == to { format!("{name}: another form of {to}") } else { format!("{name}: {from} -> {to}") };
+            changes.push(self.change(Kind::Signing, &detail, || [from, to]));
+        }
+        let [from, to] = [headers::names(before, old), headers::names(after, new)].map(|it| joined(it.into_iter()));
+        if from != to {
+            changes.push(self.change(Kind::Headers, name, || [from, to]));
         }
         changes
     }

@@ -4,6 +4,7 @@
 //! payload, because they may quote it.
 
 mod changes;
+mod headers;
 mod lines;
 
 use std::{

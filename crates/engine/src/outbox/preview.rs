@@ -62,6 +62,8 @@ pub struct Forecast {
     pub tenant: Option<String>,
     /// What would be sent: one message, or one for each endpoint.
     pub sent: Vec<Outgoing>,
+    /// The names of the headers that the connector would get with the message.
+    pub header_names: Vec<String>,
     /// Why the message, or its copy for an endpoint, would not be sent.
     pub stops: Vec<Stop>,
     /// The texts of its transforms, if one of them reads the clock or random numbers.
@@ -150,6 +152,7 @@ impl Preview {
             forecast.varying_transforms = Some(transforms.map(str::to_owned).collect());
         }
         let delivery = publisher.prepare(Box::new(row.clone()), route).await.map_err(Stop::of)?;
+        forecast.header_names = delivery.headers.iter().map(|(name, _)| name.clone()).collect();
         for endpoint in endpoints {
             let result = match endpoint.map(|it| choose([&it].into_iter(), Some(&row.topic))).transpose() {
                 Ok(endpoint) => {
