@@ -7,7 +7,7 @@ use queuebox_core::{
     Fault,
     ports::{
         Store,
-        endpoints::{By, EndpointTable, Endpoints, LIST_MAX, SampledEndpoint, Topics},
+        endpoints::{By, EndpointTable, Endpoints, LIST_MAX, OTHER_WILDCARD, SampledEndpoint, Topics},
     },
 };
 
@@ -34,6 +34,9 @@ async fn warnings(relay: &Relay, store: &dyn Store) -> Result<Vec<String>, Fault
         for endpoint in sample {
             let warning = match endpoint.topics {
                 Topics::Invalid(why) => format!("the topics of an endpoint in {table} {why}"),
+                topics if topics.other_wildcards().next().is_some() => {
+                    format!("the topics of an endpoint in {table} {OTHER_WILDCARD}")
+                }
                 Topics::Ambiguous(_) => format!(
                     "the topics of an endpoint in {table} look like a number or a list without commas; use an array of strings"
                 ),

@@ -131,6 +131,16 @@ fn is_other_separator(character: char) -> bool {
     character.is_whitespace() || matches!(character, ';' | '|' | '\'' | '(' | ')')
 }
 
+/// What is wrong with topics that have a wildcard of SQL, RabbitMQ or NATS.
+pub const OTHER_WILDCARD: &str = "must use * or ** as a wildcard instead of %, # or >";
+
+/// What a pattern would mean in SQL, RabbitMQ or NATS, if it has one of their wildcards.
+fn with_other_wildcards(pattern: &Pattern) -> Option<Pattern> {
+    let text = Some(pattern.as_str()).filter(|text| text.contains(['%', '#', '>']))?;
+    let segments = text.split('.').map(|segment| if matches!(segment, "#" | ">") { "**" } else { segment });
+    Pattern::parse(&Vec::from_iter(segments).join(".").replace('%', "**")).ok().filter(|meant| meant != pattern)
+}
+
 fn is_number(text: &str) -> bool {
     text.parse::<i64>().is_ok()
 }
@@ -178,8 +188,18 @@ impl Topics {
                 Ok(true)
             }
             Self::Ambiguous(patterns) if patterns.iter().any(|it| may_mean(it.as_str())) => Err(FORMS_OF_TOPICS),
+            _ if self.other_wildcards().any(|meant| meant.matches(topic)) => Err(OTHER_WILDCARD),
             Self::Matching(_) | Self::Ambiguous(_) => Ok(false),
         }
+    }
+
+    /// The patterns that seem to be meant by those with [another wildcard](OTHER_WILDCARD).
+    pub fn other_wildcards(&self) -> impl Iterator<Item = Pattern> {
+        let patterns = match self {
+            Self::Matching(patterns) | Self::Ambiguous(patterns) => patterns.as_slice(),
+            Self::All | Self::Invalid(_) => &[],
+        };
+        patterns.iter().filter_map(with_other_wildcards)
     }
 
     /// Whether the endpoint gets a copy. In doubt it does, so that the copy can wait for a correction.
@@ -365,6 +385,20 @@ mod tests {
         assert_eq!(Topics::parse(Some(r#"["Order Paid"]"#)).includes("Order"), Ok(false));
         let number = Topics::parse(Some("5"));
         assert_eq!(["5", "6", "a"].map(|topic| number.includes(topic).ok()), [Some(true), Some(false), None]);
+    }
+
+    #[test]
+    fn another_wildcard_is_an_error_only_where_it_would_hide_a_match() {
+        for column in ["a.%", "a%", "a.#", "a.>", r#"["a.%"]"#] {
+            let topics = Topics::parse(Some(column));
+            assert_eq!(
+                ["a.b.c", "e"].map(|topic| topics.includes(topic)),
+                [Err(OTHER_WILDCARD), Ok(false)],
+                "{column}"
+            );
+        }
+        assert_eq!(Topics::parse(Some("sale.50%")).includes("sale.50%"), Ok(true));
+        assert_eq!(Topics::parse(Some("c#")).other_wildcards().count(), 0);
     }
 
     #[test]
