@@ -32,6 +32,8 @@ pub enum Placeholder {
     AggregateType,
     /// `{{ payload.a.b }}` or `{{ data.a.b }}`: the names on the way to the value, at least one.
     Payload(Vec<String>),
+    /// `{{ payload.a or payload.b }}`: the first of these fields that is neither missing nor null.
+    FirstOf(Vec<Vec<String>>),
     /// `{{ headers.name }}`: a header of the message, in any case.
     Header(String),
     /// `{{ source }}`: the name of the Source.
@@ -54,14 +56,17 @@ impl Placeholder {
                 if let Some(header) = name.strip_prefix("headers.") {
                     return (!header.is_empty()).then(|| Self::Header(header.to_owned()));
                 }
-                let path = name.strip_prefix("payload.").or_else(|| name.strip_prefix("data."))?;
-                let names: Vec<String> = path.split('.').map(str::to_owned).collect();
-                if names.iter().any(String::is_empty) {
-                    return None;
+                // The name of a single field may contain the word too.
+                match name.split(" or ").map(|field| payload_path(field.trim())).collect::<Option<Vec<_>>>() {
+                    Some(paths) if paths.len() > 1 => Self::FirstOf(paths),
+                    _ => Self::Payload(payload_path(name)?),
                 }
-                Self::Payload(names)
             }
         })
+    }
+
+    fn reads_payload(&self) -> bool {
+        matches!(self, Self::Payload(_) | Self::FirstOf(_))
     }
 
     /// `None` if the value is missing or null.
@@ -78,8 +83,15 @@ impl Placeholder {
             Self::Source => Some(context.source.into()),
             Self::EventType => context.event_type.map(Cow::from),
             Self::Payload(path) => member_text(context.payload, path).map(Cow::from),
+            Self::FirstOf(paths) => paths.iter().find_map(|path| member_text(context.payload, path)).map(Cow::from),
         }
     }
+}
+
+/// The names in `payload.a.b` or `data.a.b`.
+fn payload_path(field: &str) -> Option<Vec<String>> {
+    let path = field.strip_prefix("payload.").or_else(|| field.strip_prefix("data."))?;
+    path.split('.').map(|name| (!name.is_empty()).then(|| name.to_owned())).collect()
 }
 
 impl fmt::Display for Placeholder {
@@ -94,6 +106,9 @@ impl fmt::Display for Placeholder {
             Self::Source => "source",
             Self::EventType => "eventType",
             Self::Payload(path) => &format!("payload.{}", path.join(".")),
+            Self::FirstOf(paths) => {
+                &Vec::from_iter(paths.iter().map(|path| format!("payload.{}", path.join(".")))).join(" or ")
+            }
         };
         write!(f, "{{{{ {name} }}}}")
     }
@@ -242,7 +257,7 @@ impl Template {
 
     /// Rendering reads the payload. Where this is false an empty payload will do.
     pub fn needs_payload(&self) -> bool {
-        self.placeholders().any(|placeholder| matches!(placeholder, Placeholder::Payload(_)))
+        self.placeholders().any(Placeholder::reads_payload)
     }
 
     /// Rendering reads the headers.
@@ -438,6 +453,21 @@ mod tests {
 
     const PAYLOAD: &str = r#"{"a": {"b": "x", "n": 12345678901234567890.10, "list": [1, {"k" : 2.50}], "t": true, "none": null},
         "naïve": "ü", "e\u0073c": "q", "twice": 1, "twice": 2}"#;
+
+    #[test]
+    fn or_takes_the_first_field_with_a_value() {
+        let context = TemplateContext { payload: br#"{"none": null, "a": 1, "b": 2, "a or b": 3}"#, ..context() };
+        for (text, expected) in [
+            ("{{ payload.a or payload.b }}", Some("1")),
+            ("{{ payload.none.a or payload.none or data.b }}", Some("2")),
+            ("{{ payload.a or b }}", Some("3")),
+            ("{{ payload.c or payload.d }}", None),
+        ] {
+            let template = Template::parse(text, Vocabulary::Address).unwrap();
+            assert!(template.needs_payload());
+            assert_eq!(template.render_exact(&context).as_deref(), expected, "{text}");
+        }
+    }
 
     fn context() -> TemplateContext<'static> {
         TemplateContext {

@@ -58,7 +58,7 @@ pub enum UrlValueError {
 impl UrlTemplate {
     /// Rendering reads the payload.
     pub fn needs_payload(&self) -> bool {
-        self.target.iter().any(|part| matches!(part, Part::Value(Placeholder::Payload(_))))
+        self.target.iter().any(|part| matches!(part, Part::Value(placeholder) if placeholder.reads_payload()))
     }
 
     /// Checks the placeholders of `text`. The caller checks [`origin`](Self::origin) as a URL.
