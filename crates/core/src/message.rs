@@ -127,11 +127,13 @@ pub enum DeadCode {
     EndpointDisabled,
     /// More endpoints of its tenant subscribe to it than a message can have copies.
     TooManyEndpoints,
+    /// Its `destination` leads to no endpoint, and nothing shows that the application has removed one.
+    NoEndpoint,
 }
 
 impl DeadCode {
     /// Every code, in the order of the contract.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::Attempts,
         Self::NoRoute,
         Self::Condition,
@@ -154,14 +156,16 @@ impl DeadCode {
         Self::NoTenant,
         Self::EndpointDisabled,
         Self::TooManyEndpoints,
+        Self::NoEndpoint,
     ];
 
     /// Dead letters with these codes are kept only so that a user can still send them. They hold no key, and `queuebox wait`
     /// counts them as finished.
-    pub const BLOCKING_NOTHING: &[Self] = &[Self::Cancelled, Self::EndpointDisabled, Self::DoubtfulRepeat];
+    pub const BLOCKING_NOTHING: &[Self] =
+        &[Self::Cancelled, Self::EndpointDisabled, Self::NoEndpoint, Self::DoubtfulRepeat];
 
     /// Dead letters with these codes were stopped on purpose. They count as no failure, and a replay takes them only by
-    /// their code or id.
+    /// their code or id. An expired message that holds its key is the exception, and counts like any failure.
     pub const STOPPED: &[Self] = &[Self::Cancelled, Self::Expired, Self::DoubtfulRepeat];
 
     /// Whether the code is one of [`Self::BLOCKING_NOTHING`].
@@ -194,6 +198,7 @@ impl DeadCode {
             Self::NoTenant => "no_tenant",
             Self::EndpointDisabled => "endpoint_disabled",
             Self::TooManyEndpoints => "too_many_endpoints",
+            Self::NoEndpoint => "no_endpoint",
         }
     }
 

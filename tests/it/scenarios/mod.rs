@@ -68,6 +68,8 @@ mod endings;
 #[cfg(feature = "all")]
 mod endpoint_console;
 #[cfg(feature = "all")]
+mod endpoint_mistakes;
+#[cfg(feature = "all")]
 mod endpoint_recovery;
 #[cfg(feature = "all")]
 mod endpoint_tables;

@@ -105,7 +105,7 @@ impl<'a> Requeue<'a> {
 
     /// Whether a worker would replace the destination that is written in the row.
     fn is_outdated(&self, row: &HistoryRow) -> bool {
-        let is_routed = row.parent_id.is_none() && row.destination.is_some() && row.endpoint().is_none();
+        let is_routed = row.parent_id.is_none() && row.destination.is_some() && !is_for_one_endpoint(row);
         is_routed && without_evaluation(row, self.matcher.routes) != row.destination.as_slice()
     }
 
@@ -120,7 +120,7 @@ impl<'a> Requeue<'a> {
     /// `None`: the row can move as it is.
     fn expansion(&self, row: &HistoryRow, routed_to: &[String]) -> Option<Expansion> {
         // A message that the application has addressed to one endpoint goes nowhere else.
-        if row.endpoint().is_some() {
+        if is_for_one_endpoint(row) {
             return None;
         }
         let destinations = &self.redirect(routed_to)[..];
@@ -146,4 +146,9 @@ impl<'a> Requeue<'a> {
             .filter(|it| went_to.is_some_and(|to| current_name(self.matcher.routes, to) != it.destination));
         Some(Expansion { id: row.id, not_routed: others.map(|it| it.id).collect(), children })
     }
+}
+
+/// Whether the `destination` of a row names an endpoint, or was meant to.
+fn is_for_one_endpoint(row: &HistoryRow) -> bool {
+    row.endpoint().is_some() || row.code() == Some(DeadCode::NoEndpoint)
 }

@@ -69,6 +69,8 @@ pub(super) fn ending_of(
             Outcome::NoSubscriber => Some(no_subscriber),
             Outcome::Dead { error, .. } => match DeadCode::of(error)? {
                 DeadCode::Cancelled | DeadCode::EndpointDisabled => None,
+                // This ending counts against a rollout only if that changes the routes, the table or the tenant.
+                code @ DeadCode::NoEndpoint => Some((NonDelivery::Unroutable, code.as_str())),
                 code @ DeadCode::NoRoute => row.parent_id.is_none().then_some((NonDelivery::Dropped, code.as_str())),
                 code => Some((
                     if is_in_router { NonDelivery::Unroutable } else { NonDelivery::Undeliverable },

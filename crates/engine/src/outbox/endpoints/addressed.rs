@@ -5,10 +5,11 @@
 //! It keeps its `destination`, so that neither a replay nor its copy takes it for an ordinary message.
 
 use queuebox_core::{
-    Fault,
-    message::{DeadCode, OutboxRow},
+    Class, Fault, Uuid,
+    message::{DROPPED, DeadCode, OutboxRow},
     ports::{
         Scope,
+        endpoints::By,
         history::{Direction, HistoryFilter},
     },
 };
@@ -17,6 +18,28 @@ use super::{Decision, Directories, Directory, Failure, Recipients};
 use crate::config::Route;
 
 impl Directories {
+    /// Keeps a row from all subscribers at `names` if its `destination` is meant for one endpoint, but lacks the form `NAME/ID`.
+    /// Any other unknown value is taken for a Destination that was removed after a worker had routed the row.
+    pub(super) async fn refuse_misaddressed(&self, names: &[String], row: &OutboxRow) -> Result<(), Decision> {
+        let is_known = |to: &str| {
+            to.is_empty() || to == DROPPED || self.relay.destinations.contains_key(self.relay.current_name(to))
+        };
+        let Some(to) = row.destination.as_deref().filter(|to| row.parent_id.is_none() && !is_known(to)) else {
+            return Ok(());
+        };
+        let is_no_name = to.parse::<i64>().is_ok() || Uuid::try_parse(to).is_ok() || to.contains([':', '\\']);
+        for directory in names.iter().filter_map(|name| self.get(name)) {
+            if is_no_name || directory.has_endpoint(to, row).await? {
+                let name = &directory.name;
+                let why = format!(
+                    "its destination must have the form {name}/ID; correct that column, then replay the message"
+                );
+                return Err(Decision::Dead(DeadCode::NoEndpoint.because(&why)));
+            }
+        }
+        Ok(())
+    }
+
     /// The copy for the endpoint `id`, or what happens to the row instead.
     pub(super) async fn decide_addressed(&self, name: &str, id: &str, row: &OutboxRow) -> Result<Decision, Decision> {
         let topic = &row.topic;
@@ -38,6 +61,15 @@ impl Directories {
 }
 
 impl Directory {
+    /// Whether any tenant has an endpoint with this id.
+    async fn has_endpoint(&self, id: &str, row: &OutboxRow) -> Result<bool, Decision> {
+        match self.look_up_for(row, By::Id, id).await {
+            Ok(found) => Ok(!found.is_empty()),
+            Err(fault) if fault.class == Class::Refused => Ok(false),
+            Err(_) => Err(Decision::Postponed),
+        }
+    }
+
     /// Whether this is the copy of such a message.
     pub(super) async fn was_addressed(&self, copy: &OutboxRow) -> Result<bool, Failure> {
         let Some(parent) = copy.parent_id else { return Ok(false) };

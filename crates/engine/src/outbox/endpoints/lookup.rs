@@ -3,7 +3,13 @@
 //! A caller adds its value to a list and waits for its turn. The caller whose turn it is looks up the whole list. So each
 //! result is from a statement that began after it was asked for.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use foldhash::HashMap;
 use parking_lot::Mutex;
@@ -28,11 +34,25 @@ type Question = (String, oneshot::Sender<Result<Found, Fault>>);
 pub struct Lookup {
     waiting: Mutex<Vec<Question>>,
     turn: tokio::sync::Mutex<()>,
+    /// Whether any value has had a row since this worker started.
+    has_found: AtomicBool,
 }
 
 impl Directory {
+    fn lookup(&self, by: By) -> &Lookup {
+        if by == By::Id { &self.by_id } else { &self.by_tenant }
+    }
+
+    /// Whether a wrong `table` or `tenant` in the manifest may be why a copy finds no endpoint. `rows` have the id of the copy,
+    /// but another tenant. Once a lookup has found something, the application is taken to have deleted or moved the endpoint.
+    pub(super) fn may_be_misconfigured(&self, rows: &[Arc<Endpoint>]) -> bool {
+        let has_found = |by| self.lookup(by).has_found.load(Relaxed);
+        let is_proven = has_found(By::Tenant) || (rows.is_empty() && has_found(By::Id));
+        !is_proven
+    }
+
     pub(super) async fn look_up(&self, by: By, value: &str) -> Result<Found, Fault> {
-        let lookup = if by == By::Id { &self.by_id } else { &self.by_tenant };
+        let lookup = self.lookup(by);
         loop {
             let (sender, mut answer) = oneshot::channel();
             lookup.waiting.lock().push((value.to_owned(), sender));
@@ -105,6 +125,7 @@ impl Directory {
         let keys: Vec<_> = values.iter().map(|value| key_type.normalize(value)).collect();
         let valid: Vec<&str> = keys.iter().filter_map(Option::as_deref).collect();
         let mut rows = self.store.endpoints()?.find(table, by, &valid).await?;
+        self.lookup(by).has_found.fetch_or(!rows.is_empty(), Relaxed);
         rows.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         let (mut found, mut cache) = (HashMap::<String, Found>::default(), self.cache.lock());
         for endpoint in rows.into_iter().map(Arc::new) {

@@ -27,7 +27,7 @@ use queuebox_core::{
         endpoints::{By, Endpoint, EndpointTable, Recipient, endpoint_of},
     },
     settings::EndpointsFrom,
-    template::Template,
+    template::{Placeholder, Template},
 };
 use tokio::time::Instant;
 
@@ -51,6 +51,8 @@ const CHARACTERS_MAX: usize = 255;
 /// The copies of one message share a lane and are read past each other, so many more would delay other tenants.
 const SUBSCRIBERS_MAX: usize = 2_500;
 const NOT_FOUND: &str = "its endpoint was deleted, or belongs to another tenant now";
+const NEVER_FOUND: &str = "this worker has found neither its endpoint nor any other; check the table and the tenant of \
+                           endpointsFrom, then replay the message";
 const DISABLED: &str = "its endpoint is disabled; set disabled_at to NULL, then replay the message";
 const BAD_ID: &str =
     "an endpoint of its tenant has an id that is empty, too long, or has blanks at an end; correct that row";
@@ -173,6 +175,9 @@ impl Directories {
     }
 
     async fn recipients(&self, names: &[String], row: &OutboxRow) -> Decision {
+        if let Err(decision) = self.refuse_misaddressed(names, row).await {
+            return decision;
+        }
         let mut recipients = Vec::with_capacity(names.len());
         for name in names {
             let found = match self.get(name) {
@@ -268,6 +273,9 @@ impl Directory {
                     self.report_unreadable(row, By::Id, id, &fault);
                     Err(Failure::Attempt(fault))
                 }
+                (_, Err(Failure::Dead(DeadCode::Cancelled, _))) if self.may_be_misconfigured(&found) => {
+                    Err(Failure::Dead(DeadCode::NoEndpoint, NEVER_FOUND.to_owned()))
+                }
                 (chosen, _) => chosen,
             },
             Err(fault) if matches!(fault.class, Class::Refused | Class::NotConnected) => Err(Failure::Attempt(fault)),
@@ -281,6 +289,7 @@ impl Directory {
     pub async fn ended<'a>(&self, ids: &[&'a str]) -> Result<HashMap<&'a str, String>, Fault> {
         let found = self.find(By::Id, ids.to_vec()).await?;
         let error = |id: &str| match found[id].as_ref().ok()?.as_slice() {
+            [] if self.may_be_misconfigured(&[]) => Some(DeadCode::NoEndpoint.because(NEVER_FOUND)),
             [] => Some(DeadCode::Cancelled.because(NOT_FOUND)),
             rows => rows.iter().all(|it| it.is_disabled()).then(|| DeadCode::EndpointDisabled.because(DISABLED)),
         };
@@ -299,8 +308,18 @@ pub(super) fn tenant_of(settings: &EndpointsFrom, row: &OutboxRow) -> Result<Str
     let is_valid = |tenant: &String| (1..=CHARACTERS_MAX).contains(&tenant.chars().count()) && !tenant.contains('\0');
     render_with(&settings.tenant, row, Template::render_exact).filter(is_valid).ok_or_else(|| {
         let template = settings.tenant.as_str();
-        format!("{template} gives no tenant of 1 to {CHARACTERS_MAX} characters; correct the message")
+        let advice = advice_for_triggers(&settings.tenant).unwrap_or_else(|| "correct the message".to_owned());
+        format!("{template} gives no tenant of 1 to {CHARACTERS_MAX} characters; {advice}")
     })
+}
+
+/// Advises to read both sides of a trigger's message, if the template reads one. A delete has no `new`, and an insert no `old`.
+fn advice_for_triggers(tenant: &Template) -> Option<String> {
+    let column = tenant.placeholders().find_map(|placeholder| match placeholder {
+        Placeholder::Payload(path) if path.len() == 2 && matches!(path[0].as_str(), "new" | "old") => path.last(),
+        _ => None,
+    })?;
+    Some(format!("for a trigger, write {{{{ payload.new.{column} or payload.old.{column} }}}}"))
 }
 
 /// Decides which of the rows with a copy's id and tenant may get that copy. Without a `topic`, it needs no subscription.
