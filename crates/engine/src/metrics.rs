@@ -41,7 +41,7 @@ metrics! {
     OUTBOX_MESSAGES = "queuebox_outbox_messages_total" "counter" ["status"] "Outcomes of deliveries: sent, failed (QueueBox retries), dead, expired, expanded (fan-out), dropped (by a route, or without a subscriber)";
     OUTBOX_PENDING = "queuebox_outbox_messages_pending" "gauge" [] "Messages that wait for delivery";
     OUTBOX_HELD = "queuebox_outbox_messages_held" "gauge" [] "Pending messages that wait for a dead letter of their key";
-    OUTBOX_DEAD = "queuebox_outbox_messages_dead" "gauge" [] "Dead letters, without cancelled and expired messages";
+    OUTBOX_DEAD = "queuebox_outbox_messages_dead" "gauge" [] "Dead letters, without cancelled messages and expired ones that hold no key";
     RECLAIMED = "queuebox_outbox_messages_reclaimed_total" "counter" [] "Messages of crashed workers that were recovered";
     OLDEST_PENDING = "queuebox_outbox_oldest_pending_age_seconds" "gauge" [] "Age of the oldest waiting message, including messages scheduled for later. 0 = none";
     OLDEST_DUE = "queuebox_outbox_oldest_due_age_seconds" "gauge" [] "How long the oldest message that is ready for delivery has been waiting. 0 = none";

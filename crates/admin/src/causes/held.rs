@@ -1,15 +1,28 @@
 //! The cause for messages that wait for a dead letter of their key.
 
 use queuebox_api::status::CauseKind;
-use queuebox_engine::worker::{HeldKey, HeldKeys};
+use queuebox_engine::worker::{ExpiredHolders, HeldKey, HeldKeys};
 
 use super::Cause;
 
 /// It names no key: keys are users' data, and `/status` needs no login.
 pub(super) fn keys_held(held: &HeldKeys) -> Option<Cause> {
-    if held.first.is_empty() {
-        return None;
+    let blocked = if held.first.is_empty() { expired(held.expired?) } else { waiting(held) };
+    let why = format!(
+        "{blocked}; `queuebox dead-letters show` names a key, and `replay`, `correct` or `discard` releases it"
+    );
+    Some(Cause::new(CauseKind::KeysHeld, "Keys blocked by dead letters", why))
+}
+
+fn expired(ExpiredHolders { messages, example }: ExpiredHolders) -> String {
+    if messages == 1 {
+        format!("the expired message {example} blocks its key")
+    } else {
+        format!("{messages} expired messages block their keys, such as {example}")
     }
+}
+
+fn waiting(held: &HeldKeys) -> String {
     let named = held.first.iter().map(|HeldKey { destination, dead_letter, .. }| {
         let to = destination.as_ref().map(|name| format!(" to {name}")).unwrap_or_default();
         format!("dead letter {dead_letter}{to}")
@@ -19,9 +32,5 @@ pub(super) fn keys_held(held: &HeldKeys) -> Option<Cause> {
     holders.extend((others > 0).then(|| format!("and {others} more")));
     let messages =
         if held.messages == 1 { "1 message is".to_owned() } else { format!("{} messages are", held.messages) };
-    let why = format!(
-        "{messages} blocked by {}; `queuebox dead-letters show` names a key, and `replay`, `correct` or `discard` releases it",
-        holders.join(", ")
-    );
-    Some(Cause::new(CauseKind::KeysHeld, "Keys blocked by dead letters", why))
+    format!("{messages} blocked by {}", holders.join(", "))
 }

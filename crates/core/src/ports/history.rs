@@ -228,6 +228,21 @@ pub struct Deleted {
     pub kept: Vec<Uuid>,
 }
 
+/// Expired messages with keys that a replay would all send the same way.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExpiredGroup {
+    /// Their topic.
+    pub topic: String,
+    /// Their destination, if they were routed in the database.
+    pub destination: Option<String>,
+    /// They are copies for that destination.
+    pub is_child: bool,
+    /// Their number.
+    pub rows: u64,
+    /// The id of one of them.
+    pub example: Uuid,
+}
+
 /// An outbox row, and the children that it is to get.
 #[derive(Debug, Clone)]
 pub struct Expansion {
@@ -442,13 +457,18 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// nothing. With `onSent: Delete`, outbox rows are deleted instead. At most 1,000 ids a call.
     async fn erase(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<(), Fault>;
 
-    /// Makes dead letters of the rows that are `pending` or `processing`, and returns them. An outcome that a worker or a handler
-    /// writes later changes nothing. At most 1,000 ids a call.
+    /// Cancels the rows that are `pending` or `processing`, or that a disabled endpoint has missed, and returns them. An outcome
+    /// that a worker or a handler writes later changes nothing. At most 1,000 ids a call.
     async fn cancel(&self, table: Scope, ids: &[Uuid], caller: &str) -> Result<Vec<Uuid>, Fault>;
 
     /// Counts up to `bound` dead letters by source, without those that were [stopped](crate::message::DeadCode::STOPPED) or
     /// caused by an endpoint. The outbox has one empty source.
     async fn count_failed(&self, table: Scope, bound: u64) -> Result<Vec<(String, u64)>, Fault>;
+
+    /// Counts the last `bound` messages with a key that have expired. Only the routes say which of them hold that key.
+    async fn count_expired(&self, _bound: u64) -> Result<Vec<ExpiredGroup>, Fault> {
+        Ok(Vec::new())
+    }
 
     /// Sets `processed_at` of dead letters in the inbox that have none. At most 1,000 ids a call.
     async fn date_dead_letters(&self, ids: &[Uuid]) -> Result<(), Fault>;

@@ -44,6 +44,15 @@ pub struct HeldKey {
     pub dead_letter: Uuid,
 }
 
+/// Expired messages that hold their keys. Later messages expire behind them, so often none is left that waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ExpiredHolders {
+    /// Their number.
+    pub messages: u64,
+    /// The id of one of them.
+    pub example: Uuid,
+}
+
 /// Held messages among the first [`COUNT_BOUND`] pending ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HeldKeys {
@@ -53,6 +62,8 @@ pub struct HeldKeys {
     pub keys: u64,
     /// The keys of the oldest of them.
     pub first: Vec<HeldKey>,
+    /// The expired messages that hold a key, whether or not a message waits for them.
+    pub expired: Option<ExpiredHolders>,
     /// Further messages, whose endpoint fails.
     pub for_failing_endpoints: u64,
     /// For how long the oldest of the other messages has been due, in microseconds.
@@ -64,6 +75,7 @@ pub(super) struct HeldCounter {
     routes: Routes,
     store: Arc<dyn Store>,
     last: HeldKeys,
+    expired: Option<ExpiredHolders>,
     next: Instant,
 }
 
@@ -75,6 +87,7 @@ impl HeldCounter {
             routes: Routes::new(relay.clone()),
             store: store.clone(),
             last: HeldKeys::default(),
+            expired: None,
             next: Instant::now(),
         })
     }
@@ -93,7 +106,19 @@ impl HeldCounter {
             (self.last, self.next) =
                 (held, began + if is_large { budget::rest_after(took, REST_MAX) } else { took * REST });
         }
-        HeldKeys { messages: self.last.messages.min(backlog.pending), ..self.last.clone() }
+        HeldKeys { messages: self.last.messages.min(backlog.pending), expired: self.expired, ..self.last.clone() }
+    }
+
+    /// Counts the expired messages that hold a key. The last count stays while the database fails.
+    pub async fn count_expired(&mut self, backlog: OutboxBacklog) -> u64 {
+        if backlog.dead == 0 || !self.relay.holds_keys() {
+            self.expired = None;
+        } else if let Ok(mut groups) = self.store.count_expired(COUNT_BOUND).await {
+            groups.retain(|it| self.routes.holding(&it.topic, it.destination.as_deref(), it.is_child).next().is_some());
+            let messages = groups.iter().map(|it| it.rows).sum();
+            self.expired = groups.iter().map(|it| it.example).min().map(|example| ExpiredHolders { messages, example });
+        }
+        self.expired.map_or(0, |it| it.messages)
     }
 
     async fn has_failing_endpoints(&self) -> bool {

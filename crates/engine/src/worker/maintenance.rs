@@ -51,7 +51,7 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// Whether a dead letter may be neither cancelled, expired, nor caused by a customer's endpoint.
+    /// Whether there may be a dead letter that alerts count.
     pub fn has_failures(&self) -> bool {
         (self.outbox.dead > 0 && self.failed.0 != Some(0))
             || (self.inbox.iter().any(|it| it.dead > 0) && self.failed.1 != Some(0))
@@ -145,7 +145,7 @@ impl Maintenance {
         outbox_pace: &mut CountPace,
         inbox_pace: &mut CountPace,
         counted: &mut (bool, bool),
-        counter: Option<&mut HeldCounter>,
+        mut counter: Option<&mut HeldCounter>,
     ) {
         let (began, mut outbox, mut inbox, mut postponed) = (Instant::now(), None, None, Duration::ZERO);
         let mut failed_rows = (None, None);
@@ -155,8 +155,12 @@ impl Maintenance {
             if let Some(backlog) = outbox
                 && let Ok(failed) = self.count_failed(Scope::Outbox, backlog.dead).await
             {
-                self.metrics.outbox_dead.with_label_values::<&str>(&[]).set(failed.values().sum());
-                failed_rows.0 = Some(failed.values().sum());
+                let mut failed: i64 = failed.values().sum();
+                if let Some(counter) = &mut counter {
+                    failed += counter.count_expired(backlog).await.cast_signed();
+                }
+                self.metrics.outbox_dead.with_label_values::<&str>(&[]).set(failed);
+                failed_rows.0 = Some(failed);
             }
             postponed = outbox_pace.counted(began, outbox.map(|it| it.pending + it.dead));
         }

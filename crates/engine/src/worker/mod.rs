@@ -114,7 +114,7 @@ pub struct WorkerState {
     pub sources: BTreeMap<String, SourceActivity>,
 }
 
-pub use held_keys::{HeldKey, HeldKeys};
+pub use held_keys::{ExpiredHolders, HeldKey, HeldKeys};
 pub use maintenance::{Backlog, COUNT_BOUND};
 pub use source_watch::SourceStall;
 pub use waits::DatabaseWaits;

@@ -3,7 +3,10 @@
 use queuebox_core::{
     Fault, Uuid,
     message::{DeadCode, State},
-    ports::{Scope, history::Deleted},
+    ports::{
+        Scope,
+        history::{Deleted, ExpiredGroup},
+    },
 };
 
 use crate::{
@@ -25,6 +28,15 @@ SELECT d.source, COUNT(*) FROM (
 const NOT_OF_ENDPOINT: &str = "
        AND CASE WHEN {o.destination} LIKE '%/%' AND ({o.last_error} LIKE 'endpoint_disabled:%' OR {o.last_error} LIKE 'refused: HTTP%'
                      OR {o.last_error} LIKE 'attempts:%' AND {o.last_error} NOT LIKE 'attempts: transform%') THEN 1 ELSE 0 END = 0";
+
+const EXPIRED: &str = "
+SELECT d.topic, d.target, d.is_child, COUNT(*), MIN(d.id) FROM (
+    SELECT {readable {o.topic}} AS topic, {readable {o.destination}} AS target,
+           CASE WHEN {o.parent_id} IS NULL THEN 0 ELSE 1 END AS is_child, {as_text {o.id}} AS id
+      FROM {outbox} {unlocked}
+     WHERE {o.state} = {word dead} AND {o.last_error} LIKE 'expired:%' AND {key {o.key}} LIKE '_%'
+     ORDER BY {o.updated_at} DESC {limit {bound}}) d
+ GROUP BY d.topic, d.target, d.is_child";
 
 const DATE: &str = "
 UPDATE {inbox} SET {i.processed_at} = {now}
@@ -69,6 +81,16 @@ pub async fn count_failed<P: Portable>(store: &P, table: Scope, bound: u64) -> R
     store.rows(Counts, statement).await
 }
 
+/// Implements [`MessageHistory::count_expired`](queuebox_core::ports::MessageHistory::count_expired).
+///
+/// # Errors
+/// The database failed.
+pub async fn count_expired<P: Portable>(store: &P, bound: u64) -> Result<Vec<ExpiredGroup>, Fault> {
+    let mut statement = Statement::default();
+    statement.push::<P>(&fill(EXPIRED, &[("bound", bound.to_string().as_str())]), []);
+    store.rows(ExpiredGroups, statement).await
+}
+
 /// Implements [`MessageHistory::date_dead_letters`](queuebox_core::ports::MessageHistory::date_dead_letters).
 ///
 /// # Errors
@@ -99,5 +121,21 @@ impl Decoder for Counts {
 
     fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error> {
         Ok((cells.text()?.unwrap_or_default(), cells.bigint()?.unwrap_or_default().unsigned_abs()))
+    }
+}
+
+struct ExpiredGroups;
+
+impl Decoder for ExpiredGroups {
+    type Row = ExpiredGroup;
+
+    fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error> {
+        Ok(ExpiredGroup {
+            topic: cells.text()?.unwrap_or_default(),
+            destination: cells.text()?,
+            is_child: cells.int()? == Some(1),
+            rows: cells.bigint()?.unwrap_or_default().unsigned_abs(),
+            example: cells.text()?.and_then(|id| id.parse().ok()).unwrap_or_default(),
+        })
     }
 }

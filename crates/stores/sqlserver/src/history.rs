@@ -11,8 +11,8 @@ use queuebox_core::{
     ports::{
         MessageHistory, Scope,
         history::{
-            Deleted, Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned,
-            Select, Selected,
+            Deleted, Direction, Edit, Expansion, ExpiredGroup, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow,
+            Pruned, Select, Selected,
         },
         outbox::PruneRule,
         undelivered::{Undelivered, UndeliveredFilter},
@@ -278,6 +278,10 @@ impl MessageHistory for SqlServerStore {
 
     fn endpoints(&self) -> Result<Box<dyn queuebox_core::ports::endpoints::Endpoints + '_>, Fault> {
         Ok(Box::new(queuebox_sql::endpoints::EndpointTables(self, queuebox_sql::endpoints::Dialect::SqlServer)))
+    }
+
+    async fn count_expired(&self, bound: u64) -> Result<Vec<ExpiredGroup>, Fault> {
+        queuebox_sql::finished::count_expired(self, bound).await
     }
 
     async fn count_failed(&self, table: Scope, bound: u64) -> Result<Vec<(String, u64)>, Fault> {
