@@ -280,6 +280,10 @@ pub struct Route {
     pub destinations: Vec<String>,
     /// Their `formerNames`, each with the current name.
     pub former_names: BTreeMap<String, String>,
+    /// Those of its Destinations that have `onDeadLetter: HoldKey`.
+    pub holding_keys: Vec<String>,
+    /// Those of its Destinations that have `endpointsFrom`.
+    pub with_endpoints: Vec<String>,
     /// Reshapes the payload first.
     pub transform: Option<Transform>,
     /// Wins over the destination's; carries its default for missing fields.
@@ -296,7 +300,16 @@ pub fn current_name<'a>(routes: &'a [Route], name: &'a str) -> &'a str {
 /// The hash of a configuration is taken from this text, so it mentions conditions and former names only if there are any.
 impl std::fmt::Debug for Route {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { topics, when, destinations, former_names, transform, routing_key } = self;
+        let Self {
+            topics,
+            when,
+            destinations,
+            former_names,
+            transform,
+            routing_key,
+            holding_keys: _,
+            with_endpoints: _,
+        } = self;
         let mut route = f.debug_struct("Route");
         route.field("topics", topics);
         if let Some(when) = when {

@@ -4,6 +4,7 @@ use queuebox_testkit::{Browser, eventually};
 use serde_json::json;
 
 use super::{
+    endpoints::{add, message, numbers_at, wait_count, with_printed_table},
     hold_key::dead_letters,
     pull::{claim, receive, settle},
 };
@@ -166,6 +167,7 @@ async fn the_console_cancels_after_a_preview() {
     let world = fanning_out(Kind::Sqlite).await.relay(json!({ "admin": null }));
     let later = |topic| OutboxRow::new(topic, 1).set("scheduled_at", &world.db.in_seconds(3600));
     world.db.insert_all(["wrong", "wrong", "right"].map(later)).await;
+    world.db.insert(later("wrong").set("state", "'dead'")).await;
     let worker = world.start().await;
     let mut browser = Browser::start().await;
     browser.open(&worker.management_url("/console/messages?state=waiting")).await;
@@ -175,6 +177,41 @@ async fn the_console_cancels_after_a_preview() {
     browser.press("Show").await;
     browser.press("Cancel 2 messages").await;
     browser.sees("2 messages cancelled").await;
-    world.db.wait_states("outbox", &[("dead", 2), ("pending", 1)]).await;
+    browser.sees("Not stopped: 1 dead letter").await;
+    world.db.wait_states("outbox", &[("dead", 3), ("pending", 1)]).await;
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn missed_copies_are_cancelled_and_the_rest_is_named_on_sqlite() {
+    let world = with_printed_table(World::on(Kind::Sqlite).await).await;
+    add(&world, "1", "a").await;
+    world.db.execute(&format!("UPDATE hooks SET disabled_at = {}", world.db.in_seconds(0))).await;
+    let without_tenant = OutboxRow::new("order.paid", 3).key("k1");
+    let later = |row: OutboxRow| row.set("scheduled_at", &world.db.in_seconds(3600));
+    // The last message goes to a Destination without endpoints.
+    world
+        .db
+        .insert_all([
+            message("a", 1),
+            message("a", 2),
+            without_tenant,
+            later(message("a", 4)),
+            later(OutboxRow::new("disabled", 5)),
+        ])
+        .await;
+    let worker = world.start().await;
+    wait_count(&world, "outbox WHERE state = 'dead'", 3).await;
+
+    let warning = "Not stopped: 1 waiting message without copies";
+    says(&world, "cancel --endpoint 1 --dry-run", warning).await;
+    assert!(worker.get("/console/cancel?endpoint=1").await.body.contains(warning));
+    let cancelled = worker.admin("/admin/outbox/cancel", json!({ "key": "k1" })).await;
+    assert_eq!(cancelled.json(), json!({ "cancelled": 1, "notStopped": { "deadLetters": 1, "withoutCopies": 0 } }));
+
+    world.db.execute("UPDATE hooks SET disabled_at = NULL").await;
+    says(&world, "dead-letters replay --endpoint 1", "Skipped 1 cancelled").await;
+    world.receiver.wait_for(1, PATIENCE).await;
+    assert_eq!(numbers_at(&world, "1"), [2]);
     world.finish().await;
 }

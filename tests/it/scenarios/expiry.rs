@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{
     cancel::{fanning_out, run},
+    causes::said,
     hold_key::dead_letters,
 };
 use crate::support::{Kind, OutboxRow, on_every_database, on_sqlserver};
@@ -47,8 +48,41 @@ async fn retries_expire_and_release_their_keys(kind: Kind) {
     world.finish().await;
 }
 
-on_every_database!(old_messages_expire_during_a_pause_and_are_replayed, retries_expire_and_release_their_keys);
-on_sqlserver!(old_messages_expire_during_a_pause_and_are_replayed, retries_expire_and_release_their_keys);
+async fn expired_messages_that_hold_a_key_are_ordinary_dead_letters(kind: Kind) {
+    let world = fanning_out(kind)
+        .await
+        .destination("receiver", json!({ "maxAge": "1h" }))
+        .destination("other", json!({ "maxAge": "1h", "onDeadLetter": "HoldKey" }));
+    let long_ago = world.db.in_seconds(-7200);
+    let old = |n| OutboxRow::new("order", n).set("created_at", &long_ago).set("scheduled_at", &long_ago);
+    // Of the six copies, only the two with a key for `other` hold anything.
+    world.db.insert_all([old(0), old(1).key("k"), old(2).key("k")]).await;
+    let worker = world.start().await;
+    world.db.wait_states("outbox", &[("sent", 3), ("dead", 6)]).await;
+    said(&world, &worker, "explain", &["2 expired messages block their keys"]).await;
+    assert_eq!(worker.metric("queuebox_outbox_messages_dead", &[]).await, Some(2.0));
+    assert!(worker.get("/console/dead-letters").await.body.contains("Not delivered"));
+
+    world.db.insert(OutboxRow::new("order", 3).key("k")).await;
+    assert!(dead_letters(&world, &["replay", "--topic", "order"]).await.contains("Skipped 4"));
+    world.db.wait_states("outbox", &[("sent", 8), ("dead", 4)]).await;
+    let held = world.receiver.requests().into_iter().filter(|request| request.path() == "/other");
+    assert_eq!(Vec::from_iter(held.map(|request| request.json()["n"].clone())), [1, 2, 3]);
+    said(&world, &worker, "explain", &["Nothing is blocking"]).await;
+    worker.wait_metric("queuebox_outbox_messages_dead", &[], |count| count == 0.0).await;
+    world.finish().await;
+}
+
+on_every_database!(
+    expired_messages_that_hold_a_key_are_ordinary_dead_letters,
+    old_messages_expire_during_a_pause_and_are_replayed,
+    retries_expire_and_release_their_keys
+);
+on_sqlserver!(
+    expired_messages_that_hold_a_key_are_ordinary_dead_letters,
+    old_messages_expire_during_a_pause_and_are_replayed,
+    retries_expire_and_release_their_keys
+);
 
 #[tokio::test]
 async fn max_age_without_its_column_is_refused_on_sqlite() {

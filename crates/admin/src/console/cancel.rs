@@ -18,18 +18,24 @@ use super::{
     page::{Page, Problem, Section, table_name},
     repair::{Asked, list, rows_of, value},
 };
-use crate::replay::Verb;
+use crate::replay::{NotStopped, Outcome, Verb};
 
 /// `GET /console/cancel`.
 pub(super) async fn preview(
     State(console): State<Arc<Console>>,
     Extension(visitor): Extension<Visitor>,
-    Query(pairs): Query<Pairs>,
+    Query(mut pairs): Query<Pairs>,
 ) -> Result<Html<String>, Problem> {
+    let left_by_last = NotStopped {
+        dead_letters: take_count(&mut pairs, "deadLetters"),
+        without_copies: take_count(&mut pairs, "withoutCopies"),
+    };
     let asked = Asked::of(Verb::Cancel, &pairs)?;
     let request = asked.request(true)?;
     let has_filter = request.filter.is_given() || request.all;
-    let found = if has_filter { asked.run(&console, &visitor, true).await?.dry_run } else { None }.unwrap_or_default();
+    let outcome = if has_filter { Some(asked.run(&console, &visitor, true).await?) } else { None };
+    let not_stopped = outcome.as_ref().map_or(left_by_last, |it| it.not_stopped);
+    let found = outcome.and_then(|it| it.dry_run).unwrap_or_default();
     let (rows, messages) = (rows_of(&console, asked.table, &found.sample).await?, count(found.matched, "message"));
     let content = html! {
         h1 {
@@ -37,6 +43,9 @@ pub(super) async fn preview(
             @else if !has_filter { "Cancel waiting messages" }
             @else if found.matched == 0 { "No waiting message matches" }
             @else { "Cancel " (messages) "?" }
+        }
+        @if not_stopped != NotStopped::default() {
+            ul.consequences { @for warning in not_stopped.warnings() { li.warning { (warning) } } }
         }
         (filters(asked.table, &pairs))
         @if found.matched > 0 {
@@ -58,6 +67,13 @@ pub(super) async fn preview(
         }
     };
     Ok(Page::new("Cancel", Section::Messages, content).show(&console, &visitor))
+}
+
+/// Removes a count that [`act`] has put into the address, because it is no filter.
+fn take_count(pairs: &mut Pairs, name: &str) -> u64 {
+    let number = value(pairs, name).and_then(|text| text.parse().ok()).unwrap_or_default();
+    pairs.retain(|(given, _)| given != name);
+    number
 }
 
 fn filters(table: Scope, pairs: &Pairs) -> Markup {
@@ -88,6 +104,7 @@ pub(super) async fn act(
 ) -> Result<Redirect, Problem> {
     check_form(&visitor, value(&pairs, "token"))?;
     let asked = Asked::of(Verb::Cancel, &pairs)?;
-    let done = asked.run(&console, &visitor, false).await?.done;
-    Ok(Redirect::to(&format!("/console/cancel?table={}&done={done}", table_name(asked.table))))
+    let Outcome { done, not_stopped, .. } = asked.run(&console, &visitor, false).await?;
+    let left = format!("deadLetters={}&withoutCopies={}", not_stopped.dead_letters, not_stopped.without_copies);
+    Ok(Redirect::to(&format!("/console/cancel?table={}&done={done}&{left}", table_name(asked.table))))
 }

@@ -18,7 +18,7 @@ use super::{
     format::{count, number, short, when},
     page::{Page, Problem, Section, reason, table_name},
 };
-use crate::replay::{self, GROUPS_MAX, Group, Groups, Request, is_stopped};
+use crate::replay::{self, GROUPS_MAX, Group, Groups, Request};
 
 /// Rows of each table that the page groups at first. It is shown again every few seconds.
 const GROUPED: u64 = 10_000;
@@ -63,7 +63,7 @@ pub(super) async fn show(
                 p.muted { "A message becomes a dead letter when QueueBox has given up on it. It stays here until you send it again or discard it, or retention deletes it." }
             }
         } @else {
-            @if outbox.groups.iter().chain(&inbox.groups).any(|group| !is_stopped(group.code)) {
+            @if outbox.groups.iter().chain(&inbox.groups).any(|group| !group.is_stopped) {
                 p.muted { "QueueBox has given up on these. Fix the cause, then send them again." }
             }
             (table(Scope::Outbox, &outbox, &asked, &names))
@@ -75,7 +75,7 @@ pub(super) async fn show(
 }
 
 fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
-    let (stopped, failed): (Vec<_>, Vec<_>) = found.groups.iter().partition(|group| is_stopped(group.code));
+    let (stopped, failed): (Vec<_>, Vec<_>) = found.groups.iter().partition(|group| group.is_stopped);
     html! {
         @if !found.groups.is_empty() {
             section.letters {
@@ -139,7 +139,7 @@ fn card(table: Scope, group: &Group, names: &Names) -> Markup {
         article.group {
             header {
                 h3 { @match &group.to { Some(to) => (short(to, 80)), None => "No destination" } }
-                span.count.stopped[is_stopped(group.code)] { (number(group.rows)) }
+                span.count.stopped[group.is_stopped] { (number(group.rows)) }
             }
             p.why { (reason(&short(&group.example, EXAMPLE_MAX))) }
             @if !endpoints.is_empty() {

@@ -8,7 +8,7 @@ use axum::{
     response::Html,
 };
 use maud::{Markup, html};
-use queuebox_api::status::CauseKind;
+use queuebox_api::{checked::Route, status::CauseKind};
 use queuebox_core::{
     Uuid,
     message::{Format, State as MessageState},
@@ -155,7 +155,7 @@ fn received_step(entry: &Entry, shown: Uuid) -> Markup {
     let row = &entry.entry.row;
     let source = row.source.as_deref().unwrap_or_default();
     html! {
-        li.(step_class(row)) {
+        li.(step_class(row, &[])) {
             div.step {
                 (named(Scope::Inbox, row, shown, &html! { "Received from " strong { (source) } }))
                 (state_badge(row))
@@ -197,7 +197,7 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause], 
         .iter()
         .any(|it| it.name == to && it.endpoints().is_some_and(|from| !from.is_ordered));
     html! {
-        li.(step_class(row)) {
+        li.(step_class(row, &console.parts.relay.routes)) {
             div.step {
                 (named(Scope::Outbox, row, shown, &html! { "To " strong { (to) } }))
                 @if let Some(id) = row.endpoint() { (names.link(&to, id)) }
@@ -211,7 +211,7 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause], 
                     @else if let Some(cause) = holding(causes, &destinations) { p { "It waits: " (cause.message()) "." } }
                     @else { p.muted { "Due now." @if keeps_order { " Earlier messages of its key go first." } } }
                 },
-                _ if replay::is_stopped(row.code()) => p.muted { "Stopped" @if let Some(at) = row.finished_at_us { " " (when(at)) } "." },
+                _ if replay::is_stopped(row, &console.parts.relay.routes) => p.muted { "Stopped" @if let Some(at) = row.finished_at_us { " " (when(at)) } "." },
                 _ => p.muted { "Given up after " (super::format::count(row.attempt.unsigned_abs().into(), "attempt")) @if let Some(at) = row.finished_at_us { ", " (when(at)) } ". It is not tried again by itself." },
             }
             @if let (Some(error), true) = (&row.last_error, row.state != MessageState::Sent || row.is_erased() || row.is_dropped()) { p.why { (reason(error)) } }
@@ -237,9 +237,9 @@ fn named(table: Scope, row: &HistoryRow, shown: Uuid, text: &Markup) -> Markup {
     html! { @if row.id == shown { span { (text) } } @else { a href=(message_path(table, row.id)) { (text) } } }
 }
 
-fn step_class(row: &HistoryRow) -> &'static str {
+fn step_class(row: &HistoryRow, routes: &[Route]) -> &'static str {
     match row.state {
-        MessageState::Dead if replay::is_stopped(row.code()) => "stopped",
+        MessageState::Dead if replay::is_stopped(row, routes) => "stopped",
         MessageState::Sent if row.is_dropped() => "stopped",
         MessageState::Sent | MessageState::Processed => "done",
         MessageState::Dead => "dead",

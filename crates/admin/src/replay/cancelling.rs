@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use queuebox_core::{
     Fault, Uuid,
+    message::{DeadCode, State},
     ports::{
         MessageHistory, Scope,
         history::{Expansion, HistoryRow},
@@ -16,6 +17,40 @@ use super::{BATCH, Caller};
 
 /// How often a statement is tried. It may lose a deadlock against a worker.
 const TRIES: u32 = 5;
+
+/// What a cancellation could not stop, although it matches the filter or may do so later.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NotStopped {
+    /// Messages that had failed before. They keep their errors, and an ordinary replay sends them.
+    pub dead_letters: u64,
+    /// Waiting messages of any tenant that may still get a copy for the endpoint of the filter.
+    pub without_copies: u64,
+}
+
+impl NotStopped {
+    /// What users are told, with the way to stop each kind.
+    pub fn warnings(self) -> Vec<String> {
+        let kinds = [
+            (self.dead_letters, "dead letter", "that a replay would send. Discard dead letters with the same filters"),
+            (
+                self.without_copies,
+                "waiting message",
+                "without copies, which this endpoint may still get. Cancel without the endpoint, or disable it",
+            ),
+        ];
+        let warning = |(number, noun, advice): (u64, &str, &str)| {
+            let plural = if number == 1 { "" } else { "s" };
+            (number > 0).then(|| format!("Not stopped: {number} {noun}{plural} {advice}."))
+        };
+        kinds.into_iter().filter_map(warning).collect()
+    }
+}
+
+/// Whether a row is a dead letter that a cancellation leaves alone. It does take what a disabled endpoint has missed.
+pub(super) fn has_failed(row: &HistoryRow) -> bool {
+    row.state == State::Dead && row.code() != Some(DeadCode::EndpointDisabled)
+}
 
 /// Waits until workers no longer trust what they read before a change. The extra second is for a read that was in progress.
 pub(crate) async fn outlast_reads() {

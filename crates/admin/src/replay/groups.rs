@@ -21,7 +21,7 @@ use super::{
     Request, RequestError,
     matching::{Matcher, destinations},
     reason::{fingerprint, reason},
-    routing::Rerouting,
+    routing::{Rerouting, is_stopped},
 };
 
 /// Maximum number of groups in a result.
@@ -44,6 +44,8 @@ pub struct Group {
     pub reason: String,
     /// The code that their errors begin with.
     pub code: Option<DeadCode>,
+    /// Whether all of them were stopped on purpose, and hold no key.
+    pub is_stopped: bool,
     /// `last_error` of the newest one.
     pub example: String,
     /// Rows.
@@ -66,11 +68,6 @@ impl Group {
         all.truncate(ENDPOINTS_NAMED);
         (all, self.endpoints.len().saturating_sub(ENDPOINTS_NAMED))
     }
-}
-
-/// Whether a dead letter with this code was stopped on purpose, and has not failed.
-pub(crate) fn is_stopped(code: Option<DeadCode>) -> bool {
-    code.is_some_and(|code| DeadCode::STOPPED.contains(&code))
 }
 
 /// The largest groups, the largest first.
@@ -136,7 +133,8 @@ pub async fn groups(
                 return Ok(counts.largest(true));
             }
             let to = row.source.as_ref().or(request.filter.destination.as_ref()).cloned();
-            counts.add(to.or_else(|| destinations(row, routes).first().map(|name| (*name).to_owned())), row);
+            let to = to.or_else(|| destinations(row, routes).first().map(|name| (*name).to_owned()));
+            counts.add(to, row, is_stopped(row, routes));
         }
         if rows.len() < PAGE as usize {
             return Ok(counts.largest(false));
@@ -159,9 +157,9 @@ struct Counts {
 
 impl Counts {
     /// Rows come newest first.
-    fn add(&mut self, to: Option<String>, row: &HistoryRow) {
+    fn add(&mut self, to: Option<String>, row: &HistoryRow, is_stopped: bool) {
         self.rows += 1;
-        if let Some(to) = to.as_ref().filter(|_| !is_stopped(row.code())) {
+        if let Some(to) = to.as_ref().filter(|_| !is_stopped) {
             *self.totals.entry(to.clone()).or_default() += 1;
         }
         let example = redact(row.last_error.as_deref().unwrap_or_default());
@@ -173,11 +171,23 @@ impl Counts {
             let (to, reason, at) = (to.clone(), fingerprint(reason), row.created_at_us);
             let (code, endpoints) = (row.code(), HashMap::new());
             (
-                Group { to, reason, code, example, rows: 0, keys: 0, oldest_us: at, newest_us: at, endpoints },
+                Group {
+                    to,
+                    reason,
+                    code,
+                    is_stopped,
+                    example,
+                    rows: 0,
+                    keys: 0,
+                    oldest_us: at,
+                    newest_us: at,
+                    endpoints,
+                },
                 HashSet::new(),
             )
         });
         group.rows += 1;
+        group.is_stopped &= is_stopped;
         if let Some(id) = row.endpoint() {
             *group.endpoints.entry(id.to_owned()).or_default() += 1;
         }

@@ -16,7 +16,7 @@ pub(super) use super::routing::destinations;
 use super::{
     Filter,
     reason::{fingerprint, reason_of},
-    routing::Rerouting,
+    routing::{Rerouting, may_reach},
 };
 
 /// In a filter, this stands for the rows that have no destination and no route.
@@ -129,14 +129,30 @@ impl Matcher<'_> {
         }
     }
 
+    /// Whether a waiting row may still get a copy that the filter selects by its endpoint.
+    pub fn may_match_once_copied(&self, row: &HistoryRow) -> bool {
+        let has_endpoints = |route: &Route, name: &String| {
+            route.with_endpoints.contains(name) && self.destination().is_none_or(|wanted| wanted == name)
+        };
+        self.filter.endpoint.is_some()
+            && row.endpoint().is_none()
+            && row.ending().is_none()
+            && self.matches_message(row)
+            && may_reach(row, self.routes, has_endpoints)
+    }
+
     /// All conditions except the destination.
     pub fn matches_columns(&self, row: &HistoryRow) -> bool {
+        self.matches_message(row) && crate::endpoint_id::matches(self.filter.endpoint.as_deref(), row.endpoint())
+    }
+
+    /// All conditions except the destination and the endpoint.
+    fn matches_message(&self, row: &HistoryRow) -> bool {
         let filter = self.filter;
         let topic = |pattern: &Pattern| row.topic.as_deref().is_some_and(|topic| pattern.matches(topic));
         let same = |wanted: &Option<String>, found: &Option<String>| wanted.is_none() || wanted == found;
         filter.topic.as_ref().is_none_or(topic)
             && (filter.topics.is_empty() || filter.topics.iter().any(topic))
-            && crate::endpoint_id::matches(filter.endpoint.as_deref(), row.endpoint())
             && same(&filter.key, &row.key)
             && same(&filter.source, &row.source)
             && (filter.sources.is_empty() || row.source.as_ref().is_some_and(|source| filter.sources.contains(source)))

@@ -26,17 +26,8 @@ mod webhooks;
 use queuebox_core::{Fault, ports::Scope, redact::redact};
 use queuebox_engine::pages::{self, BATCH};
 
-pub(crate) use self::{
-    cancelling::outlast_reads,
-    entry::shown_headers,
-    groups::is_stopped,
-    matching::{Matcher, NO_DESTINATION},
-    request::unknown_field,
-    retrying::{is_retrying, is_unfinished},
-    routing::{destinations, is_conditional},
-    webhooks::is_refused_webhook,
-};
 pub use self::{
+    cancelling::NotStopped,
     cursor::Cursor,
     edit::{Cancelled, Corrected, Correction, cancel, correct},
     entry::{Entry, Item, Page, list, show},
@@ -47,6 +38,15 @@ pub use self::{
     routing::candidates,
     walk::{Caller, DryRun, Outcome, Progress, cancel_matching, discard, replay},
     webhooks::WebhookCounts,
+};
+pub(crate) use self::{
+    cancelling::outlast_reads,
+    entry::shown_headers,
+    matching::{Matcher, NO_DESTINATION},
+    request::unknown_field,
+    retrying::{is_retrying, is_unfinished},
+    routing::{destinations, is_conditional, is_stopped},
+    webhooks::is_refused_webhook,
 };
 
 /// Why a request failed, possibly after a part of it was done.

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use queuebox_api::checked::{Route, current_name};
 use queuebox_core::{
     Fault, Uuid,
+    message::DeadCode,
     ports::{MessageHistory, Scope, history::HistoryRow},
 };
 use queuebox_engine::outbox::condition::{Condition, Subject, first_match};
@@ -28,6 +29,28 @@ pub(crate) fn destinations<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> Vec<
     match &row.destination {
         Some(column) => vec![current_name(routes, column)],
         None => without_evaluation(row, routes).iter().map(String::as_str).collect(),
+    }
+}
+
+/// Whether a dead letter was stopped on purpose, and needs no user. An expired message that holds its key does need one.
+pub(crate) fn is_stopped(row: &HistoryRow, routes: &[Route]) -> bool {
+    match row.code() {
+        Some(DeadCode::Expired) if row.key.as_ref().is_some_and(|key| !key.is_empty()) => {
+            !may_reach(row, routes, |route, name| route.holding_keys.contains(name))
+        }
+        code => code.is_some_and(|code| DeadCode::STOPPED.contains(&code)),
+    }
+}
+
+/// Whether a worker could send a row to a destination that passes `test`, whatever the conditions say.
+pub(super) fn may_reach(row: &HistoryRow, routes: &[Route], test: impl Fn(&Route, &String) -> bool) -> bool {
+    let passes = |name: &String| routes.iter().any(|route| test(route, name));
+    if let Some(column) = row.destination.as_deref().filter(|_| row.parent_id.is_some() || row.endpoint().is_some()) {
+        return passes(&current_name(routes, column).to_owned());
+    }
+    match without_evaluation(row, routes) {
+        [] => candidates(routes, row.topic.as_deref()).flat_map(|(_, route)| &route.destinations).any(passes),
+        names => names.iter().any(passes),
     }
 }
 

@@ -19,7 +19,7 @@ use queuebox_engine::intake::WebhookReplay;
 
 use super::{
     BATCH, Request, RequestError, Verb,
-    cancelling::{cancel_rows, copies_for, outlast_reads},
+    cancelling::{NotStopped, cancel_rows, copies_for, has_failed, outlast_reads},
     is_stopped,
     matching::Matcher,
     pages::Pages,
@@ -66,6 +66,8 @@ pub struct Outcome {
     pub skipped: u64,
     /// What became of refused webhooks. Those that are stored now count in `done` too.
     pub webhooks: WebhookCounts,
+    /// What a cancellation has left.
+    pub not_stopped: NotStopped,
 }
 
 impl Outcome {
@@ -90,6 +92,9 @@ impl Outcome {
         }
         if let Some(answer) = answer.as_object_mut().filter(|_| self.webhooks != WebhookCounts::default()) {
             answer.insert("webhooks".to_owned(), serde_json::json!(self.webhooks));
+        }
+        if let Some(answer) = answer.as_object_mut().filter(|_| self.not_stopped != NotStopped::default()) {
+            answer.insert("notStopped".to_owned(), serde_json::json!(self.not_stopped));
         }
         answer
     }
@@ -165,6 +170,7 @@ struct Walk<'a> {
     /// Only a replay has this.
     webhooks: Option<&'a WebhookReplay>,
     webhook_counts: WebhookCounts,
+    not_stopped: NotStopped,
 }
 
 impl<'a> Walk<'a> {
@@ -183,7 +189,7 @@ impl<'a> Walk<'a> {
             _ => !matches!(state, State::Pending | State::Processing),
         });
         if verb == Verb::Cancel {
-            states = vec![State::Pending, State::Processing];
+            states = vec![State::Pending, State::Processing, State::Dead];
         }
         Self {
             history,
@@ -198,6 +204,7 @@ impl<'a> Walk<'a> {
             skipped: 0,
             webhooks: None,
             webhook_counts: WebhookCounts::default(),
+            not_stopped: NotStopped::default(),
         }
     }
 
@@ -228,6 +235,7 @@ impl<'a> Walk<'a> {
             without_route: self.without_route,
             skipped: self.skipped,
             webhooks: self.webhook_counts,
+            not_stopped: self.not_stopped,
         })
     }
 
@@ -249,8 +257,11 @@ impl<'a> Walk<'a> {
     async fn act(&mut self, done: &mut u64, caller: &Caller, progress: Progress<'_>) -> Result<(), Fault> {
         self.pass(done, caller, progress).await?;
         if (self.verb, self.table) == (Verb::Cancel, Scope::Outbox) {
+            let first = std::mem::take(&mut self.not_stopped);
             // A worker may have made copies of a row between reading and cancelling it. Copies have no copies.
             self.pass(done, caller, progress).await?;
+            // The second pass sees neither a row that is copied while it runs, nor those copies.
+            self.not_stopped.without_copies = self.not_stopped.without_copies.max(first.without_copies);
             outlast_reads().await;
         }
         Ok(())
@@ -341,6 +352,9 @@ impl<'a> Walk<'a> {
     async fn next(&mut self, pages: &mut Pages) -> Result<Option<Vec<HistoryRow>>, Fault> {
         let Some(mut rows) = pages.next(self.history).await? else { return Ok(None) };
         rows.retain(|row| !row.is_erased());
+        if self.verb == Verb::Cancel {
+            rows.retain(|row| row.state != State::Dead || !is_stopped(row, self.matcher.routes));
+        }
         if self.verb == Verb::Replay && self.table == Scope::Outbox {
             rows.retain(|row| self.matcher.matches_columns(row));
             self.rerouting.evaluate(self.history, &rows).await?;
@@ -357,12 +371,20 @@ impl<'a> Walk<'a> {
                     self.without_route += u64::from(!matches && !row.is_copied() && self.matcher.matches(row));
                     matches
                 }
-                Verb::Cancel => self.matcher.matches_waiting(row, self.rerouting.routed_to(row)),
+                Verb::Cancel => self.cancels(row),
                 _ => self.matcher.matches(row),
             };
             matches && !self.stays_rejected(row) && !self.stays_unwanted(row) && !self.lacks_route(row)
         });
         Ok(Some(rows))
+    }
+
+    /// Whether a cancellation takes this row. Counts the row if it is meant, but cannot be stopped.
+    fn cancels(&mut self, row: &HistoryRow) -> bool {
+        let matches = self.matcher.matches_waiting(row, self.rerouting.routed_to(row));
+        self.not_stopped.without_copies += u64::from(self.matcher.may_match_once_copied(row));
+        self.not_stopped.dead_letters += u64::from(matches && has_failed(row));
+        matches && !has_failed(row)
     }
 
     /// The row contains a body that was never accepted, and the request does not include such rows (contract 11, rule
@@ -380,7 +402,7 @@ impl<'a> Walk<'a> {
     /// Whether the message was stopped on purpose, and the replay names neither its code nor its id.
     fn stays_unwanted(&mut self, row: &HistoryRow) -> bool {
         let is_named = self.request.filter.code.is_some() || !self.request.filter.ids.is_empty();
-        let is_unwanted = row.state == State::Dead && is_stopped(row.code());
+        let is_unwanted = row.state == State::Dead && is_stopped(row, self.matcher.routes);
         let stays = self.verb == Verb::Replay && is_unwanted && !is_named;
         self.skipped += u64::from(stays);
         stays

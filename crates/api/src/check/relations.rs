@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use queuebox_core::settings::OnDeadLetter;
+
 use super::{Case, Report, Target, destination, relay, source};
 use crate::{checked, problem::Reason};
 
@@ -60,6 +62,14 @@ impl All<'_> {
             for route in &mut relay.routes {
                 route.former_names.clone_from(&former_names);
                 route.former_names.retain(|_, current| route.destinations.contains(current));
+                for destination in destinations.iter().filter(|it| route.destinations.contains(&it.name)) {
+                    if destination.on_dead_letter == OnDeadLetter::HoldKey {
+                        route.holding_keys.push(destination.name.clone());
+                    }
+                    if destination.endpoints().is_some() {
+                        route.with_endpoints.push(destination.name.clone());
+                    }
+                }
             }
             report.relays.push(checked::Relay { sources, destinations, ..relay });
         }

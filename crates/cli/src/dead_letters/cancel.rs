@@ -67,5 +67,10 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
             outln!("To undo that, run `queuebox dead-letters replay{table} --code cancelled` with the same filters.");
         }
     }
+    if *output != Output::Json {
+        for warning in outcome.not_stopped.warnings() {
+            outln!("{warning}");
+        }
+    }
     Ok(())
 }

@@ -125,6 +125,10 @@ pub async fn cancelled_rows_hold_nothing_and_count_as_no_failure<H: StoreHarness
     assert_eq!(w.row(ids[0]).await.last_error.as_deref(), Some("cancelled: by O'Neil"));
     assert_eq!(w.store.first_dead_letters(&["k"]).await.unwrap()[0].position.id, ids[2]);
     assert_eq!(w.store.count_failed(Scope::Outbox, 9).await.unwrap(), [(String::new(), 1)]);
+    let expired = w.store.count_expired(9).await.unwrap();
+    assert_eq!(Vec::from_iter(expired.iter().map(|it| (it.rows, it.example, it.is_child))), [(1, ids[2], false)]);
+    let missed = w.insert(dead("'endpoint_disabled: e'")).await;
+    assert_eq!(w.store.cancel(Scope::Outbox, &[missed], "ada").await.unwrap(), [missed]);
     assert_eq!(w.store.delete_finished(Scope::Outbox, State::Dead, &[]).await.unwrap().rows, 0);
     assert_eq!(w.store.delete_finished(Scope::Outbox, State::Dead, &ids).await.unwrap().rows, 3);
 

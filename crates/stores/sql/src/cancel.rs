@@ -11,20 +11,24 @@ use queuebox_core::{
 use crate::{
     finished::{self, for_table},
     portable::{Portable, Statement, Value, select_ids},
+    template::fill,
 };
+
+/// A copy that a disabled endpoint has missed waits too, for the replay that follows its recovery.
+const CAN_BE_CANCELLED: &str = "{{t}.state} IN ({word pending}, {word processing})
+    OR {{t}.state} = {word dead} AND {{t}.last_error} LIKE 'endpoint_disabled:%'";
 
 const CANCEL: &str = "
 UPDATE {table}
    SET {{t}.last_error} = {?}, {finished_at} = {now},
        {{t}.claimed_at} = NULL, {{t}.claim_token} = NULL, {{t}.lease_expires_at} = NULL, {{t}.state} = {word dead}
- WHERE CASE WHEN {{t}.state} IN ({word pending}, {word processing}) THEN 1 END = 1 AND {{t}.id}";
+ WHERE CASE WHEN {can_be_cancelled} THEN 1 END = 1 AND {{t}.id}";
 
 const CANCELLED: &str = "
 SELECT {{t}.id} FROM {table}
  WHERE CASE WHEN {{t}.state} = {word dead} AND {{t}.last_error} LIKE 'cancelled:%' THEN 1 END = 1 AND {{t}.id}";
 
-const WAITING: &str = "
-SELECT {{t}.id} FROM {table} WHERE CASE WHEN {{t}.state} IN ({word pending}, {word processing}) THEN 1 END = 1 AND {{t}.id}";
+const WAITING: &str = "SELECT {{t}.id} FROM {table} WHERE CASE WHEN {can_be_cancelled} THEN 1 END = 1 AND {{t}.id}";
 
 const PARENTS: &str = "SELECT {o.parent_id} FROM {outbox} WHERE {o.id}";
 
@@ -37,10 +41,12 @@ const CALLER_BYTES_MAX: usize = 150;
 /// The database failed, or has kept a row waiting.
 pub async fn cancel<P: Portable>(store: &P, table: Scope, ids: &[Uuid], caller: &str) -> Result<Vec<Uuid>, Fault> {
     let error = DeadCode::Cancelled.because(&format!("by {}", &caller[..caller.floor_char_boundary(CALLER_BYTES_MAX)]));
-    store.change(Statement::by_ids::<P>(&for_table(CANCEL, table), [Value::Text(error)], ids)).await?;
+    let [cancel, waiting] =
+        [CANCEL, WAITING].map(|it| for_table(&fill(it, &[("can_be_cancelled", CAN_BE_CANCELLED)]), table));
+    store.change(Statement::by_ids::<P>(&cancel, [Value::Text(error)], ids)).await?;
     let cancelled = select_ids(store, &for_table(CANCELLED, table), ids).await?;
     if cancelled.len() < ids.len()
-        && let Some(id) = select_ids(store, &for_table(WAITING, table), ids).await?.first()
+        && let Some(id) = select_ids(store, &waiting, ids).await?.first()
     {
         let detail = format!("message {id} still waits; look for a trigger or policy that ignores updates");
         return Err(Fault::misconfigured("not_cancelled", detail));

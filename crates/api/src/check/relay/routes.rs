@@ -51,6 +51,8 @@ pub(super) fn routes(case: &Case<'_>, specs: &[RouteSpec]) -> Vec<Route> {
             when: spec.when.clone(),
             destinations,
             former_names: Default::default(),
+            holding_keys: Vec::new(),
+            with_endpoints: Vec::new(),
             transform,
             routing_key,
         });
