@@ -90,6 +90,23 @@ on_every_database!(
 );
 
 #[tokio::test]
+async fn erased_content_does_not_come_back_after_an_outage_on_postgres() {
+    let world = verified(Kind::Postgres, json!({})).await.relay(json!({ "inbox": { "storeTimeout": "200ms" } }));
+    let worker = world.start().await;
+    post(&worker, r#"{"id":1,"customer":"c","name":"Ada"}"#).await;
+    world.db.wait_states("outbox", &[("sent", 1)]).await;
+    world.printed(&["erase", "--key", "c", "--confirm"]).await;
+    world.db.execute("ALTER TABLE inbox RENAME TO away").await;
+    assert_eq!(post(&worker, r#"{"id":1,"customer":"c","name":"Ada\u0000"}"#).await, 400);
+    assert_eq!(post(&worker, r#"{"id":2,"customer":"d","name":"Bob\u0000"}"#).await, 400);
+    world.db.execute("ALTER TABLE away RENAME TO inbox").await;
+    world.db.wait_row("SELECT count(*) AS n FROM inbox WHERE aggregate_id = 'd'", |row| row["n"] == 1).await;
+    assert_eq!(world.db.count("SELECT count(*) FROM inbox WHERE payload::text LIKE '%Ada%'").await, 0);
+    worker.wait_metric(MESSAGES, &[("outcome", "doubtful_repeat")], |count| count == 1.0).await;
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn a_replay_never_goes_around_the_transform_on_postgres() {
     let world =
         verified(Kind::Postgres, json!({ "transform": { "expression": "{'text': text}", "timeout": "10s" } })).await;

@@ -26,6 +26,8 @@ pub(super) enum Role {
     /// The dead letter of a request whose sender gets an error.
     RefusedWebhook {
         reason: String,
+        /// The idempotency key of the request, if it has a usable one. The dead letter has another.
+        event_key: Option<String>,
     },
     /// A part of a message that is too large for one row. The message is counted when all are stored.
     Part,
@@ -39,6 +41,14 @@ impl Candidate {
 
     pub(super) fn is_refused(&self) -> bool {
         matches!(self.outcome, Some(Admission::Refused { .. }))
+    }
+
+    /// The key of the event that a refused webhook carries.
+    pub(super) fn event_key(&self) -> Option<&str> {
+        match &self.role {
+            Role::RefusedWebhook { event_key, .. } => event_key.as_deref(),
+            _ => None,
+        }
     }
 
     /// The response for the sender, as far as the row has come.

@@ -210,6 +210,12 @@ impl Drop for LateWebhooks {
 }
 
 impl Webhook {
+    /// Several rows need a transaction of their own. A refused webhook needs a lookup first, and hundreds of those could
+    /// use up the time of a try.
+    fn can_share_a_try(&self) -> bool {
+        matches!(&self.candidates[..], [only] if only.event_key().is_none())
+    }
+
     fn aggregates(&self) -> impl Iterator<Item = &str> {
         let pending = self.candidates.iter().filter(|candidate| candidate.row.dead.is_none());
         pending.filter_map(|candidate| candidate.row.aggregate_id.as_deref())
@@ -264,13 +270,13 @@ impl Task {
         }
     }
 
-    /// The first waiting webhooks, or else one suspect. A webhook with several rows needs a transaction of its own.
+    /// The first waiting webhooks, or else one suspect.
     fn next_group(&mut self) -> Vec<Late> {
         if self.waiting.is_empty() {
             return Vec::from_iter(self.suspects.pop_front());
         }
         let rows_max = self.writer.parts.admissions.limits().flush_rows_max;
-        let single = self.waiting.iter().take(rows_max).take_while(|late| late.webhook.candidates.len() == 1).count();
+        let single = self.waiting.iter().take(rows_max).take_while(|late| late.webhook.can_share_a_try()).count();
         self.waiting.drain(..single.max(1)).collect()
     }
 

@@ -8,13 +8,11 @@ use std::collections::BTreeMap;
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use queuebox_core::{
-    Uuid,
     message::{DeadCode, NewInboxRow},
     ports::{Admission, Received},
     redact::redact,
     settings::BodyMode,
 };
-use tokio::time::timeout_at;
 
 use super::{
     SourceConfig, SourceIntake,
@@ -25,7 +23,7 @@ use super::{
     webhook::Receipt,
 };
 use crate::{
-    attributes::{Attributes, KeyOrigin, digest, stored_headers},
+    attributes::{Attributes, KeyOrigin, digest, key_problem, stored_headers},
     inbox_observer::Arrival,
     json,
 };
@@ -36,10 +34,6 @@ impl SourceIntake {
     pub(super) async fn keep_refused(&self, request: Option<Received>, reason: &str, receipt: Receipt) {
         if let Some(request) = request.filter(|request| !self.is_too_large_to_wrap(request)) {
             let attributes = self.identify(&request).await;
-            if let Ok(Some(id)) = timeout_at(receipt.deadline, self.erased_message(&attributes)).await {
-                self.writer.repeats_erased(id);
-                return;
-            }
             let dead_letter = self.dead_letter_of(&request, attributes, reason);
             if !matches!(self.late.store(vec![dead_letter], receipt).await[..], [Admission::Refused { .. }]) {
                 return;
@@ -68,13 +62,6 @@ impl SourceIntake {
         read.unwrap_or_else(|_| self.reader.without_body(&self.config, &message))
     }
 
-    /// The erased message that has the key of a request. A dead letter would bring its content back.
-    async fn erased_message(&self, attributes: &Attributes) -> Option<Uuid> {
-        let key = attributes.idempotency_key.as_deref()?;
-        let stored = self.parts.admissions.inbox().stored_message(&self.config.name, key).await.ok()??;
-        stored.is_erased.then_some(stored.id)
-    }
-
     fn dead_letter_of(&self, request: &Received, attributes: Attributes, reason: &str) -> Candidate {
         let reason = redact(&match &attributes.key_error {
             Some(error) if !error.is_too_slow() => format!("{reason} (idempotencyKeyExpression failed: {error})"),
@@ -83,6 +70,8 @@ impl SourceIntake {
         // Two events may have the same body, and differ in the header with their key.
         let event = format!("{} {}", digest(&request.body), attributes.idempotency_key.as_deref().unwrap_or_default());
         let key = format!("refused:{}", digest(event.as_bytes()));
+        let event_key =
+            attributes.idempotency_key.clone().filter(|key| key_problem("", key, self.config.limits.keys).is_none());
         let attributes = Attributes { key_origin: KeyOrigin::Trusted, ..fitting(&self.config, attributes) };
         let mut headers = stored_headers(request);
         headers.retain(|(name, _)| is_stored(&self.config, name) || is_read(&self.config, name));
@@ -93,7 +82,7 @@ impl SourceIntake {
         let mut candidate = *self.row(request, key, attributes, payload);
         candidate.row.headers = json::object_of_strings(&headers);
         candidate.row.dead = Some(DeadCode::RefusedWebhook.because(&reason));
-        candidate.role = Role::RefusedWebhook { reason };
+        candidate.role = Role::RefusedWebhook { reason, event_key };
         candidate
     }
 }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use queuebox_core::{
-    Fault, Uuid,
+    Class, Fault, Uuid,
     message::DeadCode,
     ports::{Admission, Admitted, source::Refusal},
     retry::Backoff,
@@ -138,10 +138,21 @@ impl Writer {
     }
 
     async fn try_once(&self, candidates: &mut [&mut Candidate], open: &[usize], commit: Commit) -> Round {
-        let rows = open.iter().map(|place| candidates[*place].row.clone()).collect();
-        let answers = self.parts.admissions.admit_as(rows, commit).await;
         let mut round = Round::default();
-        for (&place, Answered { answer, stored_digest, .. }) in open.iter().zip(answers) {
+        let mut inserted = Vec::with_capacity(open.len());
+        for &place in open {
+            match self.check_erasure(candidates[place]).await {
+                Some(step) => self.record(step, candidates[place], place, &mut round),
+                None => inserted.push(place),
+            }
+        }
+        if inserted.is_empty() {
+            return round;
+        }
+        // A try that is abandoned at its deadline gets no rows back, so the queue gets copies. They share the payload.
+        let rows = inserted.iter().map(|place| candidates[*place].row.clone()).collect();
+        let answers = self.parts.admissions.admit_as(rows, commit).await;
+        for (place, Answered { answer, stored_digest, .. }) in inserted.into_iter().zip(answers) {
             let candidate = &mut *candidates[place];
             let step = match answer {
                 Ok(Admitted::New(_)) => Step::Done(self.stored(candidate)),
@@ -153,20 +164,38 @@ impl Writer {
                 }
                 Err(missed) => Step::Failed { fault: missed.fault, is_suspect: missed.is_suspect },
             };
-            match step {
-                Step::Done(admission) => candidate.outcome = Some(admission),
-                Step::Changed => round.changed.push(place),
-                Step::Failed { fault, is_suspect } => {
-                    if self.warnings.may("store") {
-                        tracing::warn!(source = self.config.name, %fault, "cannot store message");
-                    }
-                    candidate.outcome = Some(Admission::Failed(fault));
-                    let group = if is_suspect { &mut round.suspects } else { &mut round.failed };
-                    group.push(place);
-                }
-            }
+            self.record(step, candidate, place, &mut round);
         }
         round
+    }
+
+    /// Records the result of a try for the candidate at `place`.
+    fn record(&self, step: Step, candidate: &mut Candidate, place: usize, round: &mut Round) {
+        match step {
+            Step::Done(admission) => candidate.outcome = Some(admission),
+            Step::Changed => round.changed.push(place),
+            Step::Failed { fault, is_suspect } => {
+                if self.warnings.may("store") {
+                    tracing::warn!(source = self.config.name, %fault, "cannot store message");
+                }
+                candidate.outcome = Some(Admission::Failed(fault));
+                let group = if is_suspect { &mut round.suspects } else { &mut round.failed };
+                group.push(place);
+            }
+        }
+    }
+
+    /// Keeps out a refused webhook that has the key of an erased message, or may have it. Its dead letter would bring
+    /// the content back. Returns `None` for a row that may be inserted.
+    async fn check_erasure(&self, candidate: &Candidate) -> Option<Step> {
+        let key = candidate.event_key()?;
+        match self.parts.admissions.inbox().stored_message(&self.config.name, key).await {
+            Ok(Some(stored)) if stored.is_erased => Some(Step::Done(self.repeats_erased(stored.id))),
+            Ok(_) => None,
+            // No message has a key that the database cannot hold.
+            Err(fault) if fault.class == Class::Refused => None,
+            Err(fault) => Some(Step::Failed { fault, is_suspect: false }),
+        }
     }
 
     /// Decides about a row whose key is known. `stored_digest` is that of the stored row, if the flush has read it.
@@ -221,7 +250,7 @@ impl Writer {
         let id = candidate.row.id;
         match (&candidate.role, &candidate.row.dead) {
             (Role::DoubtfulRepeat { difference }, _) => return self.doubtful(id, difference),
-            (Role::RefusedWebhook { reason }, _) => {
+            (Role::RefusedWebhook { reason, .. }, _) => {
                 if self.warnings.may("refused") {
                     tracing::warn!(inbox_id = %id, source, "refused webhook is kept as a dead letter");
                 }
@@ -247,7 +276,7 @@ impl Writer {
     }
 
     fn repeat(&self, candidate: &Candidate) -> Admission {
-        if let Role::RefusedWebhook { reason } = &candidate.role {
+        if let Role::RefusedWebhook { reason, .. } = &candidate.role {
             self.report_refusal(reason, true);
         } else {
             self.count(&InboxEvent::Duplicate);
@@ -259,7 +288,7 @@ impl Writer {
     }
 
     /// Counts a message that is not kept because it has the key of the erased message `id`.
-    pub(super) fn repeats_erased(&self, id: Uuid) -> Admission {
+    fn repeats_erased(&self, id: Uuid) -> Admission {
         self.doubtful(id, "it has the key of an erased message, so it was not kept")
     }
 
