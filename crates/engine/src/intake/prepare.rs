@@ -347,11 +347,15 @@ pub(crate) fn render_topic(template: &Template, source: &str, event_type: Option
 
 /// A body that cannot be stored as it is (contract 6.4).
 pub(super) fn wrapped(body: &[u8]) -> Bytes {
-    let (name, text) = match std::str::from_utf8(body) {
-        Ok(text) if !text.contains('\0') => ("raw", text.to_owned()),
-        _ => ("rawBase64", BASE64.encode(body)),
-    };
-    Bytes::from(json::object_of_strings(&[(name.to_owned(), text)]))
+    match std::str::from_utf8(body) {
+        Ok(text) if !text.contains('\0') => json::object_of_strings(&[("raw".to_owned(), text.to_owned())]).into(),
+        _ => in_base64(body),
+    }
+}
+
+/// The form of [`wrapped`] that holds any bytes.
+pub(super) fn in_base64(body: &[u8]) -> Bytes {
+    format!(r#"{{"rawBase64":"{}"}}"#, BASE64.encode(body)).into()
 }
 
 /// Names the places where a key was looked for.

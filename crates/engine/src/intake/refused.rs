@@ -19,7 +19,7 @@ use super::{
     body_format::{CONTENT_TYPE, without_byte_order_mark},
     candidate::{Candidate, Role},
     cloud_event, form,
-    prepare::{fitting, is_stored, wrapped},
+    prepare::{fitting, in_base64, is_stored, wrapped},
     webhook::Receipt,
 };
 use crate::{
@@ -108,10 +108,6 @@ pub(super) fn reduce(row: &mut NewInboxRow) -> bool {
         is_changed |= column.take_if(|text| !text.is_ascii()).is_some();
     }
     is_changed
-}
-
-fn in_base64(body: &[u8]) -> Bytes {
-    format!(r#"{{"rawBase64":"{}"}}"#, BASE64.encode(body)).into()
 }
 
 /// The body in the payload of a dead letter. A payload that a user has corrected may be the body itself.

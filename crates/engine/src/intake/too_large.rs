@@ -3,15 +3,17 @@
 //! One insert needs several copies of its payload, so it would end every worker. Left at the broker, the message would
 //! block those behind it. So it is stored in parts, one after the other, and each part is a dead letter.
 
-use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use bytes::Bytes;
 use queuebox_core::{
     headers,
     message::DeadCode,
     ports::{Admission, Received},
 };
 
-use super::{SourceIntake, candidate::Role, prepare::unread_key};
+use super::{
+    SourceIntake,
+    candidate::Role,
+    prepare::{in_base64, unread_key},
+};
 use crate::{
     attributes::{Attributes, stored_headers},
     inbox_observer::Arrival,
@@ -51,9 +53,8 @@ impl SourceIntake {
         for (name, bytes) in [("headers", headers.as_bytes()), ("body", &received.body[..])] {
             let count = bytes.len().div_ceil(PART_BYTES);
             for (number, part) in (1..).zip(bytes.chunks(PART_BYTES)) {
-                let payload = Bytes::from(format!(r#"{{"rawBase64":"{}"}}"#, BASE64.encode(part)));
                 let key = format!("{key}:{name}:{number:04}");
-                let mut part = self.row(&Received::default(), key, Attributes::default(), payload);
+                let mut part = self.row(&Received::default(), key, Attributes::default(), in_base64(part));
                 let reason = format!("{problem}. This is part {number} of {count} of its {name}");
                 part.role = Role::Part;
                 part.row.dead = Some(DeadCode::NotJson.because(&reason));
