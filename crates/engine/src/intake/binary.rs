@@ -34,7 +34,7 @@ impl SourceIntake {
         }
         let format = if is_tombstone { Format::Absent } else { Format::Bytes(usable.map(str::to_owned)) };
         let attributes = self.reader.read_headers(config, &received);
-        let mut candidate = match self.with_attributes(received, attributes).await {
+        let mut candidate = match self.with_attributes(&received, attributes).await {
             Prepared::Row(candidate) => candidate,
             refused => return refused,
         };

@@ -1,5 +1,7 @@
 //! From a received message to the row that stands for it.
 
+use std::borrow::Cow;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use queuebox_core::{
@@ -42,7 +44,7 @@ impl SourceIntake {
         if self.is_filtered(&received) {
             return Prepared::Answered(Admission::Filtered);
         }
-        self.prepare_unfiltered(received).await
+        self.prepare_unfiltered(Cow::Owned(received)).await
     }
 
     /// Whether the filter ignores the message, which is then counted.
@@ -57,23 +59,26 @@ impl SourceIntake {
         is_filtered
     }
 
-    /// Steps 7 to 9.
-    pub(super) async fn prepare_unfiltered(&self, mut received: Received) -> Prepared {
+    /// Steps 7 to 9. A webhook is only borrowed, because it is kept as it came if it is refused.
+    pub(super) async fn prepare_unfiltered(&self, mut received: Cow<'_, Received>) -> Prepared {
         let config = self.config();
         if self.is_too_large(&received) {
-            return Prepared::TooLarge(Box::new(received));
+            return Prepared::TooLarge(Box::new(received.into_owned()));
         }
         if config.body_mode == BodyMode::Bytes {
-            return Box::pin(self.prepare_bytes(received)).await;
+            return Box::pin(self.prepare_bytes(received.into_owned())).await;
         }
-        received.body = body_format::without_byte_order_mark(received.body);
-        let undecodable = received.undecodable.take();
+        let body = body_format::without_byte_order_mark(received.body.clone());
+        if body.len() < received.body.len() {
+            received.to_mut().body = body;
+        }
+        let undecodable = received.undecodable.clone();
         let (code, prepared) = match self.reader.read(config, &received).await {
-            Ok(attributes) => (DeadCode::Undecodable, self.with_attributes(received, attributes).await),
+            Ok(attributes) => (DeadCode::Undecodable, self.with_attributes(&received, attributes).await),
             Err(Unusable::NotJson { .. }) if !config.kind.is_broker() && form::is_form(&received) => {
-                return Box::pin(self.prepare_form(received)).await;
+                return Box::pin(self.prepare_form(received.into_owned())).await;
             }
-            Err(problem) => (DeadCode::NotJson, self.prepare_unusable(received, &problem).await),
+            Err(problem) => (DeadCode::NotJson, self.prepare_unusable(received.into_owned(), &problem).await),
         };
         match (prepared, undecodable) {
             // A row that is dead already keeps its code, which tells a replay what its payload is.
@@ -91,7 +96,7 @@ impl SourceIntake {
         };
         headers::set(&mut received.headers, body_format::CONTENT_TYPE, body_format::JSON);
         match self.reader.read(self.config(), &received).await {
-            Ok(attributes) => self.with_attributes(received, attributes).await,
+            Ok(attributes) => self.with_attributes(&received, attributes).await,
             Err(problem) => self.prepare_unusable(received, &problem).await,
         }
     }
@@ -106,7 +111,7 @@ impl SourceIntake {
         }
     }
 
-    pub(super) async fn with_attributes(&self, received: Received, mut attributes: Attributes) -> Prepared {
+    pub(super) async fn with_attributes(&self, received: &Received, mut attributes: Attributes) -> Prepared {
         let config = self.config();
         let Some(key) = attributes.idempotency_key.take() else {
             return match attributes.key_error.filter(|error| error.is_too_slow()) {
@@ -124,12 +129,12 @@ impl SourceIntake {
                 return self.refuse(Refusal::BadAttribute, Rejection::ExtractionFailed, problem);
             }
             let key = usable_key(config, key);
-            let row = self.row(&received, key, fitting(config, attributes), received.body.clone());
+            let row = self.row(received, key, fitting(config, attributes), received.body.clone());
             return dead(row, DeadCode::BadKey, &problem);
         }
-        let mut candidate = self.row(&received, key, attributes, received.body.clone());
+        let mut candidate = self.row(received, key, attributes, received.body.clone());
         let Some(transform) = &config.transform else { return Prepared::Row(candidate) };
-        match transform.run(received.body.clone(), self.variables(&candidate.row, &received)).await {
+        match transform.run(received.body.clone(), self.variables(&candidate.row, received)).await {
             Staged::Output(output, error) => {
                 if let Some(error) = error.filter(|_| self.warnings.may("transform")) {
                     tracing::warn!(source = config.name, %error, "transform failed, storing the original body");

@@ -29,12 +29,11 @@ use crate::{
 };
 
 impl SourceIntake {
-    /// Stores the dead letter of a request that is refused for `reason`, or counts that it is not kept. There is no
-    /// `request` if the Source keeps none.
-    pub(super) async fn keep_refused(&self, request: Option<Received>, reason: &str, receipt: Receipt) {
-        if let Some(request) = request.filter(|request| !self.is_too_large_to_wrap(request)) {
-            let attributes = self.identify(&request).await;
-            let dead_letter = self.dead_letter_of(&request, attributes, reason);
+    /// Stores the dead letter of a request that is refused for `reason`, or counts that it is not kept.
+    pub(super) async fn keep_refused(&self, request: &Received, reason: &str, receipt: Receipt) {
+        if self.config.keeps_refused && !self.is_too_large_to_wrap(request) {
+            let attributes = self.identify(request).await;
+            let dead_letter = self.dead_letter_of(request, attributes, reason);
             if !matches!(self.late.store(vec![dead_letter], receipt).await[..], [Admission::Refused { .. }]) {
                 return;
             }

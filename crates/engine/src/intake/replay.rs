@@ -51,6 +51,6 @@ impl WebhookReplay {
         let arrives_unchanged = config.consumption == Consumption::Push && config.transform.is_none();
         let mode = Mode::Replaying { takes_unstorable: arrives_unchanged || includes_rejected };
         let intake = SourceIntake::in_mode(config.clone(), parts, mode);
-        Box::pin(intake.store_request(request, intake.receipt())).await
+        Box::pin(intake.store_request(&request, intake.receipt())).await
     }
 }

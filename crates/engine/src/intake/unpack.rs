@@ -6,6 +6,8 @@
 //! - The rows of a request fit into one flush, and a source holds those of a few requests only: each row repeats the
 //!   headers, so rows can be far larger than the body that the data port has counted.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use queuebox_core::{
     headers,
@@ -36,7 +38,7 @@ impl SourceIntake {
         let elements = match if is_binary { Split::Whole } else { split(&request.body) } {
             Split::Elements(elements) => elements,
             Split::TooMany => return self.too_large(&format!("more than {ELEMENTS_MAX} elements")),
-            Split::Whole => return self.store_whole(request, is_binary, receipt).await,
+            Split::Whole => return self.store_whole(&request, is_binary, receipt).await,
         };
         // This needs no time limit: each request that is ahead gives up its turn at its own, earlier deadline.
         let _turn = if elements.len() > 1 { self.unpacking.acquire().await.ok() } else { None };
@@ -55,11 +57,11 @@ impl SourceIntake {
         let (mut rows, mut bytes) = (Vec::with_capacity(elements.len()), 0);
         for (number, body) in (1..).zip(elements) {
             tokio::task::coop::consume_budget().await;
-            let message_id = || request.message_id.as_ref().map(|id| format!("{id}:{number}"));
-            let element = || Received { body: body.clone(), message_id: message_id(), ..request.clone() };
-            let prepared = match self.prepare_element(element(), false).await {
+            let message_id = request.message_id.as_ref().map(|id| format!("{id}:{number}"));
+            let element = Received { body, message_id, ..request.clone() };
+            let prepared = match self.prepare_element(&element, false).await {
                 Err(Admission::Refused { reason, .. }) if self.config.keeps_invalid_elements => {
-                    Ok(self.invalid_element(&element(), &reason))
+                    Ok(self.invalid_element(&element, &reason))
                 }
                 prepared => prepared,
             };
@@ -81,10 +83,12 @@ impl SourceIntake {
         Ok(rows)
     }
 
-    pub(super) async fn prepare_element(&self, mut element: Received, is_binary: bool) -> Result<Candidate, Admission> {
+    pub(super) async fn prepare_element(&self, element: &Received, is_binary: bool) -> Result<Candidate, Admission> {
+        let mut element = Cow::Borrowed(element);
         if self.config.body_mode == BodyMode::CloudEvents {
-            let event = if is_binary { cloud_event::binary(element) } else { cloud_event::structured(element) };
-            element = event.map_err(|reason| self.refusal(Refusal::BadAttribute, reason))?;
+            let packed = element.into_owned();
+            let event = if is_binary { cloud_event::binary(packed) } else { cloud_event::structured(packed) };
+            element = Cow::Owned(event.map_err(|reason| self.refusal(Refusal::BadAttribute, reason))?);
             if self.is_filtered(&element) {
                 return Err(Admission::Filtered);
             }

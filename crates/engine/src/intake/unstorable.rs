@@ -29,9 +29,9 @@ impl SourceIntake {
         let attributes = self.read_leniently(&received).await;
         // A transform may be there to remove personal data, so the bytes must not go around it.
         if self.config.transform.is_some() {
-            return self.with_attributes(Received { body: readable(&received.body), ..received }, attributes).await;
+            return self.with_attributes(&Received { body: readable(&received.body), ..received }, attributes).await;
         }
-        let mut prepared = self.with_attributes(received, attributes).await;
+        let mut prepared = self.with_attributes(&received, attributes).await;
         if let Prepared::Row(candidate) = &mut prepared {
             store_as_bytes(candidate);
         }

@@ -28,30 +28,28 @@ impl SourceIntake {
     /// Stores the messages of a webhook, or keeps the request if the Source refuses it.
     pub(super) async fn admit_webhook(&self, request: Received) -> Admission {
         let receipt = self.receipt();
-        let copy = self.config.keeps_refused.then(|| request.clone());
-        let admission = self.store_request(request, receipt).await;
+        let admission = self.store_request(&request, receipt).await;
         if let Admission::Refused { reason, .. } = &admission {
-            Box::pin(self.keep_refused(copy, reason, receipt)).await;
+            Box::pin(self.keep_refused(&request, reason, receipt)).await;
         }
         admission
     }
 
     /// Stores the messages of a webhook, and returns one response for all of them.
-    pub(super) async fn store_request(&self, request: Received, receipt: Receipt) -> Admission {
+    pub(super) async fn store_request(&self, request: &Received, receipt: Receipt) -> Admission {
         // The filter sees the attributes of each CloudEvent. Other messages have the headers of their request.
-        if self.config.body_mode != BodyMode::CloudEvents && self.is_filtered(&request) {
+        if self.config.body_mode != BodyMode::CloudEvents && self.is_filtered(request) {
             return Admission::Filtered;
         }
         match self.config.body_mode {
-            BodyMode::Split | BodyMode::CloudEvents => Box::pin(self.store_elements(request, receipt)).await,
+            BodyMode::Split | BodyMode::CloudEvents => Box::pin(self.store_elements(request.clone(), receipt)).await,
             BodyMode::Whole | BodyMode::Bytes => self.store_whole(request, false, receipt).await,
         }
     }
 
     /// Stores a request that is one message. `is_binary` says that it is a CloudEvent in binary mode.
-    pub(super) async fn store_whole(&self, request: Received, is_binary: bool, receipt: Receipt) -> Admission {
-        let body = request.body.clone();
-        match self.prepared(&body, Box::pin(self.prepare_element(request, is_binary))).await {
+    pub(super) async fn store_whole(&self, request: &Received, is_binary: bool, receipt: Receipt) -> Admission {
+        match self.prepared(&request.body, Box::pin(self.prepare_element(request, is_binary))).await {
             Ok(candidate) => self.store_rows(vec![candidate], receipt).await.pop().unwrap_or_else(no_response),
             Err(admission) => admission,
         }
