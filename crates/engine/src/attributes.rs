@@ -76,7 +76,7 @@ pub(crate) struct Reader {
     aggregate_paths: Range<usize>,
     event_paths: Range<usize>,
     time_paths: Range<usize>,
-    warnings: Warnings,
+    warnings: Arc<Warnings>,
     /// The paths and expressions of the manifest that have never found a value, by the name of their field.
     unmatched: Mutex<Vec<&'static str>>,
     ids: Arc<Ids>,
@@ -105,8 +105,13 @@ impl Reader {
             ("eventTypeExpression", config.event_type.expression.is_some()),
         ];
         let unmatched = Mutex::new(fields.into_iter().filter_map(|(field, is_set)| is_set.then_some(field)).collect());
-        let warnings = Warnings::default();
+        let warnings = Arc::default();
         Self { paths, key_paths, aggregate_paths, event_paths, time_paths, warnings, unmatched, ids, observer }
+    }
+
+    /// A reader for messages that this one has seen. It does not count their paths, and repeats no warning.
+    pub(crate) fn uncounted(&self, config: &SourceConfig) -> Self {
+        Self { warnings: self.warnings.clone(), ..Self::new(config, self.ids.clone(), Arc::new(())) }
     }
 
     /// Checks the body and reads the attributes from it and from the headers.

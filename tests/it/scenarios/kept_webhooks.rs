@@ -107,6 +107,18 @@ async fn erased_content_does_not_come_back_after_an_outage_on_postgres() {
 }
 
 #[tokio::test]
+async fn a_refused_webhook_counts_once_for_a_path_that_never_matches_on_sqlite() {
+    let world = verified(Kind::Sqlite, json!({})).await;
+    let worker = world.start().await;
+    for _ in 0..5 {
+        assert_eq!(post(&worker, "{}").await, 400);
+    }
+    let status = worker.get("/status").await.body;
+    assert!(status.contains("no value in any of 5 messages"), "{status}");
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn a_replay_never_goes_around_the_transform_on_postgres() {
     let world =
         verified(Kind::Postgres, json!({ "transform": { "expression": "{'text': text}", "timeout": "10s" } })).await;

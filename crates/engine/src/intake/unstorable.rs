@@ -21,7 +21,7 @@ impl SourceIntake {
     /// The attributes of a message, as far as its body lets them be read.
     pub(super) async fn read_leniently(&self, received: &Received) -> Attributes {
         let readable = Received { body: readable(&received.body), ..received.clone() };
-        let read = self.reader.read_within(&self.config, &readable, NO_LIMITS).await;
+        let read = self.reader.uncounted(&self.config).read_within(&self.config, &readable, NO_LIMITS).await;
         read.unwrap_or_else(|_| self.reader.without_body(&self.config, received))
     }
 
