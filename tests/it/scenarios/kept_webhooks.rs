@@ -119,6 +119,20 @@ async fn a_refused_webhook_counts_once_for_a_path_that_never_matches_on_sqlite()
 }
 
 #[tokio::test]
+async fn explain_quotes_nothing_of_an_erased_refusal_on_sqlite() {
+    let transform = json!({ "expression": "$error(name)", "timeout": "10s" });
+    let world = verified(Kind::Sqlite, json!({ "transform": transform })).await;
+    let worker = world.start().await;
+    assert_eq!(post(&worker, r#"{"id":1,"customer":"c","name":"Lovelace"}"#).await, 422);
+    let listed = world.printed(&["dead-letters", "list", "--table", "inbox", "--source", "shop"]).await;
+    assert!(listed.contains("Lovelace"), "{listed}");
+    world.printed(&["erase", "--key", "c", "--confirm"]).await;
+    let status = worker.get("/admin/status").await.body;
+    assert!(!status.contains("Lovelace") && status.contains("The transform failed"), "{status}");
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn a_replay_never_goes_around_the_transform_on_postgres() {
     let world =
         verified(Kind::Postgres, json!({ "transform": { "expression": "{'text': text}", "timeout": "10s" } })).await;

@@ -25,6 +25,7 @@ pub(super) enum Role {
     },
     /// The dead letter of a request whose sender gets an error.
     RefusedWebhook {
+        /// Why it was refused, without any of its content.
         reason: String,
         /// The idempotency key of the request, if it has a usable one. The dead letter has another.
         event_key: Option<String>,

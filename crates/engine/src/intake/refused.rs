@@ -9,7 +9,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use queuebox_core::{
     message::{DeadCode, NewInboxRow},
-    ports::{Admission, Received},
+    ports::{Admission, Received, source::Refusal},
     redact::redact,
     settings::BodyMode,
 };
@@ -19,7 +19,7 @@ use super::{
     body_format::{CONTENT_TYPE, without_byte_order_mark},
     candidate::{Candidate, Role},
     cloud_event, form,
-    prepare::{fitting, in_base64, is_stored, wrapped},
+    prepare::{fitting, in_base64, is_stored, no_key, wrapped},
     webhook::Receipt,
 };
 use crate::{
@@ -30,10 +30,10 @@ use crate::{
 
 impl SourceIntake {
     /// Stores the dead letter of a request that is refused for `reason`, or counts that it is not kept.
-    pub(super) async fn keep_refused(&self, request: &Received, reason: &str, receipt: Receipt) {
+    pub(super) async fn keep_refused(&self, request: &Received, kind: Refusal, reason: &str, receipt: Receipt) {
         if self.config.keeps_refused && !self.is_too_large_to_wrap(request) {
             let attributes = self.identify(request).await;
-            let dead_letter = self.dead_letter_of(request, attributes, reason);
+            let dead_letter = self.dead_letter_of(request, attributes, kind, reason);
             if !matches!(self.late.store(vec![dead_letter], receipt).await[..], [Admission::Refused { .. }]) {
                 return;
             }
@@ -61,8 +61,8 @@ impl SourceIntake {
         read.unwrap_or_else(|_| self.reader.without_body(&self.config, &message))
     }
 
-    fn dead_letter_of(&self, request: &Received, attributes: Attributes, reason: &str) -> Candidate {
-        let reason = redact(&match &attributes.key_error {
+    fn dead_letter_of(&self, request: &Received, attributes: Attributes, kind: Refusal, reason: &str) -> Candidate {
+        let error = redact(&match &attributes.key_error {
             Some(error) if !error.is_too_slow() => format!("{reason} (idempotencyKeyExpression failed: {error})"),
             _ => reason.to_owned(),
         });
@@ -80,10 +80,27 @@ impl SourceIntake {
 
         let mut candidate = *self.row(request, key, attributes, payload);
         candidate.row.headers = json::object_of_strings(&headers);
-        candidate.row.dead = Some(DeadCode::RefusedWebhook.because(&reason));
-        candidate.role = Role::RefusedWebhook { reason, event_key };
+        candidate.row.dead = Some(DeadCode::RefusedWebhook.because(&error));
+        candidate.role =
+            Role::RefusedWebhook { reason: without_content(&self.config, kind, reason, &error), event_key };
         candidate
     }
+}
+
+/// What the status of the worker says about a dead letter with this `error`, whose sender was told `reason`. It quotes
+/// nothing of the request, because `queuebox erase` reaches only the tables.
+fn without_content(config: &SourceConfig, kind: Refusal, reason: &str, error: &str) -> String {
+    let summary = match kind {
+        Refusal::NotJson | Refusal::TooLarge | Refusal::TimedOut => reason,
+        Refusal::BadAttribute if reason == no_key(config) => reason,
+        Refusal::BadAttribute => "A value is missing or cannot be stored",
+        Refusal::Transform => "The transform failed",
+    };
+    let summary = redact(summary);
+    if summary == error {
+        return summary;
+    }
+    format!("{summary}; `queuebox dead-letters list --table inbox --source {}` shows the error", config.name)
 }
 
 /// Whether the Source reads a header, so that a replay needs it even if `storedHeaders` leaves it out.

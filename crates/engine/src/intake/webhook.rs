@@ -29,8 +29,8 @@ impl SourceIntake {
     pub(super) async fn admit_webhook(&self, request: Received) -> Admission {
         let receipt = self.receipt();
         let admission = self.store_request(&request, receipt).await;
-        if let Admission::Refused { reason, .. } = &admission {
-            Box::pin(self.keep_refused(&request, reason, receipt)).await;
+        if let Admission::Refused { kind, reason } = &admission {
+            Box::pin(self.keep_refused(&request, *kind, reason, receipt)).await;
         }
         admission
     }

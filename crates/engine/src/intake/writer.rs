@@ -303,9 +303,10 @@ impl Writer {
         Admission::Duplicate
     }
 
-    /// Reports why a webhook was refused. Only the reason for a missing key is sure to quote nothing of its body.
+    /// Reports why a webhook was refused. Unless it is kept, only the reason for a missing key is sure to quote nothing
+    /// of its body.
     pub(super) fn report_refusal(&self, reason: &str, is_kept: bool) {
-        let quotes_body = reason != prepare::no_key(&self.config);
+        let quotes_body = !is_kept && reason != prepare::no_key(&self.config);
         self.count(&InboxEvent::WebhookRefused { source: &self.config.name, reason, is_kept, quotes_body });
     }
 
