@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 use crate::{
     caller::caller,
-    manifests::{self, Given},
+    manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
 };
 
@@ -277,17 +277,24 @@ impl Filters {
 }
 
 async fn open(given: &Given) -> anyhow::Result<(Arc<checked::Relay>, Arc<dyn Store>)> {
-    let (relay, store, _) = open_for_replay(given).await?;
-    Ok((relay, store))
+    let loaded = manifests::load(given)?;
+    let store = checked_store(&loaded).await?;
+    Ok((loaded.relay, store))
 }
 
-async fn open_for_replay(given: &Given) -> anyhow::Result<(Arc<checked::Relay>, Arc<dyn Store>, WebhookReplay)> {
-    let loaded = manifests::load(given)?;
+async fn checked_store(loaded: &Loaded) -> anyhow::Result<Arc<dyn Store>> {
     loaded.needs_database()?;
     let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
     store.check().await.context("cannot use the database")?;
-    let webhooks = Catalog::new(&loaded.relay, loaded.secrets.clone()).webhook_replay(store.clone())?;
-    Ok((loaded.relay, store, webhooks))
+    Ok(store)
+}
+
+/// Builds the HTTP Sources for a replay in `table`. Only the inbox has refused webhooks.
+fn webhook_replay(loaded: &Loaded, store: &Arc<dyn Store>, table: Scope) -> anyhow::Result<WebhookReplay> {
+    if table == Scope::Outbox {
+        return Ok(WebhookReplay::default());
+    }
+    Ok(Catalog::new(&loaded.relay, loaded.secrets.clone()).webhook_replay(store.clone())?)
 }
 
 /// Carries out `queuebox dead-letters …`.
@@ -389,7 +396,9 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
     if !request.filter.is_given() {
         return Err(manifests::WrongUsage(RequestError::NoFilter(verb).to_string()).into());
     }
-    let (relay, store, webhooks) = open_for_replay(&change.filters.given).await?;
+    let loaded = manifests::load(&change.filters.given)?;
+    let store = checked_store(&loaded).await?;
+    let routes = &loaded.relay.routes;
     let caller = caller();
     let table = change.filters.table.scope();
     let what = match (change.dry_run, verb) {
@@ -400,8 +409,11 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
     let shown = Progress::of_rows(what, change.output);
     let progress = |rows: u64| shown.at(rows);
     let outcome = match verb {
-        Verb::Discard => discard(store.as_ref(), &relay.routes, table, &request, &caller, &progress).await?,
-        _ => replay(store.as_ref(), &relay.routes, &webhooks, table, &request, &caller, &progress).await?,
+        Verb::Discard => discard(store.as_ref(), routes, table, &request, &caller, &progress).await?,
+        _ => {
+            let webhooks = webhook_replay(&loaded, &store, table)?;
+            replay(store.as_ref(), routes, &webhooks, table, &request, &caller, &progress).await?
+        }
     };
     drop(shown);
     if change.output == Output::Json {

@@ -7,10 +7,10 @@ use clap::{ArgGroup, Args};
 use queuebox_admin::replay::{self, Correction, Decided, Decision, RequestError};
 use queuebox_core::Uuid;
 
-use super::{TableName, count, open, open_for_replay, other_table};
+use super::{TableName, checked_store, count, open, other_table, webhook_replay};
 use crate::{
     caller::caller,
-    manifests::{Given, WrongUsage},
+    manifests::{self, Given, WrongUsage},
     output::{Output, print_json},
 };
 
@@ -138,11 +138,13 @@ pub(super) async fn correct(options: &Correct) -> anyhow::Result<()> {
     let payload = options.payload_file.as_ref().map(read).transpose()?.or_else(|| options.payload.clone());
     let payload = payload.map(|text| text.trim_start_matches('\u{feff}').trim().to_owned());
     let correction = Correction { payload, headers: options.headers.clone() };
-    let (relay, store, webhooks) = open_for_replay(&options.given).await?;
+    let loaded = manifests::load(&options.given)?;
+    let store = checked_store(&loaded).await?;
+    let webhooks = webhook_replay(&loaded, &store, options.table.scope())?;
     let caller = caller();
     let done = match replay::correct(
         store.as_ref(),
-        &relay,
+        &loaded.relay,
         &webhooks,
         options.table.scope(),
         options.id,
