@@ -133,6 +133,21 @@ async fn explain_quotes_nothing_of_an_erased_refusal_on_sqlite() {
 }
 
 #[tokio::test]
+async fn the_console_shows_a_partly_successful_replay_as_a_result_on_postgres() {
+    let world = verified(Kind::Postgres, json!({})).await.relay(json!({ "admin": null }));
+    let worker = world.start().await;
+    for body in [r#"{"id":1,"text":"\u0000"}"#, "{}"] {
+        assert_eq!(post(&worker, body).await, 400);
+    }
+    let mut browser = testkit::Browser::start().await;
+    browser.open(&worker.management_url("/console/dead-letters/replay?table=inbox&code=refused_webhook")).await;
+    browser.press("Send 2 messages again").await;
+    browser.sees("1 still refused").await;
+    assert_eq!(browser.wait("the title", "document.querySelector('h1').textContent").await, "1 message sent again");
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn a_replay_never_goes_around_the_transform_on_postgres() {
     let world =
         verified(Kind::Postgres, json!({ "transform": { "expression": "{'text': text}", "timeout": "10s" } })).await;

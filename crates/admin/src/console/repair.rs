@@ -87,13 +87,7 @@ impl Asked {
             Verb::Cancel => replay::cancel_matching(history, routes, self.table, &request, &caller, &|_| {}).await?,
             _ => replay::replay(history, routes, webhooks, self.table, &request, &caller, &|_| {}).await?,
         };
-        match outcome.webhooks.describe().filter(|_| outcome.webhooks.refused > 0) {
-            Some(counts) => {
-                let message = format!("{} sent again. {counts}", count(outcome.done, "message"));
-                Err(replay::RequestError::WrongState(message).into())
-            }
-            None => Ok(outcome),
-        }
+        Ok(outcome)
     }
 
     fn text(&self, name: &str) -> &str {
@@ -217,14 +211,8 @@ pub(super) async fn act(
     check_form(&visitor, value(&pairs, "token"))?;
     let asked = Asked::parse(&verb, &pairs)?;
     let Outcome { done, webhooks, .. } = asked.run(&console, &visitor, false).await?;
-    // The dead letters of refused webhooks are gone now, so there is nothing to watch.
     if let Some(counts) = webhooks.describe() {
-        let content = html! {
-            h1 { (count(done, "message")) " sent again" }
-            p { (counts) }
-            p { a href="/console/dead-letters" { "Back to the dead letters" } }
-        };
-        return Ok(Page::new("Dead letters", Section::DeadLetters, content).show(&console, &visitor).into_response());
+        return Ok(replayed_webhooks(&console, &visitor, done, &counts));
     }
     // One message is watched on its own page.
     let only = match asked.fields.get("ids").and_then(Value::as_array).map(Vec::as_slice) {
@@ -237,6 +225,16 @@ pub(super) async fn act(
     let sample = pairs.iter().filter(|(name, _)| name == "sample" || name == "table").cloned();
     let pairs: Pairs = sample.chain([("done".to_owned(), done.to_string())]).collect();
     Ok(Redirect::to(&format!("/console/dead-letters/{verb}/done?{}", super::query(&pairs))).into_response())
+}
+
+/// The result of a replay with refused webhooks. Their dead letters are gone or unchanged, so there is nothing to watch.
+pub(super) fn replayed_webhooks(console: &Console, visitor: &Visitor, done: u64, counts: &str) -> Response {
+    let content = html! {
+        h1 { (count(done, "message")) " sent again" }
+        p { (counts) }
+        p { a href="/console/dead-letters" { "Back to the dead letters" } }
+    };
+    Page::new("Dead letters", Section::DeadLetters, content).show(console, visitor).into_response()
 }
 
 /// `GET /console/dead-letters/{replay,discard}/done`: what became of them.

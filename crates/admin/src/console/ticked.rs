@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::{
     Extension, Form,
     extract::{Query, State},
-    response::{Html, Redirect},
+    response::{Html, IntoResponse, Redirect, Response},
 };
 use maud::{Markup, html};
 use queuebox_core::{
@@ -21,7 +21,7 @@ use super::{
     guard::check_form,
     list::{self, Rows},
     page::{Page, Problem, Section, table_name},
-    repair::{Asked, rows_of, value},
+    repair::{Asked, replayed_webhooks, rows_of, value},
 };
 use crate::replay::{self, Caller, Decision, RequestError, Verb, is_unfinished};
 
@@ -148,20 +148,28 @@ pub(super) async fn act(
     State(console): State<Arc<Console>>,
     Extension(visitor): Extension<Visitor>,
     Form(mut pairs): Form<Pairs>,
-) -> Result<Redirect, Problem> {
+) -> Result<Response, Problem> {
     check_form(&visitor, value(&pairs, "token"))?;
     let (action, mut done) = (action(&pairs)?, 0);
+    let mut webhook_counts = None;
     for table in [Scope::Outbox, Scope::Inbox] {
         let mut rows = read(&console, &pairs, table).await?;
         rows.retain(action.applies_to);
         done += match action.verb {
             _ if rows.is_empty() => 0,
-            Some(verb) => request(verb, table, &rows)?.run(&console, &visitor, false).await?.done,
+            Some(verb) => {
+                let outcome = request(verb, table, &rows)?.run(&console, &visitor, false).await?;
+                webhook_counts = outcome.webhooks.describe();
+                outcome.done
+            }
             None => try_now(&console, &visitor, table, &rows).await?,
         };
     }
+    if let Some(counts) = webhook_counts {
+        return Ok(replayed_webhooks(&console, &visitor, done, &counts));
+    }
     pairs.retain(|(name, _)| ["verb", "outbox", "inbox"].contains(&name.as_str()));
-    Ok(Redirect::to(&format!("{PATH}?{}&done={done}", super::query(&pairs))))
+    Ok(Redirect::to(&format!("{PATH}?{}&done={done}", super::query(&pairs))).into_response())
 }
 
 fn request(verb: Verb, table: Scope, rows: &[HistoryRow]) -> Result<Asked, Problem> {
