@@ -146,7 +146,7 @@ async fn judge_worlds(protocol: Protocol, kind: Kind) {
         for fault in [Fault::None, Fault::Outage, Fault::LostResponses] {
             run.round(fault).await;
             for (sender, _) in &run.sources {
-                let counted = || oracle::counters_agree(&run.world, &run.worker, sender, fault == Fault::LostResponses);
+                let counted = || oracle::counters_agree(&run.world, &run.worker, sender);
                 testkit::eventually_ok("the counters agree", PATIENCE, counted).await;
             }
         }

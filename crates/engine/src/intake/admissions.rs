@@ -74,11 +74,13 @@ pub struct Answered {
     pub answer: Result<Admitted, Missed>,
     /// For a duplicate, the digest that the stored row has in its headers, if the flush has read it.
     pub stored_digest: Option<String>,
+    /// The row was first part of an insert that failed, and that may have stored it all the same.
+    pub follows_failure: bool,
 }
 
 impl Answered {
     fn new(row: NewInboxRow, answer: Result<Admitted, Missed>) -> Self {
-        Self { row, answer, stored_digest: None }
+        Self { row, answer, stored_digest: None, follows_failure: false }
     }
 }
 
@@ -395,7 +397,7 @@ impl Flusher {
                 failed_aggregates.extend(aggregate);
                 last_fault = Some(missed.fault.clone());
             }
-            answers.push(answered);
+            answers.push(Answered { follows_failure: true, ..answered });
         }
         answers
     }

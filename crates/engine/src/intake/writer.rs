@@ -152,11 +152,11 @@ impl Writer {
         // A try that is abandoned at its deadline gets no rows back, so the queue gets copies. They share the payload.
         let rows = inserted.iter().map(|place| candidates[*place].row.clone()).collect();
         let answers = self.parts.admissions.admit_as(rows, commit).await;
-        for (place, Answered { answer, stored_digest, .. }) in inserted.into_iter().zip(answers) {
+        for (place, Answered { answer, stored_digest, follows_failure, .. }) in inserted.into_iter().zip(answers) {
             let candidate = &mut *candidates[place];
             let step = match answer {
                 Ok(Admitted::New(_)) => Step::Done(self.stored(candidate)),
-                Ok(Admitted::Duplicate) => self.duplicate(candidate, stored_digest.as_deref()).await,
+                Ok(Admitted::Duplicate) => self.duplicate(candidate, stored_digest.as_deref(), follows_failure).await,
                 Ok(Admitted::Refused(fault)) => self.refused(candidate, fault, commit),
                 Ok(Admitted::Collision(fault)) => {
                     tracing::error!(source = self.config.name, %fault, "the collation of the inbox treats different idempotency keys as equal");
@@ -199,11 +199,11 @@ impl Writer {
     }
 
     /// Decides about a row whose key is known. `stored_digest` is that of the stored row, if the flush has read it.
-    async fn duplicate(&self, candidate: &mut Candidate, stored_digest: Option<&str>) -> Step {
+    async fn duplicate(&self, candidate: &mut Candidate, stored_digest: Option<&str>, follows_failure: bool) -> Step {
         let is_proven =
             candidate.evidence.as_ref().is_none_or(|it| stored_digest.is_some_and(|digest| it.matches(digest)));
         // After a failed try, the stored row may be the candidate itself.
-        if is_proven && candidate.outcome.is_none() {
+        if is_proven && !follows_failure && candidate.outcome.is_none() {
             return Step::Done(self.repeat(candidate));
         }
         let inbox = self.parts.admissions.inbox();

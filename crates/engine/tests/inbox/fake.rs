@@ -54,6 +54,8 @@ pub struct FakeInbox {
     pub on_row: Mutex<Option<RefuseHook>>,
     /// The next look-up of a stored message fails with this.
     pub lookup_fault: Mutex<Option<Fault>>,
+    /// The next insert stores its rows, and then fails with this.
+    pub lost_response: Mutex<Option<Fault>>,
     /// How long an insert takes.
     pub admit_takes: Mutex<Duration>,
     /// Inserts of this key wait until it is notified.
@@ -221,7 +223,7 @@ impl Inbox for FakeInbox {
                 }
             });
         }
-        Ok(answers)
+        lock(&self.lost_response).take().map_or(Ok(answers), Err)
     }
 
     fn forwards_directly(&self) -> bool {

@@ -69,3 +69,13 @@ async fn those_beyond_the_memory_and_those_left_at_a_stop_are_counted() {
     sleep(Duration::from_secs(1)).await;
     assert_eq!(world.counted.count("source: GivenUp"), 5);
 }
+
+#[tokio::test(start_paused = true)]
+async fn those_of_a_batch_whose_response_was_lost_are_no_repeats() {
+    let world = world(source(SourceKind::Http));
+    *world.inbox.lost_response.lock().unwrap() = Some(Fault::transient("io", "gone"));
+    futures::future::join_all([1, 2, 2].map(|id| world.admit(event(id)))).await;
+    assert_eq!(*world.inbox.batches.lock().unwrap(), [3, 1, 1, 1]);
+    assert_eq!(world.counted.count("source: Stored"), 2);
+    assert_eq!(world.counted.count("source: Repeat"), 1);
+}

@@ -86,20 +86,13 @@ pub async fn nothing_is_doubled(world: &World, sender: &Sender) {
     assert!(passed_on.values().all(|rows| *rows == 1 || (may_repeat && *rows > 1)), "{}: {passed_on:?}", sender.name);
 }
 
-/// Each message is counted, under the outcome that its row shows. If the database's response to an insert was lost, the
-/// next try may find that row and count it as a repeat.
-pub async fn counters_agree(
-    world: &World,
-    worker: &Worker,
-    sender: &Sender,
-    has_lost_responses: bool,
-) -> Result<(), String> {
+/// Each message is counted, under the outcome that its row shows.
+pub async fn counters_agree(world: &World, worker: &Worker, sender: &Sender) -> Result<(), String> {
     let rows = rows(world, sender).await;
     let stored = rows.iter().filter(|row| row.code.is_none()).count();
     let doubtful = rows.iter().filter(|row| row.code.as_deref() == Some("doubtful_repeat")).count();
     let filtered = sender.sent.iter().filter(|sent| sent.content == Content::Filtered).count();
-    let mut taken_for_repeats = 0;
-    for (outcome, mut expected) in [
+    for (outcome, expected) in [
         ("stored", stored),
         ("doubtful_repeat", doubtful),
         ("dead_letter", rows.len() - stored - doubtful),
@@ -110,14 +103,6 @@ pub async fn counters_agree(
     ] {
         let labels = [("source", sender.name.as_str()), ("outcome", outcome)];
         let counted = worker.metric("queuebox_source_messages_total", &labels).await.unwrap() as usize;
-        match outcome {
-            "stored" | "doubtful_repeat" | "dead_letter" if has_lost_responses && counted < expected => {
-                taken_for_repeats += expected - counted;
-                continue;
-            }
-            "repeat" => expected += taken_for_repeats,
-            _ => {}
-        }
         // A broker may deliver a message again at any time.
         let may_exceed = sender.protocol != Protocol::Http && matches!(outcome, "filtered" | "repeat");
         if counted < expected || (counted > expected && !may_exceed) {
