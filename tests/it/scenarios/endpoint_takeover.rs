@@ -43,7 +43,8 @@ async fn the_libraries_of_github_stripe_and_svix_accept_our_requests_on_sqlite()
     let libraries = testkit::cache_dir().join("webhooks");
     let is_installed = || ["methods", "senders/stripe"].iter().all(|it| libraries.join(it).exists());
     testkit::installed("webhooks", || is_installed().then(|| libraries.clone())).unwrap();
-    testkit::on_path("node").unwrap();
+    let node = testkit::cache_dir().join("node/bin/node");
+    testkit::installed("node", || node.exists().then(|| node.clone())).unwrap();
     let previous = "whsec_cHJldmlvdXM=";
     for (vendor, secret) in [("github", "It's no base64"), ("stripe", "whsec_Zq7xT"), ("svix", "whsec_Y3VycmVudA==")] {
         let mut manifest: Value =
@@ -62,7 +63,7 @@ async fn the_libraries_of_github_stripe_and_svix_accept_our_requests_on_sqlite()
         // GitHub's header has room for one signature.
         for (secret, is_accepted) in [(secret, true), (previous, vendor != "github"), ("whsec_b3RoZXI=", false)] {
             let receiver = match vendor {
-                "github" => Process::program("node").args(["-e", GITHUB]),
+                "github" => Process::program(&node).args(["-e", GITHUB]),
                 _ => Process::program("python3").args(["-c", STRIPE_AND_SVIX, vendor]),
             };
             let receiver = receiver.env("LIBRARIES", &libraries).env("SECRET", secret).env("BODY", request.text());
