@@ -73,8 +73,9 @@ impl Target {
         }
     }
 
-    /// The limit for a message, and for all messages of a batch together.
-    pub(crate) fn bytes_max(&self) -> usize {
+    /// A batch is filled up to this size. A topic takes more only if its `MaximumMessageSize` was raised, so a larger
+    /// message goes alone.
+    pub(crate) fn batch_bytes_max(&self) -> usize {
         match self {
             Self::Queue(_) => 1024 * 1024,
             Self::Topic(_) => 256 * 1024,

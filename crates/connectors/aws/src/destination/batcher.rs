@@ -96,7 +96,7 @@ async fn gather(mut entries: mpsc::UnboundedReceiver<Entry>, client: Arc<Client>
             }
             continue;
         }
-        let batch = next_batch(&mut waiting, client.bytes_max());
+        let batch = next_batch(&mut waiting, client.batch_bytes_max());
         let (client, lost) = (client.clone(), lost.clone());
         tokio::spawn(async move {
             let outcomes = send(&client, &batch).await;
@@ -168,6 +168,7 @@ mod tests {
     fn a_batch_keeps_to_the_limits_and_has_each_group_once() {
         assert_eq!(batches(&[(None, 1); 23], 0), [10, 10, 3]);
         assert_eq!(batches(&[(None, 50), (None, 50), (None, 1), (None, 100)], 0), [2, 1, 1]);
+        assert_eq!(batches(&[(None, 1), (None, 400), (None, 1)], 0), [1, 1, 1]);
         assert_eq!(batches(&[(Some("a"), 1), (Some("b"), 1), (Some("a"), 1), (Some("c"), 1)], 0), [2, 2]);
     }
 

@@ -32,8 +32,8 @@ impl Client {
         Self { config, api }
     }
 
-    pub fn bytes_max(&self) -> usize {
-        self.config.target.bytes_max()
+    pub fn batch_bytes_max(&self) -> usize {
+        self.config.target.batch_bytes_max()
     }
 
     /// Checks the way to the service, the credentials, and that the queue or topic exists. A policy need not allow the

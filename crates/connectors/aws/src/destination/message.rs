@@ -12,6 +12,8 @@ use crate::{
     overflow,
 };
 
+/// No queue or topic takes more. AWS judges whether this one has a lower limit.
+const BYTES_MAX: usize = 1024 * 1024;
 const ATTRIBUTES_MAX: usize = 10;
 /// These stay attributes when not all headers can.
 const PREFERRED: [&str; 6] = ["x-message-id", "x-topic", "x-attempt", "x-message-key", "content-type", "traceparent"];
@@ -39,9 +41,9 @@ impl Message {
             group: config.target.is_fifo().then(|| group(delivery)),
             deduplication_id: deduplication_id.map(str::to_owned),
         };
-        let (bytes, max) = (message.bytes(), config.target.bytes_max());
-        if bytes > max {
-            return Err(invalid(format!("it has {bytes} bytes with its attributes, and the limit is {max}")));
+        let bytes = message.bytes();
+        if bytes > BYTES_MAX {
+            return Err(invalid(format!("it has {bytes} bytes with its attributes, and the limit is {BYTES_MAX}")));
         }
         Ok(message)
     }
@@ -157,7 +159,8 @@ mod tests {
 
     #[test]
     fn attributes_count_towards_the_size_limit() {
-        for (config, max) in [(queue(), 1_048_576), (config(Target::Topic("arn:t".to_owned())), 262_144)] {
+        let max = 1_048_576;
+        for config in [queue(), config(Target::Topic("arn:t".to_owned()))] {
             let config = DestinationConfig { message_attributes: Some(vec!["X-Tenant".to_owned()]), ..config };
             let room = max - "x-tenantStringa".len();
             assert_eq!(refusal(&config, &with_payload("x".repeat(room))), None);
