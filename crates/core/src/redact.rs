@@ -10,8 +10,8 @@
 //! - Redacting twice gives the same as redacting once.
 //!
 //! ```text
-//!   text ─► known secrets ─► name = value, user information, parameters ─► scheme and credential ─► cut
-//!            (redact_with)                (one pass)
+//!   text ─► known secrets ─► name = value, user information, parameters ─► scheme and credential ─► shortened secrets ─► cut
+//!            (redact_with)                (one pass)                                                (redact_with)
 //! ```
 
 use base64::{
@@ -20,6 +20,7 @@ use base64::{
 };
 
 mod rules;
+mod shortened;
 
 use rules::{Authority, Output, REDACTED, authority};
 pub use rules::{MAX_CHARS, TRUNCATION_MARKER, describe_error, redact, redact_error, redact_whole};
@@ -29,23 +30,26 @@ const KNOWN_MIN: usize = 4;
 
 /// As [`redact`], and removes each of `secrets` wherever it stands: as it is, percent-encoded, escaped as in JSON or HTML, or
 /// in base64, also in the middle of a longer base64 text. Of a secret that is a URL the password is removed as well.
+/// So is each word that shares eight consecutive bytes with a secret.
 /// Secrets of fewer than four bytes are left to the rules of [`redact`]: removing them everywhere would destroy the text.
 pub fn redact_with(text: &str, secrets: &[&str]) -> String {
-    redact(&known(text, secrets))
-}
-
-fn known(text: &str, secrets: &[&str]) -> String {
     let mut values: Vec<String> = secrets.iter().flat_map(|secret| with_password(secret)).collect();
     values.retain(|value| value.len() >= KNOWN_MIN);
     values.sort_unstable_by(|a, b| b.len().cmp(&a.len()).then_with(|| a.cmp(b)));
     values.dedup();
+    // The general rules come first, because a secret may contain a word by which they find another one, such as "password".
+    let text = redact_whole(&known(text, &values));
+    redact(&shortened::without_quotations(&text, &values))
+}
+
+fn known(text: &str, values: &[String]) -> String {
     let mut text = text.to_owned();
     for form in values.iter().flat_map(|value| base64_forms(value)) {
         if text.contains(&form) {
             text = text.replace(&form, REDACTED);
         }
     }
-    for value in &values {
+    for value in values {
         text = without(&text, value);
     }
     text
@@ -262,7 +266,23 @@ mod tests {
             assert!(redacted.chars().count() <= MAX_CHARS, "{piece}");
         }
         let text = "a".repeat(200_000);
-        assert_eq!(redact_with(&text, &["aaaaaaaaab"]).chars().count(), MAX_CHARS);
+        assert_eq!(redact_with(&text, &["aaaaaaab"]).chars().count(), MAX_CHARS);
+        assert_eq!(redact_with(&text, &["aaaaaaaaab"]), REDACTED);
+    }
+
+    #[test]
+    fn a_shortened_secret_goes_and_the_words_around_it_stay() {
+        let secrets = ["canary-7731-Zq7xT4mW9pLs", "https://hooks.example/T0AB12CD34EF", "my password is éééé"];
+        for (text, expected) in [
+            ("key canary-7731-Zq…pLs is unknown", "key [REDACTED] is unknown"),
+            (r#"{"got":"***T4mW9pLs","code":7}"#, r#"{"got":"[REDACTED]","code":7}"#),
+            ("<b>/T0AB12CD...</b> https://hooks.example/help", "<b>[REDACTED]</b> https://hooks.example/help"),
+            ("(d is ééè)", "([REDACTED])"),
+            ("a canary sings", "a canary sings"),
+        ] {
+            assert_eq!(redact_with(text, &secrets), expected);
+        }
+        assert!(!redact_with("password: another", &secrets).contains("another"));
     }
 
     #[test]
