@@ -107,6 +107,29 @@ async fn a_flag_is_no_time_on_mysql() {
 }
 
 #[tokio::test]
+async fn doctor_names_the_readers_of_secrets_on_postgres() {
+    let world = with_view(Kind::Postgres, "previous_secret, topics, disabled_at").await;
+    let doctor_after = async |statements: &str| {
+        world.db.execute(statements).await;
+        world.printed(&["doctor"]).await
+    };
+    let role = testkit::unique("reports_");
+    let said = doctor_after(&format!("CREATE ROLE {role}; GRANT SELECT (id, tenant) ON hooks TO {role}")).await;
+    assert!(said.contains("the secrets in hooks can be read by") && !said.contains(&role), "{said}");
+    let said = doctor_after(&format!("GRANT SELECT (secret) ON hooks TO {role}")).await;
+    assert!(said.contains(&role), "{said}");
+
+    // A view reads with the rights of its owner, so the protection of its table does not help.
+    let said = doctor_after("ALTER TABLE own ENABLE ROW LEVEL SECURITY; GRANT ALL ON own, hooks TO PUBLIC").await;
+    assert!(said.contains("every role can read") && said.contains("REVOKE ALL ON hooks FROM public"), "{said}");
+    let said = doctor_after("DROP VIEW hooks; ALTER TABLE own RENAME TO hooks").await;
+    assert!(!said.contains("every role"), "{said}");
+    let said = doctor_after("CREATE POLICY adding ON hooks FOR INSERT WITH CHECK (true)").await;
+    assert!(said.contains("every role can write the URLs"), "{said}");
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn a_policy_behind_a_view_is_named_on_postgres() {
     let (world, role) =
         (with_view(Kind::Postgres, "previous_secret, topics, disabled_at").await, testkit::unique("app_"));

@@ -20,7 +20,23 @@ pub(super) async fn examine(relay: &Relay, store: &dyn Store) -> Vec<Finding> {
         true => ("warning", warnings(relay, store).await.unwrap_or_else(|fault| vec![fault.detail])),
         false => ("error", errors),
     };
-    texts.iter().map(|text| finding("endpoints", level, text, None)).collect()
+    let mut findings: Vec<_> = texts.iter().map(|text| finding("endpoints", level, text, None)).collect();
+    findings.extend(access(relay, store).await);
+    findings
+}
+
+/// Examines each table once. One that cannot be described has its error already.
+async fn access(relay: &Relay, store: &dyn Store) -> Vec<Finding> {
+    let Ok(tables) = store.endpoints() else { return Vec::new() };
+    let named = relay.destinations.iter().filter_map(|destination| destination.endpoints());
+    let named: BTreeSet<_> = named.map(|from| (&from.table, from.headers_column.as_deref())).collect();
+    let mut findings = Vec::new();
+    for (name, headers_column) in named {
+        if let Ok(table) = tables.describe(name, headers_column).await {
+            findings.extend(tables.examine_access(&table).await);
+        }
+    }
+    findings
 }
 
 async fn warnings(relay: &Relay, store: &dyn Store) -> Result<Vec<String>, Fault> {

@@ -7,7 +7,7 @@ use std::{borrow::Cow, time::Duration};
 use async_trait::async_trait;
 use uuid::Uuid;
 
-use super::insert::NewMessage;
+use super::{insert::NewMessage, schema::Finding};
 use crate::{Fault, attempts::FailedAttempt, pattern::Pattern};
 
 /// A value of the column `destination`: `NAME` or `NAME/ID`.
@@ -308,6 +308,11 @@ pub trait Endpoints: Send + Sync {
     /// Finds the types of a table or view. Fails with the code `endpoint_table` and the cure if a type is unsupported, or
     /// row-level security may hide rows.
     async fn describe(&self, table: &str, headers_column: Option<&str>) -> Result<EndpointTable, Fault>;
+
+    /// For `queuebox doctor`: who can read the secrets, and what may hide rows or values without an error.
+    async fn examine_access(&self, _table: &EndpointTable) -> Vec<Finding> {
+        Vec::new()
+    }
 
     /// Up to [`LIST_MAX`] enabled endpoints, chosen at random.
     async fn sample(&self, table: &EndpointTable) -> Result<Vec<SampledEndpoint>, Fault>;

@@ -2,7 +2,7 @@
 //! commit in two phases.
 
 use queuebox_core::ports::schema::Finding;
-use queuebox_sql::findings::{ok, warning};
+use queuebox_sql::findings::{ANONYMOUS, ok, warning};
 
 use crate::{
     PostgresStore,
@@ -11,10 +11,6 @@ use crate::{
     error::Error,
     row_reader::RowReader,
 };
-
-/// Roles that stand for everybody: PostgreSQL's own, and those that Supabase, PostgREST and Neon use for requests from the
-/// internet. On Supabase everybody who signs up is `authenticated`.
-const ANONYMOUS: [&str; 5] = ["public", "anon", "anonymous", "web_anon", "authenticated"];
 
 /// The roles of `$1` that can write one of the tables, each with these tables. Row-level security keeps a role out unless a
 /// policy names it.

@@ -3,6 +3,7 @@
 //! The application chooses the types of `id` and `tenant`. A lookup converts its values to those types, never the
 //! columns to text, so that it can use an index.
 
+mod access;
 mod describe;
 mod disabled_at;
 mod rows;
@@ -18,6 +19,7 @@ use queuebox_core::{
             NoticeStage, NoticeState, SampledEndpoint, Topics,
         },
         insert::{Insert, NewMessage},
+        schema::Finding,
     },
 };
 use serde_json::json;
@@ -212,6 +214,10 @@ fn unless_duplicate(inserted: Result<(), Fault>) -> Result<(), Fault> {
 impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
     async fn describe(&self, table: &str, headers_column: Option<&str>) -> Result<EndpointTable, Fault> {
         describe::describe(self.0, self.1, table, headers_column).await
+    }
+
+    async fn examine_access(&self, table: &EndpointTable) -> Vec<Finding> {
+        access::examine(self.0, self.1, table).await
     }
 
     async fn sample(&self, table: &EndpointTable) -> Result<Vec<SampledEndpoint>, Fault> {

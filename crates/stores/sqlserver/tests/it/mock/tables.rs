@@ -6,6 +6,7 @@ use queuebox_core::{
     ports::{
         Inbox, MessageHistory, Outbox, Scope,
         blocker::{Blocker, Waiter},
+        endpoints::EndpointTable,
         history::{Direction, HistoryCursor, HistoryFilter},
         pauses::Pauses,
         schema::{MigrateOptions, Purpose, Schema},
@@ -413,4 +414,30 @@ async fn the_count_of_pull_messages_names_its_index() {
     store.check().await.unwrap();
     store.pull_backlog("orders", 10).await.unwrap();
     assert_eq!(mock.requests("WITH (INDEX (idx_inbox_pull_pending), READUNCOMMITTED)").len(), 1);
+}
+
+#[tokio::test]
+async fn policies_and_masks_on_endpoints_are_named() {
+    let mock = Mock::start(|request| {
+        let row = |cells: &[&str]| Answer::rows(vec![cells.iter().map(|cell| text(cell)).collect()]);
+        match &request.sql {
+            sql if sql.contains("sys.security_predicates") => row(&["by_tenant", "hooks"]),
+            sql if sql.contains("VIEW DEFINITION") => row(&["[relay]"]),
+            sql if sql.contains("is_masked") => row(&["url"]),
+            sql if sql.contains("DATALENGTH([secret])) FROM [dbo].[hooks]") => row(&["xxxx"]),
+            sql if sql.contains("N'plain'") => row(&["plain8"]),
+            _ => Database::version_14().answer(request),
+        }
+    });
+    let store = SqlServerStore::open(mock.config()).unwrap();
+    store.check().await.unwrap();
+    let table = EndpointTable { name: "hooks".to_owned(), ..EndpointTable::default() };
+    let findings = store.endpoints().unwrap().examine_access(&table).await;
+    // The user may unmask the URL, so only the secret counts.
+    let expected =
+        [("warning", "by_tenant on hooks"), ("warning", "cannot see"), ("error", "secret of hooks is masked")];
+    assert_eq!(findings.len(), expected.len(), "{findings:?}");
+    for (finding, (level, part)) in findings.iter().zip(expected) {
+        assert!(finding.level == level && finding.detail.contains(part), "{finding:?}");
+    }
 }
