@@ -10,7 +10,12 @@ type Read = dyn Fn() -> Result<Arc<str>, SecretError> + Send + Sync;
 /// A secret whose current value is asked for at each use: by HTTP at each request, by brokers and databases at each connection.
 /// Cheap to clone.
 #[derive(Clone)]
-pub struct Secret(Arc<Read>);
+pub struct Secret(Arc<Provider>);
+
+struct Provider {
+    read: Box<Read>,
+    on_refusal: Box<dyn Fn() + Send + Sync>,
+}
 
 /// A reference that gives no value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -25,7 +30,15 @@ pub struct SecretError {
 impl Secret {
     /// A secret that `read` answers for. It is called often, also from tasks that must not wait, so it should cache.
     pub fn from_fn(read: impl Fn() -> Result<Arc<str>, SecretError> + Send + Sync + 'static) -> Self {
-        Self(Arc::new(read))
+        Self::renewable(read, || {})
+    }
+
+    /// A token that is fetched and cached. `on_refusal` is called when a server has refused it, and must not wait.
+    pub fn renewable(
+        read: impl Fn() -> Result<Arc<str>, SecretError> + Send + Sync + 'static,
+        on_refusal: impl Fn() + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(Provider { read: Box::new(read), on_refusal: Box::new(on_refusal) }))
     }
 
     /// A secret that never changes.
@@ -39,7 +52,12 @@ impl Secret {
     /// # Errors
     /// [`SecretError`], which names the reference and the reason.
     pub fn current(&self) -> Result<Arc<str>, SecretError> {
-        (self.0)()
+        (self.0.read)()
+    }
+
+    /// Says that a server has refused a login with this secret, so that a cached token is replaced.
+    pub fn report_refusal(&self) {
+        (self.0.on_refusal)();
     }
 }
 

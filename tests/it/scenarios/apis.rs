@@ -102,6 +102,47 @@ async fn a_token_that_gets_403_is_fetched_again_on_sqlite() {
 }
 
 #[tokio::test]
+async fn a_shortened_key_is_removed_from_the_error_on_sqlite() {
+    let auth = json!({ "header": { "name": "X-Key", "valueFrom": { "env": "KEY" } } });
+    let world = World::on(Kind::Sqlite).await.env("KEY", &format!("{}-Zq7xT4mW9pLs2vKd", testkit::CANARY));
+    let world = world.destination("receiver", json!({ "http": { "auth": auth } }));
+    world
+        .receiver
+        .answer_always(Answer::status(400).body(format!("unknown key {}-Zq7x****2vKd given", testkit::CANARY)));
+    world.start().await;
+    let id = world.db.insert(OutboxRow::new("order", 1).max_attempts(1)).await;
+    let error = world.db.wait_outbox(&id, "dead").await["last_error"].to_string();
+    assert!(error.contains("unknown key [REDACTED] given"), "{error}");
+    world.finish().await;
+}
+
+/// The token is the password of a user, so another password revokes it.
+#[tokio::test]
+async fn a_token_that_mysql_refuses_is_fetched_again() {
+    let (server, user) = (testkit::mysql().await, testkit::unique("app_"));
+    let world = World::on(Kind::Mysql).await;
+    let database = world.db.rows("SELECT DATABASE() AS name").await[0]["name"].as_str().unwrap().to_owned();
+    world.db.execute(&format!("CREATE USER {user} IDENTIFIED BY 'token-first'")).await;
+    world.db.execute(&format!("GRANT ALL ON `{database}`.* TO {user}")).await;
+    let (_endpoint, oauth2) = token_endpoint(&world, 3600).await;
+    let world = world.relay(json!({ "database": { "mysql": {
+        "urlFrom": null, "host": "127.0.0.1", "port": server.port(), "database": database, "username": user,
+        "oauth2": oauth2, "tls": { "mode": "Require" },
+    } } }));
+    world.start().await;
+    std::fs::write(world.folder().join("assertion"), "second").unwrap();
+    world.db.execute(&format!("ALTER USER {user} IDENTIFIED BY 'token-second'")).await;
+    for session in
+        world.db.rows(&format!("SELECT id AS n FROM information_schema.processlist WHERE user = '{user}'")).await
+    {
+        let _has_ended_already = world.db.try_execute(&format!("KILL {}", number(&session, "n"))).await;
+    }
+    world.db.insert(OutboxRow::new("order", 1)).await;
+    world.db.wait_states("outbox", &[("sent", 1)]).await;
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn a_rotating_assertion_logs_in_to_postgres() {
     let server =
         testkit::private_postgres_with(&[("pg_hba", "local all all trust\nhost all all 127.0.0.1/32 trust\n")]).await;

@@ -127,6 +127,14 @@ impl Identity {
         *self.0.current.lock() = Err("AWS has refused the credentials".to_owned());
     }
 
+    /// Renews the credentials soon, because a database or broker has refused a token that they signed. They stay in use
+    /// until then, so that errors keep the server's reason.
+    pub fn report_refusal(&self) {
+        if let Ok((_, renew_at)) = &mut *self.0.current.lock() {
+            *renew_at = (*renew_at).min(Instant::now() + RENEWAL_PAUSE);
+        }
+    }
+
     /// Keeps [`Identity::cached`] valid for as long as the identity is in use.
     pub(crate) fn keep_renewed(&self) {
         let shared: Weak<Shared> = Arc::downgrade(&self.0);
@@ -219,6 +227,14 @@ mod tests {
             drop(identity.0.renewing.lock().await);
             assert_eq!(key(), expected);
         }
+    }
+
+    #[tokio::test]
+    async fn a_refused_database_login_brings_the_renewal_forward() {
+        let identity = counting(usize::MAX);
+        let password = crate::tokens::database_password(identity.clone(), "db", 1, queuebox_core::Secret::fixed("app"));
+        password.await.unwrap().report_refusal();
+        assert!(identity.0.current.lock().as_ref().unwrap().1 <= Instant::now() + RENEWAL_PAUSE);
     }
 
     #[tokio::test]

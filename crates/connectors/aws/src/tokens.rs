@@ -31,12 +31,14 @@ pub async fn database_password(identity: Identity, host: &str, port: u16, userna
     // A secret is read without waiting.
     identity.keep_renewed();
     let host = host.to_owned();
-    Ok(Secret::from_fn(move || {
+    let refused = identity.clone();
+    let read = move || {
         let username = username.current()?;
         let token = |credentials| database_token(credentials, identity.region(), (&host, port), &username, now());
         let failed = |reason| SecretError { reference: "the token of awsIam".to_owned(), reason };
         identity.cached().and_then(token).map(Into::into).map_err(failed)
-    }))
+    };
+    Ok(Secret::renewable(read, move || refused.report_refusal()))
 }
 
 /// The token with which `username` logs in to a database for 15 minutes after `time`.

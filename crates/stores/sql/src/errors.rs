@@ -115,6 +115,11 @@ impl<D: Driver> Error<D> {
         matches!(self.class(), (Class::Refused, _) | (_, FaultCode::Raised))
     }
 
+    /// The server has refused the login.
+    pub fn is_of_login(&self) -> bool {
+        self.class().1 == FaultCode::Login
+    }
+
     /// A unique constraint refused a row.
     pub fn is_duplicate(&self) -> bool {
         self.class().1 == FaultCode::UniqueViolation

@@ -8,6 +8,8 @@ use std::{fs::File, io::Read as _, sync::Arc};
 pub use queuebox_core::settings::TlsMode;
 use queuebox_core::{Secret, SecretError};
 
+use crate::errors::{Driver, Error};
+
 /// As for the files that manifests name.
 const FILE_BYTES_MAX: u64 = 8 << 20;
 
@@ -76,6 +78,15 @@ impl Target {
             cert: read("tls.certFrom", self.tls.cert.as_ref())?,
             key: read("tls.keyFrom", self.tls.key.as_ref())?,
         })
+    }
+
+    /// Takes note of a failure to connect. If the login was refused, a cached token is replaced.
+    pub fn report_failure<D: Driver>(&self, error: &Error<D>) {
+        if error.is_of_login()
+            && let Some(password) = &self.password
+        {
+            password.report_refusal();
+        }
     }
 
     /// User name and password from a URL that may change: read again whenever a connection may be opened. `parse` reads the URL.

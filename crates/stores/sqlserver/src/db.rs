@@ -227,7 +227,7 @@ impl Connector for Server {
             let detail = format!("Relay.spec.database.sqlserver.host must not contain a backslash: {INSTANCE}");
             return Err(Error::Misconfigured { code: FaultCode::Connection, detail });
         }
-        let mut connection = Box::pin(self.log_in(&credentials)).await.map_err(|error| {
+        let connected = Box::pin(self.log_in(&credentials)).await.map_err(|error| {
             let username = credentials.username.as_deref().unwrap_or_default();
             let mut advice = advice(&error, &target.database, username);
             if self.config.is_strict && error.code().is_none() {
@@ -240,7 +240,8 @@ impl Connector for Server {
                 advice,
                 error: Box::new(error),
             }
-        })?;
+        });
+        let mut connection = connected.inspect_err(|error| target.report_failure(error))?;
         if let Some(limit) = &self.limit
             && !Box::pin(limit.admits(&mut connection)).await.map_err(Error::Sql)?
         {

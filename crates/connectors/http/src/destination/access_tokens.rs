@@ -33,13 +33,20 @@ impl AccessTokens {
     /// A secret whose value is the current token. A secret is read without waiting, so a task renews the token.
     pub async fn into_secret(self) -> Result<Secret, String> {
         let (renewed, token) = tokio::sync::watch::channel(Ok(self.current().await?));
+        let tokens = Arc::new(self);
+        let renewing = tokens.clone();
         tokio::spawn(async move {
-            while renewed.send(self.current().await).is_ok() {
+            while renewed.send(renewing.current().await).is_ok() {
                 tokio::time::sleep(CHECK_EVERY).await;
             }
         });
         let failed = |reason| SecretError { reference: "the token of oauth2".to_owned(), reason };
-        Ok(Secret::from_fn(move || token.borrow().clone().map_err(failed)))
+        Ok(Secret::renewable(move || token.borrow().clone().map_err(failed), move || tokens.report_refusal()))
+    }
+
+    /// Drops the cached token, because a server has refused a login. Its replacement is kept for a while in any case.
+    pub fn report_refusal(&self) {
+        self.credential.report_refusal();
     }
 
     /// A token that is valid now, or the reason without any secret.

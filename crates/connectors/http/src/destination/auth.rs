@@ -2,7 +2,7 @@
 //! credentials.
 //!
 //! Access tokens are cached per client, URL, scope and parameters. A token is renewed in the background from half of its
-//! lifetime on, and used until it ends. A 401 or 403 drops the cached token once. If the new one is refused too,
+//! lifetime on, and used until it ends. A refusal drops the cached token once. If the new one is refused too,
 //! it is kept for a while, so that a receiver that refuses everything doesn't cause a storm at the token endpoint.
 
 use std::{
@@ -35,6 +35,10 @@ const TRANSIT_MAX: Duration = Duration::from_secs(5);
 const RENEWAL_MAX: Duration = Duration::from_secs(30);
 /// Minimum time before a token that replaced a refused one is dropped again.
 const DROP_AGAIN_AFTER: Duration = Duration::from_secs(30);
+/// `expires_in` counts whole seconds, so a token with 0 has ended after this time.
+const LAST_SECOND: Duration = Duration::from_secs(1);
+/// The longest lifetime of a token whose provider always says 0.
+const ZERO_LIFE_MAX: Duration = Duration::from_secs(300);
 
 /// `Destination.spec.http.auth`.
 #[derive(Debug, Clone)]
@@ -96,6 +100,8 @@ struct TokenState {
     token: Option<Token>,
     /// The last token was refused.
     refused: bool,
+    /// Since when each response has said that its token has no time left.
+    zero_since: Option<Instant>,
 }
 
 impl std::fmt::Debug for TokenState {
@@ -191,6 +197,15 @@ impl Credential {
         is_refused && grant.slot.usable().as_ref() != Some(header)
     }
 
+    /// Records a refused login for a client that does not know which token it has used.
+    pub(super) fn report_refusal(&self) {
+        if let Self::OAuth2(grant) = self
+            && let Some(header) = grant.slot.usable()
+        {
+            grant.slot.answered(&header, true);
+        }
+    }
+
     /// Values that must not appear in any text.
     pub(super) fn secrets(&self) -> Vec<Arc<str>> {
         match self {
@@ -268,6 +283,24 @@ impl Slot {
         Some(fetching)
     }
 
+    /// Returns how long a new token may be used, or the time at which to ask for another one instead.
+    ///
+    /// Some providers repeat a token until it ends, and say 0 in its last second. Others always say 0, and mean that it
+    /// has no end. So a token with 0 is trusted for as long as its provider has been saying that.
+    fn life(&self, stated: Duration) -> Result<Duration, Instant> {
+        let mut state = self.lock();
+        if !stated.is_zero() {
+            state.zero_since = None;
+            return Ok(stated);
+        }
+        let since = *state.zero_since.get_or_insert_with(Instant::now);
+        if since.elapsed() < LAST_SECOND {
+            state.token = None;
+            return Err(since + LAST_SECOND);
+        }
+        Ok(since.elapsed().min(ZERO_LIFE_MAX))
+    }
+
     fn store(&self, value: &str, life: Duration) -> Result<HeaderValue, Fault> {
         let header = sensitive(&format!("Bearer {value}"))?;
         let now = Instant::now();
@@ -332,6 +365,17 @@ impl Grant {
     }
 
     async fn fetch(&self) -> Result<HeaderValue, Fault> {
+        loop {
+            let (token, stated) = self.ask().await?;
+            match self.slot.life(stated) {
+                Ok(life) => return self.slot.store(&token, life),
+                Err(ask_again_at) => tokio::time::sleep_until(ask_again_at).await,
+            }
+        }
+    }
+
+    /// Sends one request to the token endpoint. Returns the token and the lifetime that the response states.
+    async fn ask(&self) -> Result<(String, Duration), Fault> {
         // Has its own progress: the phase of the attempt stays "fetching the access token", and no byte of the
         // message was sent.
         let progress = Progress::new();
@@ -349,8 +393,7 @@ impl Grant {
         }
         let login = login.as_ref().and_then(|it| it.to_str().ok()?.strip_prefix("Basic "));
         let sent: Vec<&str> = [&*secret].into_iter().chain(login).collect();
-        let (token, life) = token_response::parse(status, &body, &sent)?;
-        self.slot.store(&token, life)
+        token_response::parse(status, &body, &sent)
     }
 
     fn request(&self, secret: &str) -> Result<Request<Full<Bytes>>, Fault> {

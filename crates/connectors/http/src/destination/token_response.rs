@@ -1,6 +1,6 @@
 //! Reads the response of a token endpoint: an access token, or the provider's reason for a refusal (RFC 6749 5).
 
-use std::{collections::HashSet, time::Duration};
+use std::time::Duration;
 
 use http::StatusCode;
 use queuebox_core::{Fault, redact::redact_with};
@@ -14,8 +14,6 @@ pub(super) const BYTES_MAX: usize = 64 * 1024;
 const LIFE_DEFAULT: Duration = Duration::from_secs(3600);
 /// Where providers describe a refusal. Only the first is standard.
 const DESCRIPTIONS: [&str; 4] = ["/error_description", "/errorSummary", "/error/message", "/message"];
-/// A word that shares this many consecutive bytes with a secret is taken for a quotation of it.
-const QUOTATION_MIN: usize = 8;
 
 /// Returns the access token and its lifetime. An error has none of the `secrets` that the request carried.
 pub(super) fn parse(status: StatusCode, body: &Kept, secrets: &[&str]) -> Result<(String, Duration), Fault> {
@@ -43,17 +41,14 @@ fn reason(refusal: &Value) -> String {
     code.into_iter().chain(description).collect()
 }
 
-/// Removes the secrets, also where the provider has shortened one or quotes only the signature of an assertion.
+/// Removes the secrets, but keeps the provider's explanation.
 fn without_secrets(reason: &str, secrets: &[&str]) -> String {
     // After these colons, the general redaction would take the rest of the sentence for a secret.
     let reason = reason
         .replace("redentials: ", "redentials; ")
         .replace("redential: ", "redential; ")
         .replace("ecret: ", "ecret; ");
-    let parts: HashSet<&[u8]> = secrets.iter().flat_map(|it| it.as_bytes().windows(QUOTATION_MIN)).collect();
-    let is_quotation = |word: &str| word.as_bytes().windows(QUOTATION_MIN).any(|part| parts.contains(part));
-    let reason = redact_with(&reason, secrets);
-    reason.split(' ').map(|word| if is_quotation(word) { "[REDACTED]" } else { word }).collect::<Vec<_>>().join(" ")
+    redact_with(&reason, secrets)
 }
 
 /// `expires_in` in seconds. Some servers send the number as a string.
@@ -62,10 +57,7 @@ fn life(expires_in: Option<&Value>) -> Duration {
         Value::String(text) => text.trim().parse::<f64>().ok(),
         other => other.as_f64(),
     });
-    match seconds {
-        Some(seconds) if seconds > 0.0 => {
-            Duration::try_from_secs_f64(seconds.min(31_536_000.0)).unwrap_or(LIFE_DEFAULT)
-        }
-        _ => LIFE_DEFAULT,
-    }
+    seconds
+        .and_then(|seconds| Duration::try_from_secs_f64(seconds.clamp(0.0, 31_536_000.0)).ok())
+        .unwrap_or(LIFE_DEFAULT)
 }

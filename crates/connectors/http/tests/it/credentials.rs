@@ -211,6 +211,22 @@ async fn oauth2_tokens_are_cached_and_renewed() {
     assert_eq!(endpoint.seen().len(), 2);
 }
 
+#[tokio::test]
+async fn oauth2_token_without_time_left_is_used_only_if_the_provider_always_says_so() {
+    let endpoint = Receiver::start(["ended", "one", "two"].map(|it| token(it, r#","expires_in":0"#)).to_vec()).await;
+    let receiver = Receiver::start(vec![answer(200, &[], "")]).await;
+    let destination = destination(&receiver.url(), |config| {
+        config.auth = Some(OutboundAuth::OAuth2(oauth2(&endpoint)));
+        config.tokens = Default::default();
+    });
+    for seconds in [200, 10, 0] {
+        publish(&destination).await.unwrap();
+        skip(seconds).await;
+    }
+    assert_eq!(tokens_used(&receiver), ["Bearer one", "Bearer two", "Bearer two"]);
+    assert_eq!(endpoint.seen().len(), 3);
+}
+
 async fn skip(seconds: u64) {
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(seconds)).await;

@@ -35,7 +35,10 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, TlsConnector, client::TlsStream, rustls::pki_types::ServerName};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::server::{Target, TlsMode};
+use crate::{
+    errors::{Driver, Error},
+    server::{Target, TlsMode},
+};
 
 const HANDSHAKE_MAX: Duration = Duration::from_secs(30);
 
@@ -69,17 +72,17 @@ impl Target {
     }
 
     /// Runs `connect`, and again if the way to the server has changed. Its argument says that it needs new options.
-    pub async fn connect<T, E: ToString, Connecting: Future<Output = Result<T, E>>>(
+    pub async fn connect<T, D: Driver, Connecting: Future<Output = Result<T, Error<D>>>>(
         &self,
         protocol: Protocol,
         connect: impl Fn(bool) -> Connecting,
-    ) -> Result<T, E> {
+    ) -> Result<T, Error<D>> {
         let mut changes = 0;
         loop {
             let had_bridge = self.bridge().is_some();
             match connect(changes > 0).await {
                 Err(error) if changes < 2 && self.changes_way(protocol, had_bridge, &error.to_string()) => changes += 1,
-                result => return result,
+                result => return result.inspect_err(|error| self.report_failure(error)),
             }
         }
     }

@@ -82,3 +82,14 @@ async fn a_session_beyond_the_limit_runs_no_statement() {
         assert!(pinged.err().is_none_or(|fault| fault.class == Class::Transient && fault.detail.contains("standby")));
     }
 }
+
+#[tokio::test]
+async fn only_a_refused_login_drops_the_token() {
+    for (number, is_dropped) in [(18456, true), (911, false)] {
+        let mock = Mock::start_with(None, Answer::Error(number), |_| Answer::OK);
+        let (mut config, (report, refusals)) = (mock.config(), std::sync::mpsc::channel());
+        config.target.password = Some(Secret::renewable(|| Ok("canary-7731".into()), move || _ = report.send(())));
+        SqlServerStore::open(config).unwrap().ping().await.unwrap_err();
+        assert_eq!(refusals.try_recv().is_ok(), is_dropped, "{number}");
+    }
+}
