@@ -242,6 +242,12 @@ async fn probe(name: &str, port: Arc<dyn Destination>) -> Finding {
         finding.level = "warning";
         finding.fix = Some("sending may be denied too: allow that action, or try `queuebox send`".to_owned());
     }
+    if finding.level == "ok"
+        && let Some(warning) = port.warning().await
+    {
+        finding.level = "warning";
+        finding.detail = if finding.detail == CONNECTED { warning } else { format!("{}; {warning}", finding.detail) };
+    }
     port.close().await;
     finding
 }

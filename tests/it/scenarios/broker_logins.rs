@@ -142,6 +142,8 @@ mod broker_message_is_stored_on_mysql {
         let (line, endpoint, file) = (broker.line().await, Recorder::start().await, keystore.with_file_name("token"));
         std::fs::write(&file, access_token("kafka") + "\n").unwrap();
         endpoint.answer_always(Answer::ok().body(json!({ "access_token": access_token("kafka") }).to_string()));
+        // The broker refuses the first token, which would last for an hour.
+        endpoint.answer_next([Answer::ok().body(json!({ "access_token": access_token("another") }).to_string())]);
         let (mut destination, mut source) = (with(line.as_destination()), with(line.as_source()));
         destination["kafka"]["sasl"] = json!({ "mechanism": "OAUTHBEARER", "tokenFrom": { "file": file } });
         let grant = json!({ "tokenUrl": endpoint.url(), "clientId": "app", "clientSecretFrom": { "env": "PASSWORD" } });

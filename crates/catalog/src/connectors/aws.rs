@@ -61,6 +61,10 @@ impl TokenSource for KafkaTokens {
     async fn current(&self) -> Result<Arc<str>, String> {
         self.0.kafka_token().await.map(Into::into)
     }
+
+    fn report_refusal(&self) {
+        self.0.report_refusal();
+    }
 }
 
 fn service(service: &manifest::AwsService) -> Service {

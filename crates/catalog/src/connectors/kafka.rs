@@ -23,7 +23,8 @@ pub(super) fn destination(
         compression: kafka.compression,
         headers: context.object.headers.clone(),
         timeout: kafka.timeout,
-    }))
+    })
+    .with_batches(context.object.batch.is_some()))
 }
 
 pub(super) fn source(kafka: &manifest::KafkaSource, context: &SourceContext<'_>) -> Result<BuiltSource, String> {
@@ -77,5 +78,9 @@ struct Granted(AccessTokens);
 impl TokenSource for Granted {
     async fn current(&self) -> Result<Arc<str>, String> {
         self.0.current().await
+    }
+
+    fn report_refusal(&self) {
+        self.0.report_refusal();
     }
 }

@@ -13,8 +13,8 @@ use std::{
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use queuebox_core::Secret;
-use rdkafka::client::OAuthToken;
+use queuebox_core::{Secret, redact::redact_with};
+use rdkafka::{client::OAuthToken, types::RDKafkaErrorCode};
 use tokio::runtime::Handle;
 
 use crate::config::{Cluster, Sasl};
@@ -36,12 +36,19 @@ const LIBRARY_PREFIX: &str = "Failed to acquire SASL OAUTHBEARER token: ";
 pub trait TokenSource: Debug + Send + Sync {
     /// A token that is valid now, or the reason without any secret.
     async fn current(&self) -> Result<Arc<str>, String>;
+
+    /// A broker has refused a login, so a cached token should be replaced.
+    fn report_refusal(&self);
 }
 
 #[async_trait]
 impl TokenSource for Secret {
     async fn current(&self) -> Result<Arc<str>, String> {
         Secret::current(self).map_err(|error| error.to_string())
+    }
+
+    fn report_refusal(&self) {
+        Secret::report_refusal(self);
     }
 }
 
@@ -93,7 +100,14 @@ pub(crate) fn generate(tokens: Option<&Arc<Tokens>>) -> Result<OAuthToken, Box<d
     Ok(OAuthToken { token: token.to_string(), principal_name: "queuebox".to_owned(), lifetime_ms })
 }
 
-/// An error text of the library, for users.
-pub(crate) fn plain_reason(text: &str) -> &str {
-    text.strip_prefix(LIBRARY_PREFIX).unwrap_or(text)
+/// Tells the source of the tokens if this error of the library is a refused login. Returns its text for users.
+pub(crate) fn handle_error(tokens: Option<&Tokens>, code: RDKafkaErrorCode, text: &str) -> String {
+    if let Some(own_reason) = text.strip_prefix(LIBRARY_PREFIX) {
+        return own_reason.to_owned();
+    }
+    let is_refusal = matches!(code, RDKafkaErrorCode::Authentication | RDKafkaErrorCode::SaslAuthenticationFailed);
+    let Some(tokens) = tokens.filter(|_| is_refusal) else { return text.to_owned() };
+    let token = tokens.last.lock().clone().and_then(Result::ok);
+    tokens.source.report_refusal();
+    redact_with(text, token.as_deref().as_slice())
 }

@@ -158,6 +158,11 @@ pub trait Destination: Send + Sync + 'static {
         self.probe().await.map(|()| None)
     }
 
+    /// For `queuebox doctor`: a setting at the broker that is a risk for this destination, and what to do about it.
+    async fn warning(&self) -> Option<String> {
+        None
+    }
+
     /// Closes connections; publishes in flight end first.
     async fn close(&self) {}
 }

@@ -7,6 +7,7 @@
 //!   alone.
 //! - Order per key: one record of a key is in flight, or with `batch` one [run](runs). Below that, the idempotent
 //!   producer keeps the order in which it received the records, also over its own retries.
+//! - A key changes its producer only while it is not [in doubt](doubts), so that Kafka refuses late requests.
 //! - Nothing here blocks the runtime: every blocking call of the library runs on a separate thread.
 //!
 //! ```text
@@ -21,10 +22,12 @@
 //! Producers are replaced only when a secret was rotated (noticed when the cluster is asked), when the library reports
 //! a fatal error, and when a lease ends while nothing gets through.
 
+mod doubts;
 mod partitions;
 mod producer;
 mod receipt;
 mod record;
+mod run_producer;
 mod runs;
 
 use std::{sync::Arc, time::Duration};
@@ -43,7 +46,8 @@ use self::{
     partitions::{Partition, Partitions},
     producer::Producers,
     record::Record,
-    runs::{RUN_MIN, RunProducer},
+    run_producer::RunProducer,
+    runs::RUN_MIN,
 };
 use crate::{
     client::fingerprint,
@@ -67,6 +71,9 @@ pub struct KafkaDestination {
     asking: tokio::sync::Mutex<Option<(Instant, KafkaFault)>>,
     closed: std::sync::atomic::AtomicBool,
     partitions: Partitions,
+    has_batches: bool,
+    /// A worker logs the warning about its topic once.
+    warned: std::sync::Once,
 }
 
 impl KafkaDestination {
@@ -80,7 +87,15 @@ impl KafkaDestination {
             asking: tokio::sync::Mutex::new(None),
             closed: std::sync::atomic::AtomicBool::new(false),
             partitions: Partitions::default(),
+            has_batches: false,
+            warned: std::sync::Once::new(),
         }
+    }
+
+    /// Says whether the Destination has `batch`, which needs a warning for a compacted topic.
+    #[must_use]
+    pub fn with_batches(self, has_batches: bool) -> Self {
+        Self { has_batches, ..self }
     }
 
     /// Sends a message, and some of the `next` ones of its key if they make a run with it. Returns how many are stored.
@@ -90,26 +105,9 @@ impl KafkaDestination {
         let began = Instant::now();
         let deadline = began + budget;
         let producers = self.connected(deadline).await.map_err(|fault| classify(&fault))?;
-        if !delivery.may_leave().await {
-            return Err(Fault::stale());
-        }
         let acks = producers.link().acks();
-        let outcome = match self.run_after(record, next, &producers) {
-            None => producers.send(record, deadline).await.map(|()| 1),
-            Some((producer, others)) => match producer.send(record, &others, deadline).await {
-                // A record that has waited this long is not just the victim of another one.
-                Err(failed) if failed.may_blame_other_records() && began.elapsed() > budget / 2 => {
-                    Err(Undelivered::TIMED_OUT)
-                }
-                // The library keeps a record for a whole time-out, so giving up earlier would let it arrive late.
-                Err(failed) if failed.may_blame_other_records() => {
-                    producers.send(record, Instant::now() + budget).await.map(|()| 1)
-                }
-                outcome => outcome,
-            },
-        };
-        let failed = match outcome {
-            Ok(stored) => return Ok(stored),
+        let failed = match self.send(&producers, delivery, record, next, began, budget).await {
+            Ok(stored) => return stored.ok_or_else(Fault::stale),
             Err(failed) => failed,
         };
         let about = About {
@@ -145,6 +143,45 @@ impl KafkaDestination {
         Err(locate_outage(self, delivery, fault))
     }
 
+    /// Chooses the producer, and sends the record again without a run if it has failed because of another one.
+    /// Returns how many records are stored, or `None` if the message may no longer leave.
+    async fn send(
+        &self,
+        producers: &Arc<Producers>,
+        delivery: &Delivery,
+        record: &Record<'_>,
+        mut next: &[Delivery],
+        began: Instant,
+        budget: Duration,
+    ) -> Result<Option<usize>, Undelivered> {
+        let mut deadline = began + budget;
+        loop {
+            if let Some(producer) = producers.runs.in_doubt_about(record) {
+                tokio::time::timeout_at(deadline, producer.drained()).await.map_err(|_| Undelivered::TIMED_OUT)?;
+            }
+            if !delivery.may_leave().await {
+                return Ok(None);
+            }
+            let outcome = if let Some(producer) = producers.runs.in_doubt_about(record) {
+                producer.send(record, &[], deadline).await
+            } else if let Some((producer, others)) = self.run_after(record, next, producers) {
+                producer.send(record, &others, deadline).await
+            } else {
+                return producers.send(record, deadline).await.map(|()| Some(1));
+            };
+            if !outcome.is_err_and(Undelivered::may_blame_other_records) {
+                return outcome.map(Some);
+            }
+            // A record that has waited this long is not just the victim of another one.
+            if began.elapsed() > budget / 2 {
+                return Err(Undelivered::TIMED_OUT);
+            }
+            // The library keeps a record for a whole time-out, so giving up earlier would let it arrive late.
+            deadline = Instant::now() + budget;
+            next = &[];
+        }
+    }
+
     /// The records that can follow `first` in a run, and their producer. Kafka keeps no order between partitions, so a
     /// run ends where the topic or the record key changes.
     fn run_after<'a>(
@@ -153,7 +190,7 @@ impl KafkaDestination {
         next: &'a [Delivery],
         producers: &Producers,
     ) -> Option<(Arc<RunProducer>, Vec<Record<'a>>)> {
-        if first.key.is_none() || 1 + next.len() < RUN_MIN {
+        if first.key.is_none() || 1 + next.len() < RUN_MIN || producers.doubts.has(first) {
             return None;
         }
         let producer = producers.runs.producer(&first.topic).filter(|producer| producer.takes(first))?;
@@ -207,6 +244,15 @@ impl KafkaDestination {
         let deadline = deadline.min(Instant::now() + ASK_MAX);
         producers.ask(self.declared.as_deref(), deadline).await?;
         producers.link().up();
+        self.warned.call_once(|| {
+            let Some(topic) = self.declared.clone().filter(|_| self.has_batches) else { return };
+            let producers = producers.clone();
+            tokio::spawn(async move {
+                if let Some(warning) = compaction_warning(&producers, &topic).await {
+                    tracing::warn!("{warning}");
+                }
+            });
+        });
         Ok(producers)
     }
 
@@ -290,6 +336,11 @@ impl Destination for KafkaDestination {
         answer
     }
 
+    async fn warning(&self) -> Option<String> {
+        let topic = self.declared.as_deref().filter(|_| self.has_batches)?;
+        compaction_warning(&*self.usable().await.ok()?, topic).await
+    }
+
     async fn close(&self) {
         self.closed.store(true, std::sync::atomic::Ordering::Release);
         let producers = self.producers.write().take();
@@ -297,6 +348,17 @@ impl Destination for KafkaDestination {
             producers.flush(self.config.timeout).await;
         }
     }
+}
+
+/// Warns of a topic where a late batch does lasting harm, since [a stopped producer](run_producer) cannot fence it.
+async fn compaction_warning(producers: &Producers, topic: &str) -> Option<String> {
+    let policy = producers.setting(topic, "cleanup.policy", ASK_MAX).await?;
+    policy.contains("compact").then(|| {
+        format!(
+            "topic {topic:?} is compacted, and a batch that timed out cannot always be fenced, so a key may keep an old \
+             value; remove batch if that must not happen"
+        )
+    })
 }
 
 /// A record that the library did not accept into its queue.

@@ -23,6 +23,7 @@ use rdkafka::{
 use tokio::{runtime::Handle, time::Instant};
 
 use super::{
+    doubts::Doubts,
     not_queued,
     partitions::Partition,
     receipt::{Tally, hand_over},
@@ -33,7 +34,7 @@ use crate::{
     client::{DropElsewhere, Fingerprint, log, overrides, properties},
     config::{Compression, DestinationConfig},
     fault::{KafkaFault, Undelivered, reason_of},
-    token::{self, Tokens, plain_reason},
+    token::{self, Tokens},
 };
 
 /// The largest batch of records for one partition. It is just below the limit that topics have by default.
@@ -156,7 +157,7 @@ impl ClientContext for Reports {
         match error.rdkafka_error_code().unwrap_or(RDKafkaErrorCode::Unknown) {
             // A stopped run says nothing about why the cluster cannot be reached.
             RDKafkaErrorCode::GaplessGuarantee => {}
-            code => self.link.complain(code, plain_reason(reason)),
+            code => self.link.complain(code, &token::handle_error(self.tokens.as_deref(), code, reason)),
         }
     }
 }
@@ -200,6 +201,8 @@ pub(super) struct Producers {
     batching: Native,
     single: OnceLock<Option<Native>>,
     pub runs: Arc<Runs>,
+    /// The keys that must not begin a run, because a record that was sent without one has failed.
+    pub doubts: Doubts,
     /// Topics whose limit is below our batch size, so their records are sent alone.
     narrow: RwLock<HashMap<String, Instant>>,
     limits: tokio::sync::Mutex<HashMap<String, (Instant, Option<u64>)>>,
@@ -243,7 +246,7 @@ impl Producers {
         let tokens = Tokens::of(&config.cluster, &Handle::current());
         let reports = |is_for_runs| Reports { link: link.clone(), tokens: tokens.clone(), is_for_runs };
         let batching = start(&native, reports(false), &servers)?;
-        let runs = Runs::new(native.clone(), reports(true));
+        let runs = Runs::new(native.clone(), reports(true), config.timeout);
         Ok(Self {
             servers,
             shared,
@@ -254,6 +257,7 @@ impl Producers {
             batching,
             single: OnceLock::new(),
             runs,
+            doubts: Doubts::default(),
             narrow: RwLock::default(),
             limits: tokio::sync::Mutex::default(),
         })
@@ -269,6 +273,20 @@ impl Producers {
 
     /// Sends a record and waits for its outcome, until `deadline`.
     pub(super) async fn send(self: &Arc<Self>, record: &Record<'_>, deadline: Instant) -> Result<(), Undelivered> {
+        let outcome = self.doubts.end_with(record, self.send_in_batch_or_alone(record, deadline)).await;
+        if let Err(failed) = outcome
+            && failed.assigned
+        {
+            self.doubts.add(record, failed);
+        }
+        outcome
+    }
+
+    async fn send_in_batch_or_alone(
+        self: &Arc<Self>,
+        record: &Record<'_>,
+        deadline: Instant,
+    ) -> Result<(), Undelivered> {
         if self.is_narrow(&record.topic) {
             return self.send_alone(record, deadline).await;
         }
@@ -406,10 +424,6 @@ impl Producers {
 
     /// `max.message.bytes` of a topic, if the cluster tells it soon. Only for the text of a refusal.
     pub(super) async fn limit_of(&self, topic: &str, deadline: Instant) -> Option<u64> {
-        // The library's admin client never asks for a token, so it could not log in.
-        if self.tokens.is_some() {
-            return None;
-        }
         let mut limits = self.limits.lock().await;
         if let Some((asked, limit)) = limits.get(topic)
             && asked.elapsed() < LIMIT_HOLDS
@@ -417,12 +431,21 @@ impl Producers {
             return *limit;
         }
         let wait = LIMIT_WAIT.min(deadline.saturating_duration_since(Instant::now()));
-        let limit = tokio::time::timeout(wait, describe_limit(self.shared.clone(), topic, wait)).await.ok().flatten();
+        let limit = self.setting(topic, "max.message.bytes", wait).await.and_then(|limit| limit.parse().ok());
         if limits.len() >= NARROW_MAX {
             limits.clear();
         }
         limits.insert(topic.to_owned(), (Instant::now(), limit));
         limit
+    }
+
+    /// A setting of a topic, if the user may read it and the cluster tells it within `wait`.
+    pub(super) async fn setting(&self, topic: &str, name: &str, wait: Duration) -> Option<String> {
+        // The library's admin client never asks for a token, so it could not log in.
+        if self.tokens.is_some() {
+            return None;
+        }
+        tokio::time::timeout(wait, describe(self.shared.clone(), topic, name, wait)).await.ok()?
     }
 
     /// Takes back whatever these producers still hold; every record of it ends as ambiguous. They cannot be used afterwards:
@@ -472,7 +495,7 @@ async fn send_with(producer: &Native, record: &Record<'_>, deadline: Instant) ->
     })
 }
 
-async fn describe_limit(config: ClientConfig, topic: &str, wait: Duration) -> Option<u64> {
+async fn describe(config: ClientConfig, topic: &str, name: &str, wait: Duration) -> Option<String> {
     let made = tokio::task::spawn_blocking(move || config.create_with_context::<_, AdminClient<Quiet>>(Quiet))
         .await
         .ok()?
@@ -481,7 +504,7 @@ async fn describe_limit(config: ClientConfig, topic: &str, wait: Duration) -> Op
     let options = AdminOptions::new().request_timeout(Some(wait));
     let answer = admin.get()?.describe_configs(&[ResourceSpecifier::Topic(topic)], &options).await.ok()?;
     let resource = answer.into_iter().next()?.ok()?;
-    resource.get("max.message.bytes")?.value.as_ref()?.parse().ok()
+    resource.get(name)?.value.clone()
 }
 
 /// The context of a client whose errors are ignored.

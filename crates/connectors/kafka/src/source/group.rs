@@ -27,7 +27,7 @@ use crate::{
     client::log,
     config::{OffsetReset, SourceConfig},
     fault::reason_of,
-    token::{self, Tokens, plain_reason},
+    token::{self, Tokens},
 };
 
 /// Time limit of each blocking question during a rebalance.
@@ -111,7 +111,7 @@ impl ClientContext for Group {
 
     fn error(&self, error: KafkaError, reason: &str) {
         let code = error.rdkafka_error_code().unwrap_or(RDKafkaErrorCode::Unknown);
-        self.push(Event::Complaint(code, plain_reason(reason).to_owned()));
+        self.push(Event::Complaint(code, token::handle_error(self.tokens.as_deref(), code, reason)));
     }
 }
 

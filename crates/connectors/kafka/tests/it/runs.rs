@@ -106,3 +106,41 @@ async fn a_run_that_timed_out_or_was_abandoned_does_not_arrive_later() {
         assert_eq!(stored(&direct, &run).await, [0; 0]);
     }
 }
+
+/// The network holds back the record `held` of a run with all its retries, until newer records of the key are stored.
+async fn late_request_is_refused(length: usize, held: usize) {
+    let world = world().await;
+    let (direct, proxy) = (world.direct(), world.proxy().await);
+    let (kafka, topic) = (with_small_batches(plain(proxy.bootstrap()), 2), direct.new_topic(1, &[]).await);
+    let mut all = messages(&topic, length + 3);
+    all[held].payload = b"\"held back\"".to_vec().into();
+    let (old, new) = all.split_at(length);
+    until("a single record", || async { kafka.publish(messages(&topic, 1).remove(0)).await.ok() }).await;
+    wait_until_runs_pass(&kafka, &topic).await;
+
+    proxy.set(ProxyMode::StallAt("held back"));
+    assert_ne!(kafka.publish_run(&old[0], &old[1..]).await, Ok(length));
+    until("a newer run", || async { (kafka.publish_run(&new[0], &new[1..]).await == Ok(3)).then_some(()) }).await;
+    proxy.set(ProxyMode::Pass);
+    wait_until_runs_pass(&kafka, &topic).await;
+    assert_eq!(stored(&direct, &all).await.last(), Some(&(all.len() - 1)), "record {held} of {length}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_request_is_not_stored_after_newer_records() {
+    for (length, held) in [(3, 0), (3, 1), (1, 0)] {
+        late_request_is_refused(length, held).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_batches_for_a_compacted_topic_get_a_warning() {
+    let world = world().await;
+    for (policy, has_batches, is_warned) in
+        [("compact,delete", true, true), ("compact", false, false), ("delete", true, false)]
+    {
+        let topic = world.direct().new_topic(1, &[("cleanup.policy", policy)]).await;
+        let kafka = KafkaDestination::new(destination(world.cluster(), &topic, Duration::from_secs(20)));
+        assert_eq!(kafka.with_batches(has_batches).warning().await.is_some(), is_warned, "{policy}");
+    }
+}

@@ -1,4 +1,5 @@
 //! With `batch`, no record stands in Kafka's log before an earlier one of its key, while brokers and workers fail.
+//! Whenever the outbox is empty, the last record of each key is its newest.
 //! `QUEUEBOX_CLUSTER_ROUNDS` repeats the scenario on one cluster, each time with new topics, tables and workers.
 
 use std::{pin::pin, time::Duration};
@@ -26,6 +27,8 @@ struct Round {
     count: i64,
     /// The number of the message that is too large in each key.
     large: i64,
+    /// The values of `count` at which everything was delivered.
+    rests: Vec<i64>,
 }
 
 impl Round {
@@ -52,9 +55,14 @@ impl Round {
         self.world.db.wait_row(&sql, |row| number(row, "n") == wanted).await;
     }
 
+    async fn rest(&mut self) {
+        self.wait_for_count("true", 0).await;
+        self.rests.push(self.count);
+    }
+
     async fn deliver_burst(&mut self) {
         self.begin_burst().await;
-        self.wait_for_count("true", 0).await;
+        self.rest().await;
     }
 
     /// Delivers bursts until one has gone out in batches. Records that go one by one would prove nothing.
@@ -65,7 +73,7 @@ impl Round {
                 .await
                 .unwrap_or_default()
         };
-        self.wait_for_count("true", 0).await;
+        self.rest().await;
         loop {
             let before = publishes().await;
             self.deliver_burst().await;
@@ -107,19 +115,25 @@ impl Round {
     }
 }
 
-/// The first copy of each record follows that of the one before it. Returns the number of repeats.
-async fn assert_order(line: &Line, count: i64, large: i64) -> usize {
+/// The first copy of each record follows that of the one before it. At each rest and at the end, the last record of a
+/// key is its newest, and no record from before a rest comes later. Returns the number of repeats.
+async fn assert_order(line: &Line, count: i64, large: i64, rests: &[i64]) -> usize {
     let expected: Vec<_> = (0..count).filter(|n| *n != large).collect();
     let log = line.arrived().await;
     for key in KEYS {
         let mut next = 0;
+        let mut last = -1;
         for record in log.iter().filter(|record| record.key.as_deref() == Some(key)) {
             let n = number(&serde_json::from_slice::<Value>(&record.body).unwrap(), "n");
             let due = expected.get(next).copied().unwrap_or(count);
             assert!(n <= due, "{key}: {n} stands before {due}");
+            assert!(n != due || !rests.contains(&n) || last == n - 1, "{key}: {last} was the last record before {n}");
+            assert!(!rests.iter().any(|rest| n < *rest && *rest <= last), "{key}: {n} has arrived late, after {last}");
             next += usize::from(n == due);
+            last = n;
         }
         assert_eq!(next, expected.len(), "{key}: records are missing");
+        assert_eq!(last, count - 1, "{key}: the last record is not the newest");
     }
     log.len() - KEYS.len() * expected.len()
 }
@@ -134,12 +148,13 @@ async fn run_round(cluster: &Cluster, round: usize) {
         .destination("out", cluster.line.as_destination())
         .destination("out", json!({ "kafka": kafka, "batch": { "maxMessages": BURST / 5 } }))
         .routes(&[("**", &["out"])]);
-    let mut state = Round { world, lines, count: 0, large: -1 };
+    let mut state = Round { world, lines, count: 0, large: -1, rests: Vec::new() };
     Box::pin(tokio::time::timeout(PATIENCE * 3, state.disturb(cluster, round % 3))).await.expect("batches flow again");
-    let Round { world, lines, count, large } = state;
+    let Round { world, lines, count, large, rests } = state;
     world.db.wait_states("outbox", &[("sent", 6 * (count - 1)), ("dead", 6)]).await;
     world.finish().await;
-    let repeats = tokio::join!(assert_order(&lines[0], count, large), assert_order(&lines[1], count, large));
+    let repeats =
+        tokio::join!(assert_order(&lines[0], count, large, &rests), assert_order(&lines[1], count, large, &rests));
     eprintln!("{} round {round}: {} messages, {} repeats", jiff::Timestamp::now(), 6 * count, repeats.0 + repeats.1);
     tokio::join!(lines[0].remove(), lines[1].remove());
 }
