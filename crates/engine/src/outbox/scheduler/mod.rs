@@ -104,7 +104,7 @@ impl Scheduler {
         Self {
             lanes: Lanes::new(lane_count),
             search: Search::new(config.destinations.len(), now),
-            queues: Queues::new(config.clone(), now),
+            queues: Queues::new(config.clone(), seed, now),
             router: Router::new(config.clone(), rng.random()),
             postponed: Postponed::default(),
             trial: Default::default(),

@@ -120,7 +120,8 @@ mod thorough {
     #[tokio::test(start_paused = true)]
     async fn receiver_that_fails_again_under_its_backlog_is_relieved_again() {
         let relay = Relay::start(1, defaults, |request| match request.at.as_secs() {
-            7..10 => (SECOND / 4, Ok(())),
+            // The third probe comes in the sixth or seventh second.
+            5..10 => (SECOND / 4, Ok(())),
             _ => status(500),
         })
         .await;

@@ -1,11 +1,14 @@
 //! A circuit breaker. Failures in a row open it, an open breaker lets only probes through, and any success closes it.
 
-use std::{hash::BuildHasher, time::Duration};
+use std::{ops::RangeInclusive, time::Duration};
 
-use foldhash::fast::FixedState;
+use rand::{Rng, RngExt};
 use tokio::time::Instant;
 
 use crate::config::BreakerConfig;
+
+/// Each pause takes a random part of its length. Even probes could always miss a receiver that is up in a rhythm.
+const JITTER: RangeInclusive<f64> = 0.8..=1.0;
 
 #[derive(Default)]
 pub struct Breaker {
@@ -20,18 +23,6 @@ struct Probes {
     next_at: Instant,
     pause: Duration,
     longest_pause: Duration,
-    count: u64,
-}
-
-impl Probes {
-    /// Every fourth pause is shorter by a varying part. Even probes could always miss a receiver that is up in a rhythm.
-    fn next_pause(&mut self) -> Duration {
-        self.pause = self.pause.saturating_mul(2).min(self.longest_pause);
-        self.count += 1;
-        let percent =
-            if self.count.is_multiple_of(4) { 62 + FixedState::default().hash_one(self.count) % 8 } else { 100 };
-        self.pause / 100 * percent as u32
-    }
 }
 
 impl Breaker {
@@ -50,7 +41,7 @@ impl Breaker {
 
     pub fn open(&mut self, config: BreakerConfig, now: Instant) {
         let pause = config.first_probe_after;
-        self.probes.get_or_insert(Probes { next_at: now + pause, pause, longest_pause: config.open_for, count: 0 });
+        self.probes.get_or_insert(Probes { next_at: now + pause, pause, longest_pause: config.open_for });
     }
 
     /// `success` is the number of the request that has succeeded, if that is why the breaker closes.
@@ -71,11 +62,12 @@ impl Breaker {
         self.is_open()
     }
 
-    pub fn schedule_next_probe(&mut self, now: Instant) {
+    pub fn schedule_next_probe(&mut self, rng: &mut impl Rng, now: Instant) {
         if let Some(probes) = &mut self.probes {
-            // A probe waits for a poll. Unless the next pause makes up for that, the delays cancel the shorter pauses.
+            // A probe waits for a poll. Unless the next pause makes up for that, the delays cancel the jitter.
             let delay = (now - probes.next_at).min(probes.pause / 10);
-            probes.next_at = now + probes.next_pause().saturating_sub(delay);
+            probes.pause = probes.pause.saturating_mul(2).min(probes.longest_pause);
+            probes.next_at = now + probes.pause.mul_f64(rng.random_range(JITTER)).saturating_sub(delay);
         }
     }
 
@@ -89,37 +81,45 @@ impl Breaker {
 
 #[cfg(test)]
 mod tests {
+    use rand::{SeedableRng, rngs::StdRng};
+
     use super::*;
 
-    fn seconds_of_probes(config: BreakerConfig) -> [u64; 6] {
-        let (mut breaker, start) = (Breaker::default(), Instant::now());
+    /// The seconds at which probes start, each `delay` after it was due.
+    fn probes(config: BreakerConfig, delay: Duration, seed: u64) -> impl Iterator<Item = f64> {
+        let (mut breaker, mut rng, start) = (Breaker::default(), StdRng::seed_from_u64(seed), Instant::now());
         breaker.open(config, start);
-        std::array::from_fn(|_| {
-            let at = breaker.next_probe_at().unwrap();
-            breaker.schedule_next_probe(at);
-            (at - start).as_secs()
+        std::iter::from_fn(move || {
+            let at = breaker.next_probe_at()? + delay;
+            breaker.schedule_next_probe(&mut rng, at);
+            Some((at - start).as_secs_f64())
         })
     }
 
+    /// The receiver is up for two fifths of each period. Even probes would never meet three fifths of some rhythms' phases.
     #[test]
-    fn late_probes_soon_meet_a_receiver_that_is_up_for_four_seconds_of_ten() {
-        for (delay, phase) in (0..10).flat_map(|delay| (0..100).map(move |phase| (delay, phase))) {
-            let (mut breaker, start) = (Breaker::default(), Instant::now());
-            breaker.open(BreakerConfig::default(), start);
-            let probes = std::iter::from_fn(|| {
-                let at = breaker.next_probe_at()? + Duration::from_millis(100) * delay;
-                breaker.schedule_next_probe(at);
-                Some((at - start).as_millis() / 100)
-            });
-            assert!(probes.skip(4).take(9).any(|at| (at + phase) % 100 < 40), "{delay} and {phase} tenths of a second");
+    fn twenty_probes_meet_most_phases_of_every_rhythm() {
+        for (half_seconds, delay_ms) in (1..=240).flat_map(|it| [(it, 0), (it, 500), (it, 900)]) {
+            let period = f64::from(half_seconds) / 2.0;
+            let is_met = |phase: &u32| {
+                let all = probes(BreakerConfig::default(), Duration::from_millis(delay_ms), u64::from(*phase));
+                all.skip(4).take(20).any(|at| (at / period + f64::from(*phase) / 200.0).fract() < 0.4)
+            };
+            let met = (0..200).filter(is_met).count();
+            assert!(met >= 140, "{met} of 200 phases of {period}s, with probes {delay_ms}ms late");
         }
     }
 
     #[test]
     fn pauses_double_from_the_first_one_up_to_open_for() {
-        let config = BreakerConfig::default();
-        assert!(matches!(seconds_of_probes(config), [1, 3, 7, 15, early @ 21..=23, next] if next == early + 10));
-        let even = BreakerConfig { first_probe_after: config.open_for, ..config };
-        assert!(matches!(seconds_of_probes(even), [10, 20, 30, 40, 46..=48, 56..=58]));
+        let doubling = BreakerConfig::default();
+        let even = BreakerConfig { first_probe_after: doubling.open_for, ..doubling };
+        for (config, pauses) in [(doubling, [1.0, 2.0, 4.0, 8.0, 10.0, 10.0]), (even, [10.0; 6])] {
+            let mut last = 0.0;
+            for (at, longest) in probes(config, Duration::ZERO, 1).zip(pauses) {
+                assert!((0.8..=1.0).contains(&((at - last) / longest)), "from {last} to {at}");
+                last = at;
+            }
+        }
     }
 }

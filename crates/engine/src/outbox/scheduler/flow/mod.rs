@@ -27,6 +27,7 @@ mod unavailable;
 use std::collections::VecDeque;
 
 use queuebox_core::{ports::pauses::Pause, rate::TokenBucket};
+use rand::{SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
 use self::{
@@ -109,10 +110,12 @@ pub struct Flow {
     reserved: usize,
     run: results::FailureRun,
     history: report::History,
+    /// For the jitter of probes.
+    rng: StdRng,
 }
 
 impl Flow {
-    pub fn new(config: DestinationConfig, now: Instant) -> Self {
+    pub fn new(config: DestinationConfig, seed: u64, now: Instant) -> Self {
         Self {
             ceiling: 1,
             rate: config.rate.map(|it| TokenBucket::new(it.per_second, it.burst.into(), now.into())),
@@ -135,6 +138,7 @@ impl Flow {
             reserved: 0,
             run: Default::default(),
             history: Default::default(),
+            rng: StdRng::seed_from_u64(seed),
             config,
         }
     }

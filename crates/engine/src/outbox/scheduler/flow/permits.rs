@@ -240,7 +240,7 @@ impl Flow {
         let group = &mut self.groups[permit.cohort.group];
         if permit.is_probe() {
             for breaker in [&mut self.scope.breaker, &mut group.scope.breaker, &mut group.backlog_breaker] {
-                breaker.schedule_next_probe(now);
+                breaker.schedule_next_probe(&mut self.rng, now);
             }
         }
         (permit.in_destination, permit.in_group) = (self.scope.limiter.started(now), group.scope.limiter.started(now));

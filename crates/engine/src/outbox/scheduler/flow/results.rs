@@ -112,7 +112,7 @@ impl Flow {
         }
         self.history.record_connection(result.as_ref().err(), now);
         if result.is_err() {
-            return self.connection.schedule_next_probe(now);
+            return self.connection.schedule_next_probe(&mut self.rng, now);
         }
         // The failures before were those of the lost connection.
         self.run.failed_together_at = None;

@@ -116,13 +116,13 @@ pub struct Queues {
 }
 
 impl Queues {
-    pub fn new(config: Arc<RelayConfig>, now: Instant) -> Self {
+    pub fn new(config: Arc<RelayConfig>, seed: u64, now: Instant) -> Self {
         Self {
             routes: Routes::new(config.clone()),
             lanes: LaneSet::EMPTY,
             is_on_trial: false,
             buffers: Map::default(),
-            outlets: config.destinations.values().map(|config| Outlet::new(config.clone(), now)).collect(),
+            outlets: config.destinations.values().map(|config| Outlet::new(config.clone(), seed, now)).collect(),
             loads: capacity::Loads {
                 destinations: vec![Default::default(); config.destinations.len()],
                 ..Default::default()

@@ -55,9 +55,9 @@ pub fn stored_group(destination: Option<&str>) -> Option<GroupName> {
 }
 
 impl Outlet {
-    pub(super) fn new(config: DestinationConfig, now: Instant) -> Self {
+    pub(super) fn new(config: DestinationConfig, seed: u64, now: Instant) -> Self {
         Self {
-            flow: Flow::new(config.clone(), now),
+            flow: Flow::new(config.clone(), seed, now),
             config,
             ready: ReadyQueues { groups: vec![Group::default()], group_to_probe: None },
             usage: Usage::default(),
