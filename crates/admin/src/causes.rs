@@ -436,7 +436,7 @@ fn late(state: &WorkerState) -> Option<Cause> {
     let since = state.backlog.counted_at?.checked_sub(age)?;
     let in_flight: u32 = state.dispatcher.destinations.iter().map(|seen| seen.in_flight).sum();
     let why = format!(
-        "deliveries in progress: {in_flight}. An earlier message of its key is being retried, or messages arrive faster than destinations accept them"
+        "deliveries in progress: {in_flight}. An earlier message of its key is being retried, another process has claimed it, or messages arrive faster than destinations accept them"
     );
     (age >= LATE).then(|| Cause::new(CauseKind::OutboxLate, "Oldest due message waiting", why).since(Some(since)))
 }

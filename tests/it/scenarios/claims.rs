@@ -500,3 +500,26 @@ on_every_database!(
 crate::support::on_mysql!(slow_request_survives_stop);
 on_servers!(careful_lanes_are_not_handed_on, killer_behind_a_million_held_rows, retries_do_not_multiply);
 on_sqlserver!(killed_worker_loses_nothing, stop_gives_back_at_once, crashing_message_ends_dead);
+
+async fn key_waits_for_a_claimed_row_that_its_outcome_does_not_match(kind: Kind) {
+    let world = World::on(kind).await.short_timeout();
+    world.migrate().await;
+    world.receiver.answer_with(|_| Answer::stall());
+    let first = OutboxRow::new("order", 1).key("k").set("crashes", "1");
+    world.db.insert_all([first, OutboxRow::new("order", 2).key("k")]).await;
+    let worker = world.start().await;
+    world.receiver.wait_for(1, PATIENCE).await;
+    let lease = world.db.in_seconds(600);
+    let edit = format!("UPDATE outbox SET claim_token = NULL, lease_expires_at = {lease} WHERE state = 'processing'");
+    assert_eq!(world.db.execute(&edit).await, 1);
+    world.receiver.answer_always(Answer::ok());
+    worker.wait_metric("queuebox_outbox_process_errors_total", &[], |n| n >= 3.0).await;
+    let arrived = || Vec::from_iter(world.receiver.requests().iter().map(|it| it.json()["n"].clone()));
+    assert_eq!(arrived(), [1]);
+    world.db.execute("UPDATE outbox SET state = 'pending' WHERE state = 'processing'").await;
+    world.db.wait_states("outbox", &[("sent", 2)]).await;
+    assert_eq!(arrived(), [1, 1, 2]);
+    world.finish().await;
+}
+
+on_every_database!(key_waits_for_a_claimed_row_that_its_outcome_does_not_match);

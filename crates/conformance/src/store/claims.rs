@@ -26,6 +26,11 @@ pub async fn claimed_rows_are_settled_by_token<H: StoreHarness>() {
         let settle = w.claim(&fence, id, outcome).await;
         let unclaimed = Settle { version: RowVersion { claimed: false, ..settle.version }, ..settle.clone() };
         assert_eq!(w.settle(&fence, &[unclaimed]).await, [id], "it is not pending");
+        // A user's update of all unfinished rows also hits the claimed ones.
+        w.edit("outbox", id, &[("attempt", "3"), ("scheduled_at", &w.h.now_plus(-MINUTE_US))]).await;
+        let backlog = w.store.outbox_backlog(10).await.unwrap();
+        assert!(backlog.pending > 0 && backlog.oldest_due_age_us > MINUTE_US / 2, "{backlog:?}");
+        assert_eq!(w.store.claim(&fence, &[(settle.position, settle.version)]).await.unwrap(), [id]);
         assert!(w.settle(&fence, &[settle]).await.is_empty());
         assert!(w.row(id).await.is_unclaimed());
     }

@@ -341,7 +341,7 @@ pub struct DeadLetter {
     pub error: String,
 }
 
-/// Gauges of the table, counted up to a bound.
+/// Gauges of the table, counted up to a bound. A claimed row counts as pending.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct OutboxBacklog {
     /// Pending rows, up to the bound.

@@ -64,7 +64,7 @@ pub struct Weather {
     pub pauses: u32,
     /// Replays of finished rows.
     pub replays: u32,
-    /// Pending rows whose time is moved, or that are deleted, manually.
+    /// Pending or claimed rows whose time is moved, or that are deleted, manually.
     pub edits: u32,
     /// Messages that are received, next to those that applications insert.
     pub received: u32,

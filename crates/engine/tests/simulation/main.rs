@@ -84,7 +84,7 @@ const SNAPSHOT: Kind = Kind::new(
     },
 );
 
-const KINDS: [Kind; 28] = [
+const KINDS: [Kind; 29] = [
     Kind::new("calm", Weather::CALM),
     Kind::new("fan-out", Weather::CALM).with_fan_out(),
     Kind::new("failing", Weather { publish_fails: 0.15, outages: 3, ..Weather::CALM }),
@@ -95,6 +95,7 @@ const KINDS: [Kind; 28] = [
     Kind::new("clocks", Weather { clock_jumps: 3, publish_hangs: 0.004, ..Weather::CALM }),
     Kind::new("replays", Weather { replays: 8, edits: 8, publish_fails: 0.05, ..Weather::CALM }),
     Kind::new("poison", Weather { poison_messages: 3, ..Weather::CALM }),
+    Kind::new("edited-claims", Weather { edits: 30, kills: 3, slow: true, publish_fails: 0.1, ..Weather::CALM }),
     Kind::new("pauses", Weather { pauses: 8, kills: 2, publish_fails: 0.05, ..Weather::CALM }).with_fan_out(),
     Kind::new("held", Weather { held: true, kills: 1, ..Weather::CALM }),
     Kind::new("held-fan-out", Weather { held: true, stops: 2, publish_fails: 0.05, ..Weather::CALM }).with_fan_out(),

@@ -432,10 +432,12 @@ fn replay(world: &World, rng: &mut StdRng) {
     world.trace(|| format!("{} is replayed", short(id)));
 }
 
-/// Somebody moves the time of a pending row, or deletes one.
+/// A user moves the time of an unfinished row, or deletes one. Few rows are claimed, so those go first.
 fn edit(world: &World, rng: &mut StdRng) {
     let mut tables = world.database.lock();
-    let is_own = |row: &&Row| row.state == State::Pending && row.topic != "both.x";
+    let has_claims = tables.rows.values().any(|row| row.state == State::Processing);
+    let state = if has_claims { State::Processing } else { State::Pending };
+    let is_own = |row: &&Row| row.state == state && row.topic != "both.x";
     let pending: Vec<Uuid> = tables.rows.values().filter(is_own).map(|row| row.id).collect();
     if pending.is_empty() {
         return;

@@ -29,8 +29,7 @@ use crate::{
 /// CROSS JOIN keeps the order: the array outside, each row sought by its id.
 pub(crate) const AS_READ: &str = "json_each(?1) AS j CROSS JOIN {outbox} AS r ON r.{o.id} = j.value ->> 0
          WHERE CASE WHEN j.value ->> 3 THEN r.{o.state} = 'processing' AND r.{o.claim_token} = ?2
-                    ELSE r.{o.state} = 'pending' END
-           AND r.{o.attempt} = j.value ->> 1 AND {due_at r} = j.value ->> 2";
+                    ELSE r.{o.state} = 'pending' AND r.{o.attempt} = j.value ->> 1 AND {due_at r} = j.value ->> 2 END";
 
 pub(crate) const UNCLAIMED: &str =
     "{o.updated_at} = ?3, {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL";
@@ -77,8 +76,8 @@ UPDATE {outbox} SET {o.state} = 'processing', {o.claim_token} = ?2, {o.claimed_a
        {o.lease_expires_at} = ?4
  WHERE rowid IN (
     SELECT r.rowid FROM json_each(?1) AS j CROSS JOIN {outbox} AS r ON r.{o.id} = j.value ->> 0
-     WHERE (r.{o.state} = 'pending' OR r.{o.state} = 'processing' AND r.{o.claim_token} = ?2)
-       AND r.{o.attempt} = j.value ->> 1 AND {due_at r} = j.value ->> 2)
+     WHERE r.{o.state} = 'processing' AND r.{o.claim_token} = ?2
+        OR r.{o.state} = 'pending' AND r.{o.attempt} = j.value ->> 1 AND {due_at r} = j.value ->> 2)
 RETURNING {o.id}";
 
 pub(crate) const ABANDONED_ROWS: &str = "SELECT rowid FROM {outbox} WHERE {o.state} = 'processing'
@@ -101,12 +100,15 @@ pub(crate) const RECOVER: &str = "UPDATE {outbox} AS o SET {o.crashes} = {o.cras
      WHERE rowid IN ({abandoned} LIMIT 2000)
     RETURNING {o.state}, {o.id}, {o.topic}, {o.key}, {o.destination}, {o.attempt}, {o.created_at}, {o.last_error}";
 
-/// The oldest pending rows by `sequence`, up to the bound: their number, the age of the oldest, and the longest due among them.
+/// The claimed rows and the oldest pending ones, up to the bound: their number, the oldest, and the longest due among them.
 /// A minimum over all pending rows would read the whole backlog, since no index knows `created_at`.
 pub(crate) const PENDING: &str = "
 SELECT COUNT(*), MIN(at), MIN(CASE WHEN due <= ?2 THEN due END), MIN(due)
-  FROM (SELECT {o.created_at} AS at, {o.scheduled_at} AS due FROM {outbox}
-         WHERE {o.state} = 'pending' ORDER BY {o.sequence} LIMIT ?1)";
+  FROM (SELECT {o.created_at} AS at, {o.scheduled_at} AS due FROM {outbox} WHERE {o.state} = 'processing'
+         UNION ALL
+        SELECT * FROM (SELECT {o.created_at}, {o.scheduled_at} FROM {outbox}
+                        WHERE {o.state} = 'pending' ORDER BY {o.sequence} LIMIT ?1)
+         LIMIT ?1)";
 
 pub(crate) const LONGEST_DUE_LATER: &str = "
 SELECT MIN({o.scheduled_at}) FROM {outbox}

@@ -4,8 +4,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use queuebox_core::{
-    Fault,
-    ports::{Fence, outbox::Polled},
+    Fault, FaultCode,
+    message::State,
+    ports::{
+        Fence, Scope, Store,
+        history::{Direction, HistoryFilter},
+        outbox::{Polled, Settle},
+    },
 };
 use tokio::{task::JoinError, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
@@ -46,6 +51,21 @@ fn spawned(call: impl Future<Output = Response> + Send + 'static) -> Call {
 
 fn scans(statement: &Statement) -> bool {
     matches!(&statement.request, Request::Poll(_, Some(read)) if read.scan.is_some())
+}
+
+/// Fails a poll if an outcome has matched no row, and that row is still claimed. Reads do not show such a row, so its key
+/// would go on without it. As a refused write, it holds its key, is reported, and is repeated.
+async fn demand_ended_claims(store: &dyn Store, settles: &[Settle], polled: Polled) -> Result<Polled, Fault> {
+    const STILL_CLAIMED: &str = "the update changed nothing, and the row is still processing; \
+        set its state to 'pending', and look for a trigger that skips updates";
+    let claimed = settles.iter().filter(|settle| settle.version.claimed).map(|settle| settle.position.id);
+    let ids: Vec<_> = claimed.filter(|id| polled.lost.contains(id)).collect();
+    if ids.is_empty() {
+        return Ok(polled);
+    }
+    let filter = HistoryFilter { states: vec![State::Processing], ids, includes_locked: true, ..Default::default() };
+    let still_claimed = store.page(Scope::Outbox, &filter, Direction::OldestFirst, None, 1).await?;
+    if still_claimed.is_empty() { Ok(polled) } else { Err(Fault::transient(FaultCode::Raised, STILL_CLAIMED)) }
 }
 
 impl Dispatcher {
@@ -119,10 +139,11 @@ impl Dispatcher {
                 Request::Route(rows) => store.route(&fence, rows).await.map(lost),
                 Request::Poll(settles, read) => {
                     let _timer = poll_time.start_timer();
-                    match read {
+                    let polled = match read {
                         Some(read) if holds_keys => holds::poll(&*store, &fence, settles, read).await,
                         read => store.poll(&fence, settles, read.as_ref()).await,
-                    }
+                    };
+                    async { demand_ended_claims(&*store, settles, polled?).await }.await
                 }
             };
             let result = match (result, max_age) {

@@ -33,11 +33,17 @@ const BACKLOG: &str = "SELECT COUNT(*), {us UTC_TIMESTAMP(6)}, {us MIN(p.created
   FROM (SELECT o.{o.created_at} AS created_at, {due_at o} AS scheduled_at
           FROM {outbox} o
                FORCE INDEX (idx_outbox_pending) --if indexes
-         WHERE o.{o.state} = 'pending' ORDER BY o.{o.sequence} LIMIT ?) p";
+         WHERE o.{o.state} = 'processing'
+         UNION ALL
+       (SELECT o.{o.created_at}, {due_at o}
+          FROM {outbox} o
+               FORCE INDEX (idx_outbox_pending) --if indexes
+         WHERE o.{o.state} = 'pending' ORDER BY o.{o.sequence} LIMIT ?)
+         LIMIT ?) p";
 
 impl MysqlStore {
     async fn backlog(&self, bound: u64) -> Result<OutboxBacklog, Error> {
-        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(bound).bind(bound)).await?;
+        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(bound).bind(bound).bind(bound)).await?;
         let Some(row) = rows.first() else { return Ok(OutboxBacklog::default()) };
         let mut cells = RowReader::of(row);
         let (pending, now): (i64, i64) = (cells.next()?, cells.next()?);

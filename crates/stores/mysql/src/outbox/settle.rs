@@ -30,8 +30,8 @@ pub(crate) const AS_READ: &str = "JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT 
   {by_position}";
 
 /// Whether they still are; the parameter is our token.
-pub(crate) const UNCHANGED: &str = "o.{o.attempt} = s.attempt AND {us {due_at o}} = s.scheduled_at
-   AND (s.claimed = 0 AND o.{o.state} = 'pending' OR s.claimed = 1 AND o.{o.state} = 'processing' AND o.{o.claim_token} = ?)";
+pub(crate) const UNCHANGED: &str = "(s.claimed = 1 AND o.{o.state} = 'processing' AND o.{o.claim_token} = ?
+    OR s.claimed = 0 AND o.{o.state} = 'pending' AND o.{o.attempt} = s.attempt AND {us {due_at o}} = s.scheduled_at)";
 
 /// The join with the worker's row locks it in share mode, so that a takeover comes before or after this statement, never in the middle.
 ///

@@ -34,7 +34,10 @@ const BACKLOG: &str = "
 SELECT count(*), (SELECT count(*) FROM (SELECT FROM {outbox} o WHERE o.{o.state} = 'dead' LIMIT $1) dead),
        statement_timestamp(), min(created_at), min(scheduled_at)
   FROM (SELECT o.{o.created_at} AS created_at, {due_at o} AS scheduled_at
-          FROM {outbox} o WHERE o.{o.state} = 'pending' ORDER BY o.{o.sequence} LIMIT $1) pending";
+          FROM {outbox} o WHERE o.{o.state} = 'processing'
+         UNION ALL
+       (SELECT o.{o.created_at}, {due_at o} FROM {outbox} o WHERE o.{o.state} = 'pending' ORDER BY o.{o.sequence} LIMIT $1)
+         LIMIT $1) pending";
 
 /// The ids in the first column; the first row is the fence's and says that it holds.
 pub(crate) fn fenced_ids(rows: &[PgRow]) -> Result<Vec<Uuid>, Error> {

@@ -10,9 +10,9 @@ use crate::{db::Args, values::Ticks};
 /// Rows are found through the primary key: an index on (sequence) where pending would be smaller, but rows that were claimed need another
 /// one, and both were equally fast.
 pub(crate) const CONDITION: &str = "
-       AND o.{o.id} = s.id AND o.{o.attempt} = s.attempt AND {due_at o} = s.scheduled_at
-       AND o.{o.state} = CASE WHEN s.claimed THEN 'processing' ELSE 'pending' END
-       AND (NOT s.claimed OR o.{o.claim_token} = $2)";
+       AND o.{o.id} = s.id
+       AND CASE WHEN s.claimed THEN o.{o.state} = 'processing' AND o.{o.claim_token} = $2
+                ELSE o.{o.state} = 'pending' AND o.{o.attempt} = s.attempt AND {due_at o} = s.scheduled_at END";
 
 pub(super) const SENT: &str = ",
 sent AS (

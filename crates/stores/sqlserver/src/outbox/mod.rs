@@ -35,9 +35,14 @@ const PARALLEL_SETTLES: usize = 128;
 const BACKLOG: &str = "
 SELECT COUNT(*), SYSUTCDATETIME(), MIN(p.created_at), MIN(p.scheduled_at),
        (SELECT COUNT(*) FROM (SELECT TOP (?1) o.{o.id} FROM {outbox} o {read idx_outbox_state_updated} WHERE o.{o.state} = N'dead') d)
-  FROM (SELECT TOP (?1) o.{o.created_at} AS created_at, {due_at o} AS scheduled_at
-          FROM {outbox} o {read idx_outbox_pending}
-         WHERE o.{o.state} = N'pending' ORDER BY o.{o.sequence}) p";
+  FROM (SELECT TOP (?1) u.created_at, u.scheduled_at
+          FROM (SELECT o.{o.created_at} AS created_at, {due_at o} AS scheduled_at
+                  FROM {outbox} o {read idx_outbox_processing} WHERE o.{o.state} = N'processing'
+                 UNION ALL
+                SELECT w.created_at, w.scheduled_at
+                  FROM (SELECT TOP (?1) o.{o.created_at} AS created_at, {due_at o} AS scheduled_at
+                          FROM {outbox} o {read idx_outbox_pending}
+                         WHERE o.{o.state} = N'pending' ORDER BY o.{o.sequence}) w) u) p";
 
 impl SqlServerStore {
     async fn backlog(&self, bound: u64) -> Result<OutboxBacklog, Error> {

@@ -34,8 +34,8 @@ pub(crate) const AS_READ: &str = "OPENJSON(?3) WITH ({elements}{1}) s
   JOIN {outbox} o WITH (FORCESEEK, ROWLOCK) ON o.{o.id} = s.id AND o.{o.sequence} = s.sequence";
 
 /// Whether they still are; `?2` is our token.
-pub(crate) const UNCHANGED: &str = "o.{o.attempt} = s.attempt AND {due_at o} = s.scheduled_at
-   AND (s.claimed = 0 AND o.{o.state} = N'pending' OR s.claimed = 1 AND o.{o.state} = N'processing' AND o.{o.claim_token} = ?2)";
+pub(crate) const UNCHANGED: &str = "(s.claimed = 1 AND o.{o.state} = N'processing' AND o.{o.claim_token} = ?2
+    OR s.claimed = 0 AND o.{o.state} = N'pending' AND o.{o.attempt} = s.attempt AND {due_at o} = s.scheduled_at)";
 
 /// Begins a transaction and locks the rows of the list that are still as they were read. They are in `@found` from here on.
 /// With `JOIN` and `OUTPUT`, Babelfish would leave out the rows for whose locks it has waited.
