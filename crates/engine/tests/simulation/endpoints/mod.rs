@@ -1,5 +1,6 @@
 //! Customers' endpoints. The topic of a message is its tenant, and the URL of an endpoint says how it behaves.
 
+mod crashes;
 mod notices;
 mod replays;
 mod tables;
@@ -7,6 +8,7 @@ mod weeks;
 mod worlds;
 
 use std::{
+    ops::Range,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -172,6 +174,14 @@ impl Destination for Customers {
 
     async fn probe(&self) -> Result<(), Fault> {
         Ok(())
+    }
+}
+
+/// Runs a world for each seed.
+fn in_worlds(seeds: Range<u64>, world: impl AsyncFn(u64)) {
+    for seed in seeds {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+        runtime.unwrap().block_on(world(seed));
     }
 }
 

@@ -3,69 +3,181 @@
 //! In lanes whose last owner died, a row is written `processing` before it is published. If this worker dies as
 //! well, its claimed rows count the crash. Such rows are claimed in any lane, and in ever smaller groups, so
 //! that only the poison message reaches the limit.
+//!
+//! A message that hangs is in flight at every crash, so it is suspected too. It must not stop other receivers:
+//!
+//! > A claim keeps the claims of other destinations and groups waiting only in the first second of its request.
+//!
+//! A poison message may strike later than that. So a row that the next crash would end runs next to no other suspect.
+
+use std::time::Duration;
 
 use queuebox_core::{LaneSet, Uuid, ports::outbox::FoundRow};
+use tokio::time::Instant;
 
 use crate::config::OutboxConfig;
 
 /// After another crash, claimed messages are sent alone. So no further request starts once this many share theirs.
 const JOINED_MAX: usize = 256;
+/// After this time, a request is taken to be waiting for its receiver.
+const BUSY_FOR: Duration = Duration::from_secs(1);
+/// Suspects start only in the first half of a round of this length. Many of them in a row would stop all other claims.
+const ROUND: Duration = Duration::from_secs(4);
+
+/// How likely a message is to crash its worker.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Suspicion {
+    None,
+    /// It was claimed at one crash, together with many others.
+    CrashedOnce,
+    /// It was claimed at this many crashes.
+    Suspect(i32),
+    /// The next crash makes it a dead letter.
+    LastChance,
+}
+
+impl Suspicion {
+    fn of(row: &FoundRow, config: &OutboxConfig) -> Self {
+        match row.crashes {
+            crashes if crashes.saturating_add(1) >= config.max_crashes => Self::LastChance,
+            ..=0 => Self::None,
+            1 => Self::CrashedOnce,
+            crashes => Self::Suspect(crashes),
+        }
+    }
+
+    fn is_suspect(self) -> bool {
+        self > Self::CrashedOnce
+    }
+}
+
+/// A destination, and its endpoint or other group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Receiver {
+    pub destination: usize,
+    pub group: usize,
+}
+
+/// Whether a row may be claimed now.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Admission {
+    Admitted,
+    /// It waits, and so do the keys behind it.
+    Waits,
+    /// It may wait for long, so the keys behind it go first.
+    StepsAside,
+}
 
 struct Claim {
     id: Uuid,
-    destination: usize,
-    has_crashed: bool,
+    receiver: Receiver,
+    suspicion: Suspicion,
     /// It shares the request of another message.
     has_joined: bool,
+    sent_at: Option<Instant>,
+}
+
+impl Claim {
+    fn is_busy(&self, now: Instant) -> bool {
+        self.sent_at.is_none_or(|at| now < at + BUSY_FOR)
+    }
 }
 
 #[derive(Default)]
 pub struct Claims {
     /// Each until its outcome is written.
     claimed: Vec<Claim>,
-    /// The message that is claimed alone, or waits for that. No other is admitted meanwhile.
-    alone: Option<Uuid>,
+    /// The suspect that waits until no claim is busy. No other row is admitted meanwhile.
+    next_suspect: Option<(Uuid, Suspicion)>,
+    round_began: Option<Instant>,
 }
 
 impl Claims {
-    /// Counts the row as claimed, if it may join those that are. Groups are counted per destination, or a slow
-    /// one would fill them.
-    pub fn admit(&mut self, row: &FoundRow, destination: usize, config: &OutboxConfig) -> bool {
-        let (id, has_crashed, bounds) = (row.position.id, row.crashes > 0, config.bounds);
-        if row.crashes > 1 || row.crashes + 1 >= config.max_crashes {
-            self.alone.get_or_insert(id);
+    /// Counts the row as claimed, if it may join those that are.
+    pub fn admit(&mut self, row: &FoundRow, receiver: Receiver, config: &OutboxConfig, now: Instant) -> Admission {
+        let suspicion = Suspicion::of(row, config);
+        let new = Claim { id: row.position.id, receiver, suspicion, has_joined: false, sent_at: None };
+        if !self.is_turn_of_suspects(now) {
+            self.next_suspect = None;
         }
-        let group = self.claimed.iter().filter(|claim| claim.destination == destination);
-        let crashed = group.clone().filter(|claim| claim.has_crashed);
-        let joined = group.clone().filter(|claim| claim.has_joined).count();
-        let has_capacity = group.count() - joined < bounds.claims && joined < JOINED_MAX;
-        let is_admitted = match self.alone {
-            Some(alone) => alone == id && self.claimed.is_empty(),
-            None => has_capacity && (!has_crashed || crashed.count() < bounds.crashed_claims),
+        let admission =
+            if suspicion.is_suspect() { self.admit_suspect(&new, now) } else { self.admit_other(&new, config, now) };
+        if admission == Admission::Admitted {
+            self.claimed.push(new);
+        }
+        admission
+    }
+
+    fn is_turn_of_suspects(&self, now: Instant) -> bool {
+        self.round_began.is_some_and(|at| now < at + ROUND / 2)
+    }
+
+    fn admit_suspect(&mut self, new: &Claim, now: Instant) -> Admission {
+        let excludes = |other: &Claim| {
+            let is_critical = other.suspicion.max(new.suspicion) == Suspicion::LastChance;
+            other.suspicion.is_suspect() && (is_critical || other.receiver == new.receiver)
         };
-        self.claimed.extend(is_admitted.then_some(Claim { id, destination, has_crashed, has_joined: false }));
-        is_admitted
+        if self.claimed.iter().any(excludes) {
+            return Admission::StepsAside;
+        }
+        if self.round_began.is_none_or(|at| now >= at + ROUND) {
+            self.round_began = Some(now);
+        }
+        if !self.is_turn_of_suspects(now) {
+            return Admission::StepsAside;
+        }
+        // The least suspicious row goes first, because it is the least likely to end this worker.
+        if self.next_suspect.is_some_and(|(id, suspicion)| id != new.id && suspicion <= new.suspicion) {
+            return Admission::StepsAside;
+        }
+        if self.claimed.iter().any(|other| other.is_busy(now)) {
+            self.next_suspect = Some((new.id, new.suspicion));
+            return Admission::Waits;
+        }
+        self.next_suspect = None;
+        Admission::Admitted
+    }
+
+    /// The bounds hold for each destination, or a slow one would fill them.
+    fn admit_other(&self, new: &Claim, config: &OutboxConfig, now: Instant) -> Admission {
+        if self.next_suspect.is_some() || self.claimed.iter().any(|it| it.suspicion.is_suspect() && it.is_busy(now)) {
+            return Admission::Waits;
+        }
+        let of_destination = self.claimed.iter().filter(|it| it.receiver.destination == new.receiver.destination);
+        let counted = of_destination.filter(|it| it.receiver == new.receiver || it.is_busy(now));
+        let crashed = counted.clone().filter(|it| it.suspicion != Suspicion::None).count();
+        let joined = counted.clone().filter(|it| it.has_joined).count();
+        let has_room = counted.count() - joined < config.bounds.claims
+            && joined < JOINED_MAX
+            && (new.suspicion == Suspicion::None || crashed < config.bounds.crashed_claims);
+        if has_room { Admission::Admitted } else { Admission::Waits }
     }
 
     /// Counts a row as claimed that shares the request of an admitted one.
-    pub fn join(&mut self, id: Uuid, destination: usize) {
-        self.claimed.push(Claim { id, destination, has_crashed: false, has_joined: true });
+    pub fn join(&mut self, id: Uuid, receiver: Receiver) {
+        self.claimed.push(Claim { id, receiver, suspicion: Suspicion::None, has_joined: true, sent_at: None });
     }
 
-    /// Whether a message is claimed alone, or waits for that.
-    pub fn isolates_one(&self) -> bool {
-        self.alone.is_some()
+    /// Notes that the request with these claimed messages has begun.
+    pub fn sent(&mut self, ids: &[Uuid], now: Instant) {
+        for claim in self.claimed.iter_mut().filter(|claim| claim.sent_at.is_none() && ids.contains(&claim.id)) {
+            claim.sent_at = Some(now);
+        }
     }
 
     /// The message left memory, so others need not wait for its turn.
     pub fn stop_waiting(&mut self, id: Uuid) {
-        self.alone.take_if(|alone| *alone == id && self.claimed.iter().all(|claim| claim.id != id));
+        self.next_suspect.take_if(|(waiting, _)| *waiting == id);
     }
 
     pub fn release(&mut self, id: Uuid) {
         self.claimed.retain(|claim| claim.id != id);
-        self.stop_waiting(id);
     }
+}
+
+/// Whether a claimed row may share its request with others.
+pub fn may_share_request(row: &FoundRow, config: &OutboxConfig) -> bool {
+    Suspicion::of(row, config) == Suspicion::None
 }
 
 pub fn needs_claim(row: &FoundRow, in_recovery: LaneSet) -> bool {

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::{
     Effect, Queues,
-    claims::needs_claim,
+    claims::{Receiver, may_share_request, needs_claim},
     ready::{ReadyQueue, Sending},
 };
 use crate::outbox::scheduler::{
@@ -92,7 +92,7 @@ impl Queues {
         now: Instant,
     ) {
         let (id, cohort, is_claimed) = (row.position.id, permit.cohort(), needs_claim(&row, in_recovery));
-        let is_alone = permit.is_probe() || row.crashes > 0 || (is_claimed && self.claims.isolates_one());
+        let is_alone = permit.is_probe() || (is_claimed && !may_share_request(&row, &self.config.outbox));
         let buffer = &self.buffers[&queue];
         let (size, url) = (Sending { buffers: 1, bytes: buffer.waiting[0].bytes }, buffer.waiting[0].url);
         let mut draft = Draft { to, ids: vec![id], size, claimed: 0, read_at: buffer.read_at };
@@ -106,7 +106,8 @@ impl Queues {
         if !is_claimed {
             return self.send(draft, now);
         }
-        draft.ids[1..].iter().for_each(|other| self.claims.join(*other, to));
+        let receiver = Receiver { destination: to, group: cohort.group };
+        draft.ids[1..].iter().for_each(|other| self.claims.join(*other, receiver));
         self.effects.extend(draft.ids.iter().copied().map(Effect::Claim));
         self.drafts.push(draft);
     }
@@ -201,6 +202,7 @@ impl Queues {
             return self.abandon_request(id);
         }
         let draft = self.drafts.swap_remove(index);
+        self.claims.sent(&draft.ids, now);
         self.send(draft, now);
     }
 

@@ -1,13 +1,23 @@
 //! Takes permits from flow control, and finds the first message for each.
 
+use std::time::Duration;
+
 use queuebox_core::{LaneSet, ports::outbox::FoundRow};
 use tokio::time::Instant;
 
-use super::{Outlet, Queues, claims::needs_claim};
+use super::{
+    Outlet, Queues,
+    claims::{Admission, Receiver, needs_claim},
+};
 use crate::outbox::scheduler::{
     flow::{Cohort, Permit},
     message::{Holder, QueueId},
 };
+
+/// Time alone can admit a claim, so one that waits is asked for again after this long.
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
+/// A turn passes over at most this many keys whose claims step aside.
+const PASSED_MAX: usize = 32;
 
 /// Why a cohort does not use its permit now.
 enum Delay {
@@ -79,23 +89,33 @@ impl Queues {
         } else if self.fills_request(to, id, now) {
             return Err(Delay::Reading);
         }
-        let mut may_claim = true;
+        // The number of keys at the front of `to_claim` that cannot be claimed now.
+        let mut passed = 0;
         loop {
             let ready = &mut self.outlets[to].ready[id];
-            let is_claim = may_claim && !ready.to_claim.is_empty();
-            let Some(queue) = if is_claim { &ready.to_claim } else { &ready.to_publish }.front().cloned() else {
-                ready.filling.take_if(|_| may_claim);
+            let is_claim = passed < ready.to_claim.len().min(PASSED_MAX);
+            let Some(queue) = if is_claim { ready.to_claim.get(passed) } else { ready.to_publish.front() }.cloned()
+            else {
+                ready.filling.take_if(|_| passed == 0);
                 return Err(Delay::Other);
             };
             let row = self.next_of(&queue, to, id, now)?;
             let to_claim = row.as_ref().filter(|row| needs_claim(row, in_recovery));
-            if is_claim && to_claim.is_some_and(|row| !self.claims.admit(row, to, &self.config.outbox)) {
-                may_claim = false;
-                continue;
+            if is_claim && let Some(row) = to_claim {
+                let receiver = Receiver { destination: to, group: id.group };
+                let admission = self.claims.admit(row, receiver, &self.config.outbox, now);
+                if admission != Admission::Admitted {
+                    passed = if admission == Admission::StepsAside { passed + 1 } else { PASSED_MAX };
+                    self.wake_at(now + ASK_AGAIN_AFTER);
+                    continue;
+                }
             }
             let ready = &mut self.outlets[to].ready[id];
-            let list = if is_claim { &mut ready.to_claim } else { &mut ready.to_publish };
-            list.pop_front();
+            if is_claim {
+                ready.to_claim.remove(passed);
+            } else {
+                ready.to_publish.pop_front();
+            }
             if !is_claim && to_claim.is_some() {
                 ready.to_claim.push_back(queue);
             } else if let Some(row) = row {
