@@ -14,6 +14,7 @@ pub(crate) mod holds;
 mod outcome;
 pub mod preview;
 mod publish;
+mod recheck;
 pub(crate) mod routing;
 mod scheduler;
 mod survey;

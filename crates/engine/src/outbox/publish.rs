@@ -6,7 +6,7 @@ use futures::FutureExt;
 use queuebox_core::{
     Class, Fault, FaultCode, cloud_events, headers,
     message::{DeadCode, Format, OutboxRow, Payload},
-    ports::{Delivery, outbox::FRESH_FOR},
+    ports::{Delivery, destination::Freshness, outbox::FRESH_FOR},
     template::{Template, TemplateContext},
 };
 use tokio::time::Instant;
@@ -65,11 +65,17 @@ impl Publisher {
     }
 
     /// Sends the first message, and as many of the others as can be prepared while their read is fresh.
-    pub async fn publish(&self, messages: Vec<Loaded>, fresh_until: Instant) -> Published {
+    pub async fn publish(
+        &self,
+        messages: Vec<Loaded>,
+        fresh_until: Instant,
+        freshness: Arc<dyn Freshness>,
+    ) -> Published {
         let (mut ids, mut progress) = (Vec::from_iter(messages.iter().map(|it| it.row.id)), Progress::default());
         let max_attempts =
             messages[0].row.max_attempts.or(self.destination.endpoints.as_ref().map(|it| it.max_attempts));
-        let attempt = AssertUnwindSafe(self.attempt(messages, fresh_until, &mut progress)).catch_unwind().await;
+        let attempt =
+            AssertUnwindSafe(self.attempt(messages, fresh_until, freshness, &mut progress)).catch_unwind().await;
         let result = attempt.unwrap_or_else(|_| Err(Failure::Attempt(panicked())));
         for (index, span) in progress.spans.into_iter().map(Some).enumerate() {
             match &result {
@@ -77,6 +83,7 @@ impl Publisher {
                 Ok(_) => spans::end(span, None),
                 Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.summary())),
                 Err(Failure::Dead(code, _)) => spans::end(span, Some(code.as_str())),
+                Err(Failure::Stale) => spans::end(span, Some("read again before it is sent")),
                 Err(Failure::NoMemory) => spans::end(span, Some("postponed for lack of memory")),
             }
         }
@@ -129,9 +136,10 @@ impl Publisher {
         &self,
         directory: &Directory,
         Loaded { row, route, bytes, .. }: Loaded,
+        freshness: Arc<dyn Freshness>,
     ) -> Result<u16, Failure> {
         // A transform may be slow, so the endpoint is looked up after it.
-        let delivery = self.delivery(row.clone(), route).await?;
+        let delivery = Delivery { freshness: Some(freshness), ..self.delivery(row.clone(), route).await? };
         let _grown = self.growth.reserve(&delivery, bytes)?;
         let (endpoint, began) = (directory.endpoint_for(&row).await?, Instant::now());
         let outcome = self.destination.port.publish_to(&endpoint, delivery).await;
@@ -141,6 +149,9 @@ impl Publisher {
     }
 
     fn counted<T>(&self, outcome: Result<T, Fault>, began: Instant) -> Result<T, Failure> {
+        if outcome.as_ref().is_err_and(|fault| fault.code == FaultCode::Stale) {
+            return Err(Failure::Stale);
+        }
         let kind = self.destination.port.kind();
         self.metrics.publish_took(kind, began.elapsed());
         if let Some(class) = status_class(kind, &outcome) {
@@ -163,13 +174,14 @@ impl Publisher {
         &self,
         mut messages: Vec<Loaded>,
         mut send_by: Instant,
+        freshness: Arc<dyn Freshness>,
         progress: &mut Progress,
     ) -> Result<Option<u16>, Failure> {
         if let Some(directory) = &self.directory
             && messages.len() == 1
         {
             progress.spans.extend(self.span(&mut messages[0].row));
-            return Box::pin(self.attempt_at_endpoint(directory, messages.remove(0))).await.map(Some);
+            return Box::pin(self.attempt_at_endpoint(directory, messages.remove(0), freshness)).await.map(Some);
         }
         let (mut deliveries, mut bytes) = (Vec::with_capacity(messages.len()), 0);
         let (batch, mut grown) = (self.destination.batch.as_ref().map(|batch| (batch, Instant::now())), Vec::new());
@@ -199,7 +211,7 @@ impl Publisher {
                 }
             }
             bytes += delivery.payload.len() as u64;
-            deliveries.push(delivery);
+            deliveries.push(Delivery { freshness: Some(freshness.clone()), ..delivery });
         }
         if deliveries.len() > 1 && batch.is_some_and(|(batch, _)| batch.settings.is_per_key) {
             return self.publish_runs(&deliveries, send_by, progress).await.map(|()| None);

@@ -43,7 +43,7 @@ pub type Ahead = Arc<Mutex<HashMap<Uuid, Vec<Uuid>>>>;
 
 pub struct Line {
     ahead: Ahead,
-    database: Arc<Database>,
+    pub database: Arc<Database>,
     reads: AtomicBool,
     /// The next poll was put together before its survey, so it may name a lane that has been given away since.
     has_surveyed: AtomicBool,

@@ -39,6 +39,7 @@ use super::{
     endpoints::Directories,
     growth::GrowthBudget,
     publish::Publisher,
+    recheck::{Recheck, Rechecks},
     scheduler::{Action, Decision, DueRow, Evaluation, Failure, Holder, Published, Scheduler},
     trail::Trail,
     trial::Terms,
@@ -119,6 +120,7 @@ pub(crate) struct Dispatcher {
     evaluations: JoinSet<(Evaluation, (Decision, Option<usize>))>,
     probes: JoinSet<(usize, Result<(), Fault>)>,
     fence: Option<Fence>,
+    rechecks: Option<Arc<Rechecks>>,
     /// The deliveries that were not written when the lease was lost.
     unwritten: Vec<(Lane, Settle)>,
     /// Messages that may have arrived, but whose rows another process has changed or deleted meanwhile.
@@ -160,6 +162,7 @@ impl Dispatcher {
             evaluations: JoinSet::new(),
             probes: JoinSet::new(),
             fence: None,
+            rechecks: None,
             unwritten: Vec::new(),
             changed: Default::default(),
             call: None,
@@ -248,7 +251,8 @@ impl Dispatcher {
     fn perform(&mut self, action: Action, now: Instant) {
         match action {
             Action::Publish { messages, is_probe, fresh_until } => {
-                let Some(first) = messages.first() else { return };
+                let (Some(first), Some(rechecks)) = (messages.first(), self.rechecks.clone()) else { return };
+                let is_claimed = self.scheduler.message(first.row.id).is_some_and(|it| it.row.version.claimed);
                 let publisher = self.publishers[first.destination].clone();
                 for id in messages.iter().map(|message| &message.row.id) {
                     if !self.changed.is_empty() && self.changed.remove(id) {
@@ -258,7 +262,10 @@ impl Dispatcher {
                 if is_probe {
                     publisher.destination.port.drop_idle_connections();
                 }
-                self.publishes.spawn(async move { publisher.publish(messages, fresh_until).await });
+                self.publishes.spawn(async move {
+                    let recheck = Recheck::new(rechecks, &messages, is_claimed, fresh_until);
+                    publisher.publish(messages, fresh_until, Arc::new(recheck)).await
+                });
             }
             Action::Evaluate(evaluation, routes, row) => {
                 let directories = self.parts.directories.clone();
@@ -299,6 +306,9 @@ impl Dispatcher {
     fn on_command(&mut self, command: Command, now: Instant) {
         match command {
             Command::Own { fence, lanes, in_recovery } => {
+                let Parts { store, config, state, .. } = &self.parts;
+                let rechecks = Rechecks::new(store.clone(), fence.clone(), config.clone(), state.subscribe());
+                self.rechecks = Some(Arc::new(rechecks));
                 self.fence = Some(fence);
                 self.scheduler.own(lanes, in_recovery, now);
                 self.pace.look_now(now);

@@ -157,6 +157,8 @@ pub enum Failure {
     Dead(DeadCode, String),
     /// Its transforms have made it too large to be sent next to the requests in flight. That is no attempt.
     NoMemory,
+    /// Its row may have changed while the request waited. That is no attempt either.
+    Stale,
 }
 
 impl Failure {

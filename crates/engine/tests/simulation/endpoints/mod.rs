@@ -4,6 +4,7 @@ mod crashes;
 mod notices;
 mod replays;
 mod tables;
+mod waits;
 mod weeks;
 mod worlds;
 
@@ -155,6 +156,9 @@ impl Destination for Customers {
 
     async fn publish_to(&self, endpoint: &Endpoint, delivery: Delivery) -> Result<u16, Fault> {
         self.judge(endpoint, &delivery);
+        if !delivery.may_leave().await {
+            return Err(Fault::stale());
+        }
         sleep(if endpoint.url == "hangs" { 10 * SECOND } else { SECOND / 50 }).await;
         let (code, signal) = match endpoint.url.as_str() {
             "hangs" => (FaultCode::ConnectTimeout, Signal::TimedOut),

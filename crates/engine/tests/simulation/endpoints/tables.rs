@@ -31,6 +31,8 @@ pub struct Tables {
     /// Each payload also has the `topic` of its notice, and its `number` in the order of the inserts.
     pub notices: BTreeMap<Uuid, serde_json::Value>,
     pub is_unreadable: bool,
+    /// How long each lookup by id waits, as for a lock.
+    pub lookup_time: Duration,
     /// Reading a row of this tenant fails the statement.
     pub unreadable_tenant: Option<String>,
     pub disabled_at: BTreeMap<String, Instant>,
@@ -87,6 +89,10 @@ impl Endpoints for Connection<'_> {
 
     /// The collation of `tenant` ignores case.
     async fn find(&self, _: &EndpointTable, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault> {
+        let lookup_time = self.0.database.lock().endpoints.lookup_time;
+        if by == By::Id && !lookup_time.is_zero() {
+            tokio::time::sleep(lookup_time).await;
+        }
         let tenants: foldhash::HashSet<_> =
             values.iter().flat_map(|it| [it.to_lowercase(), it.to_uppercase()]).collect();
         self.run(|tables| match by {

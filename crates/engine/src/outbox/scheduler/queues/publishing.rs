@@ -36,7 +36,7 @@ impl Published {
     pub fn attempted(&self) -> &[Uuid] {
         match &self.result {
             Ok(_) => &self.ids,
-            Err(Failure::NoMemory) => &[],
+            Err(Failure::NoMemory | Failure::Stale) => &[],
             Err(failure) if self.ids.len() > 1 && failure.possible_outage().is_none() => &[],
             Err(_) => &self.ids[..1],
         }
@@ -57,7 +57,7 @@ impl Queues {
         let outlet = &mut self.outlets[to];
         if let Err(Failure::NoMemory) = published.result {
             outlet.fitting_requests = (outlet.flow.in_flight() - 1).max(1) as f64;
-        } else {
+        } else if !matches!(published.result, Err(Failure::Stale)) {
             outlet.fitting_requests += FURTHER_REQUESTS;
             self.resize_requests(to, &flight, &published, now);
         }
@@ -76,7 +76,7 @@ impl Queues {
                     Outcome::Sent
                 }
                 Err(_) if published.ids.len() > 1 => Outcome::Release,
-                Err(Failure::NoMemory) => Outcome::Release,
+                Err(Failure::NoMemory | Failure::Stale) => Outcome::Release,
                 Err(Failure::Dead(code, why)) => Outcome::Dead { error: code.because(why), counted: false },
                 Err(Failure::Attempt(fault)) => {
                     if fault.class != Class::NotConnected && (!fault.is_outage || attempt == 0) {
