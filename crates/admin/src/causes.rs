@@ -390,6 +390,14 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
             let why = format!("its receiver has asked for a back-off with Retry-After; its messages wait {left} more");
             Some(Cause::new(CauseKind::DestinationThrottled, format!("Destination {name} throttled"), why))
         }
+        status::DestinationState::Failing if seen.flow.has_common_failure => {
+            let why = format!(
+                "{}. Check what all its requests share, such as signing, headers, transforms and the proxy. \
+                 No endpoint is disabled meanwhile, so disable those yourself that are really gone",
+                seen.flow.public_failure
+            );
+            Some(down(CauseKind::DestinationFailing, "failing", why).since(seen.failing.map(|(_, since)| since)))
+        }
         status::DestinationState::Failing => {
             // The backlog may be that of other destinations.
             let has_own =
@@ -472,9 +480,10 @@ fn inbox(relay: &checked::Relay, state: &WorkerState) -> Vec<Cause> {
 /// Customers' failures are normal, so this is only a count.
 fn failing_endpoints(state: &WorkerState) -> Option<Cause> {
     let waiting = state.backlog.held.for_failing_endpoints;
-    let why = format!(
-        "waiting messages: {waiting}. Other endpoints go on. The console and `queuebox explain -f` name those that fail"
-    );
+    let is_common = state.dispatcher.destinations.iter().any(|it| it.flow.has_common_failure);
+    let others = if is_common { "" } else { "Other endpoints go on. " };
+    let why =
+        format!("waiting messages: {waiting}. {others}The console and `queuebox explain -f` name those that fail");
     (waiting > 0).then(|| Cause::new(CauseKind::EndpointsFailing, "Customers' endpoints failing", why).counted())
 }
 

@@ -81,7 +81,33 @@ async fn an_endpoint_is_disabled_without_the_columns_of_migration_19(kind: Kind)
     world.finish().await;
 }
 
+async fn a_failure_of_most_endpoints_after_a_restart_is_ours(kind: Kind) {
+    let settings = json!({ "backoff": { "initial": "300ms", "max": "300ms" }, "http": { "endpointsFrom": { "disableAfter": "2s", "maxAttempts": 1000 } } });
+    let world = with_printed_table(World::on(kind).await).await.destination("customers", settings);
+    let tenants = ["a", "b", "c"];
+    for tenant in tenants {
+        add(&world, tenant, tenant).await;
+    }
+    world.db.insert_all(tenants.map(|tenant| message(tenant, 0))).await;
+    let worker = world.start().await;
+    // Each endpoint of the sample takes twelve characters.
+    wait_count(&world, "queuebox_lane WHERE scope LIKE '%(working endpoints)%' AND length(worker) = 36", 1).await;
+    worker.process.terminate(PATIENCE).await;
+    world.receiver.answer_always(Answer::status(401));
+    world.db.insert_all(tenants.iter().flat_map(|tenant| [message(tenant, 1), message(tenant, 2)])).await;
+    let worker = world.start().await;
+    let label = [("destination", "customers")];
+    worker.wait_metric("queuebox_destination_up", &label, |up| up == 0.0).await;
+    wait_count(&world, "outbox WHERE attempt >= 15", 6).await;
+    assert_eq!(world.db.count("SELECT count(disabled_at) FROM hooks").await, 0);
+    world.receiver.answer_always(Answer::ok());
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+    worker.wait_metric("queuebox_destination_up", &label, |up| up == 1.0).await;
+    world.finish().await;
+}
+
 on_every_database!(
+    a_failure_of_most_endpoints_after_a_restart_is_ours,
     a_missed_copy_holds_no_key_and_fails_no_wait,
     a_disabled_endpoint_keeps_its_messages_for_a_week,
     retries_become_due_on_request_and_after_a_success,

@@ -53,7 +53,7 @@ use crate::{
     metrics::Metrics,
     outbox::{
         dispatcher::{self, Dispatcher, DispatcherState},
-        endpoints::{Directories, WithNetwork},
+        endpoints::{Directories, Directory, WithNetwork},
     },
     rejected_webhooks::{RejectedWebhooks, Rejections},
     retention::{CleanupProblem, Retention, TableRetention},
@@ -182,6 +182,16 @@ async fn once_admitted(mut lease: watch::Receiver<LeaseState>, task: impl Future
     if lease.wait_for(|state| state.health.admission == Admission::Admitted).await.is_ok() {
         task.await;
     }
+}
+
+/// A worker on trial only reads which endpoints fail.
+async fn track_endpoints(directory: Arc<Directory>, lease: watch::Receiver<LeaseState>, ids: Arc<Ids>) {
+    tokio::select! {
+        biased;
+        () = once_admitted(lease.clone(), async {}) => {}
+        () = directory.follow_running_workers() => {}
+    }
+    once_admitted(lease, directory.track_failures(ids)).await;
 }
 
 impl WorkerView {
@@ -346,7 +356,7 @@ impl Worker {
         let relay = relay.map(|relay| relay.on_trial_by(spine.lease.clone()));
         side_tasks.extend(relay.map(|relay| spawn_until("forward", &stop_tasks, relay.run())));
         for directory in directories.all() {
-            let task = once_admitted(spine.lease.clone(), directory.clone().track_failures(ids.clone()));
+            let task = track_endpoints(directory.clone(), spine.lease.clone(), ids.clone());
             side_tasks.push(spawn_watcher("failing endpoints", &stop_tasks, task));
         }
         let mut retention = Vec::new();

@@ -1,20 +1,21 @@
 //! Records what becomes of messages, for the [comparison](crate::worker::health) with other workers.
 
 use queuebox_core::{
-    Class, Fault, FaultCode,
+    Fault, FaultCode,
     message::DeadCode,
-    ports::outbox::{FoundRow, Outcome},
+    ports::{
+        endpoints::endpoint_of,
+        outbox::{FoundRow, Outcome},
+    },
 };
 use tokio::time::Instant;
 
 use super::Dispatcher;
 use crate::outbox::{
+    endpoints::Standing,
     scheduler::{Failure, Published, Stage},
     trial::{NonDelivery, ending_of, routes_to},
 };
-
-/// With these codes, the worker's own settings have kept it from calling an endpoint.
-const FORBIDDEN_ENDPOINT: [FaultCode; 2] = [FaultCode::PrivateAddress, FaultCode::EndpointUrl];
 
 impl Dispatcher {
     /// Records the result of a request.
@@ -23,18 +24,18 @@ impl Dispatcher {
         let Some(first) = messages().next() else { return };
         let (mut attempts, to) = (self.parts.attempts.lock(), first.destination);
         let group = self.scheduler.group_of(first);
+        let directory = self.publishers[to].directory.as_deref();
         let fault = match &published.result {
+            // A few customers accept anything, so their successes prove nothing.
+            Ok(_) if attempts.endings.is_on_trial() && directory.is_some_and(|it| it.standing() != Standing::Works) => {
+                return;
+            }
             Ok(_) => return messages().for_each(|message| attempts.delivered(to, &message.row, group, now)),
             Err(Failure::Attempt(fault)) => fault,
             Err(Failure::Dead(DeadCode::Transform, _)) => &Fault::refused(FaultCode::Transform, ""),
             Err(Failure::Dead(DeadCode::Condition, _)) => &Fault::refused(FaultCode::Condition, ""),
             Err(_) => return,
         };
-        // A customer's failure says nothing about this worker.
-        let counts = self.publishers[to].directory.is_none()
-            || fault.class == Class::NotConnected
-            || matches!(fault.code, FaultCode::Transform | FaultCode::Condition)
-            || (attempts.endings.is_on_trial() && FORBIDDEN_ENDPOINT.contains(&fault.code));
         for message in messages() {
             let is_attempt = published.attempted().contains(&message.row.position.id);
             if is_attempt {
@@ -44,7 +45,8 @@ impl Dispatcher {
             if is_attempt && fault.code == FaultCode::Transform && attempts.endings.is_on_trial() {
                 attempts.endings.ended(&message.row, NonDelivery::Undeliverable, "transform", now);
             }
-            if counts {
+            let endpoint = endpoint_of(message.row.destination.as_deref()).unwrap_or_default();
+            if !fault.is_of_receiver() || directory.is_none_or(|it| it.may_be_our_fault(endpoint)) {
                 attempts.failed(to, &message.row, group, fault, is_attempt, now);
             }
         }

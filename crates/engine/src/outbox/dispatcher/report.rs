@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Uuid,
+    Fault, Uuid,
     ending::Ending,
     message::DeadCode,
     ports::{
@@ -104,13 +104,12 @@ impl Dispatcher {
 
     pub(super) fn report_publish(&self, message: &Outgoing<'_>, failure: Option<&Failure>, now: Instant) {
         let (metrics, destination) = (&self.parts.metrics, self.name(message.destination));
+        let directory = self.publishers[message.destination].directory.as_ref();
+        let is_of_customer =
+            |fault: &Fault| fault.is_of_receiver() && directory.is_some_and(|it| it.common_failure().is_none());
         let outcome = match failure {
             None => "success",
-            Some(Failure::Attempt(fault))
-                if fault.is_of_receiver() && self.publishers[message.destination].directory.is_some() =>
-            {
-                "endpoint_failure"
-            }
+            Some(Failure::Attempt(fault)) if is_of_customer(fault) => "endpoint_failure",
             Some(_) => "failure",
         };
         metrics.processing.observe((now - message.read_at).as_secs_f64());
@@ -221,7 +220,12 @@ impl Dispatcher {
     pub(super) fn show_state(&mut self, now: Instant) {
         self.show_state_at = now + Duration::from_millis(200);
         let (metrics, scheduler, (no_route, trail)) = (&self.parts.metrics, &self.scheduler, &mut self.no_route);
-        let (destinations, startable) = scheduler.status(self.processor.is_busy(now), now);
+        let (mut destinations, startable) = scheduler.status(self.processor.is_busy(now), now);
+        for (state, publisher) in destinations.iter_mut().zip(&self.publishers) {
+            if let Some(failure) = publisher.directory.as_ref().and_then(|it| it.common_failure()) {
+                state.set_common_failure(&failure, now);
+            }
+        }
         for destination in &destinations {
             let label = &[destination.name.as_str()];
             metrics.queue_depth.with_label_values(label).set(i64::try_from(destination.queued).unwrap_or(i64::MAX));

@@ -16,7 +16,7 @@ use queuebox_core::{
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 
-use super::{CACHED_FOR, Directory, failure_time::micros, notices::Notice};
+use super::{CACHED_FOR, Directory, Standing, failure_time::micros, notices::Notice};
 use crate::ids::Ids;
 
 const SAVE_EVERY: Duration = Duration::from_millis(500);
@@ -58,15 +58,18 @@ pub(super) fn id_of(record: &FailingEndpoint) -> &str {
 }
 
 impl Directory {
-    /// Takes note of an attempt. After a 410, its message is not tried again.
+    /// Takes note of an attempt. After a 410, its message is not tried again, unless most endpoints fail.
     pub fn record(&self, endpoint: &Arc<Endpoint>, row: &OutboxRow, result: &mut Result<u16, Fault>) {
+        if result.as_ref().is_err_and(|fault| !fault.is_of_receiver()) {
+            return;
+        }
+        self.majority.lock().note_attempt(endpoint, result.is_err());
         let mut all = self.results.lock();
         let results = all.entry(Recipient::new(&self.name, Some(&endpoint.id)).column()).or_default();
         match result {
             Ok(_) => *results = Results { success: Some(endpoint.clone()), failures: None },
-            Err(fault) if !fault.is_of_receiver() => {}
             Err(fault) => {
-                if fault.code == GONE {
+                if fault.code == GONE && self.standing() != Standing::Fails {
                     (fault.class, results.failures) = (Class::Refused, None);
                 }
                 let last = FailedAttempt::at_endpoint(jiff::Timestamp::now().as_microsecond(), 0, fault);
@@ -86,6 +89,7 @@ impl Directory {
 
     /// Runs until it is dropped.
     pub async fn track_failures(self: Arc<Self>, ids: Arc<Ids>) {
+        self.majority.lock().end_trial();
         let mut review_at = Instant::now();
         loop {
             sleep(SAVE_EVERY).await;
@@ -94,13 +98,16 @@ impl Directory {
                 // This ends the report once the table can be read, even if no message waits for it.
                 self.find(By::Id, Vec::new()).await.ok();
             }
-            let results = std::mem::take(&mut *self.results.lock());
-            let mut done = self.save(&results, &ids).await;
-            if done.is_err() {
-                self.keep_unsaved(results);
-            } else if Instant::now() >= review_at {
+            let mut done = Ok(());
+            // The first review comes before any result counts, because it shows whether the fault is ours.
+            if Instant::now() >= review_at {
                 done = self.review().await;
                 review_at = Instant::now() + REVIEW_EVERY;
+            }
+            let results = std::mem::take(&mut *self.results.lock());
+            if let Err(fault) = self.save(&results, &ids).await {
+                self.keep_unsaved(results);
+                done = Err(fault);
             }
             if let Err(fault) = done {
                 tracing::warn!(destination = self.name, "cannot record which endpoints fail: {fault}");
@@ -130,6 +137,7 @@ impl Directory {
                 }
             }
         }
+        self.note_working(&Vec::from_iter(results.values().filter_map(|it| it.success.as_deref()))).await?;
         for failed in with(|it| it.failures.is_some()).chunks(LIST_MAX) {
             self.save_failures(&*tables, failed, results, ids).await?;
         }
@@ -164,6 +172,8 @@ impl Directory {
             tables.add_failing(&record).await?;
         }
         let mut records = tables.failing_among(failed).await?;
+        self.note_failing(&records).await?;
+        let is_our_fault = self.common_failure().is_some();
         records.retain(|record| !record.is_announced);
         // Only a new failure disables an endpoint, because one without messages may have recovered.
         let (times, mut reasons) = (self.stored_times(tables, failed).await?, HashMap::default());
@@ -176,6 +186,9 @@ impl Directory {
             let (notice, error) = (notices.get(&record.notice_id), failures.last.error.as_str());
             if notice.is_some_and(|it| it.last_failure.as_ref().is_none_or(|stored| stored.error != error)) {
                 tables.set_last_failure(record, &failures.last).await?;
+            }
+            if is_our_fault {
+                continue;
             }
             if failures.fault.code == GONE {
                 reasons.insert(record.notice_id, ("gone", error));
@@ -229,15 +242,24 @@ impl Directory {
         tables.forget_failing(&[&record.destination]).await
     }
 
-    async fn review(&self) -> Result<(), Fault> {
-        let (tables, mut after, mut current) = (self.store.endpoints()?, Some(String::new()), HashSet::default());
+    /// The records of all failing endpoints of this Destination.
+    pub(super) async fn all_records(&self) -> Result<Vec<FailingEndpoint>, Fault> {
+        let (tables, mut after, mut all) = (self.store.endpoints()?, Some(String::new()), Vec::new());
         while let Some(last) = after {
-            let mut records = tables.failing_after(&last, LIST_MAX).await?;
+            let records = tables.failing_after(&last, LIST_MAX).await?;
             after = records.get(LIST_MAX - 1).map(|record| record.destination.clone());
-            records.retain(|record| self.relay.current_name(&record.destination) == self.name);
-            current.extend(records.iter().map(|record| record.notice_id));
-            self.act_on(&*tables, records, &HashMap::default()).await?;
+            all.extend(records.into_iter().filter(|record| self.relay.current_name(&record.destination) == self.name));
         }
+        Ok(all)
+    }
+
+    async fn review(&self) -> Result<(), Fault> {
+        let (tables, records) = (self.store.endpoints()?, self.all_records().await?);
+        self.read_majority(&records).await?;
+        for part in records.chunks(LIST_MAX) {
+            self.act_on(&*tables, part.to_vec(), &HashMap::default()).await?;
+        }
+        let current: HashSet<Uuid> = records.iter().map(|record| record.notice_id).collect();
         self.unstored_times.lock().retain(|id, _| current.contains(id));
         Ok(())
     }

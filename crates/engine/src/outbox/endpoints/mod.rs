@@ -4,16 +4,18 @@
 //!
 //! The first rule gives a message to every endpoint that was committed before it. The second keeps a waiting copy from
 //! following its endpoint to another tenant. Messages share each [`lookup`], [`failures`] disables endpoints, and
-//! [`network`] keeps our own outages from counting against them. [`notices`] tells the application, and [`addressed`] sends
-//! its test events.
+//! [`majority`] stops that if the fault is ours. An outage of our [`network`] costs them no attempts either. [`notices`] tells
+//! the application, and [`addressed`] sends its test events.
 
 mod addressed;
 mod failure_time;
 mod failures;
 mod lookup;
+mod majority;
 mod network;
 mod notices;
 mod reports;
+mod witnesses;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -32,7 +34,11 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 use self::lookup::{Found, Lookup};
-pub use self::{network::WithNetwork, reports::LookupState};
+pub use self::{
+    majority::{CommonFailure, Standing},
+    network::WithNetwork,
+    reports::LookupState,
+};
 use super::{
     condition,
     publish::render_with,
@@ -71,6 +77,7 @@ pub struct Directory {
     described: Mutex<Option<(EndpointTable, Instant)>>,
     reports: Mutex<reports::Reports>,
     network: network::Network,
+    majority: Mutex<majority::Majority>,
     unstored_times: Mutex<failure_time::FailureTimes>,
     results: Mutex<BTreeMap<String, failures::Results>>,
 }
@@ -122,6 +129,7 @@ impl Directories {
                 described: Mutex::default(),
                 reports: Mutex::default(),
                 network: Default::default(),
+                majority: Mutex::default(),
                 unstored_times: Mutex::default(),
                 results: Mutex::default(),
             };

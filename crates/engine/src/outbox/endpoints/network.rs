@@ -53,7 +53,7 @@ impl Network {
 }
 
 /// The host of a URL, with its port.
-fn host(url: &str) -> &str {
+pub(super) fn host(url: &str) -> &str {
     url.split(['/', '?', '#']).nth(2).and_then(|authority| authority.rsplit('@').next()).unwrap_or_default()
 }
 

@@ -617,7 +617,7 @@ impl Scheduler {
         Some(Outgoing { destination: message.holder.destination()?, message })
     }
 
-    /// The value of `groupBy` for the first message of a request.
+    /// The endpoint or the value of `groupBy` for the first message of a request.
     pub fn group_of(&self, message: Outgoing<'_>) -> Option<&str> {
         self.queues.outlets()[message.destination].group_value(message.flight.as_ref()?)
     }

@@ -83,6 +83,14 @@ impl Subject {
         refusal.is_some_and(|it| !it.groups.is_empty() && it.groups.iter().all(fails))
     }
 
+    /// Whether the running workers fail at some of its groups too, and have yet to deliver to any of them.
+    fn may_be_of_failing_groups(&self, situation: &Situation<'_>) -> bool {
+        let Self::Deliveries(to) = self else { return false };
+        let Some(refusal) = situation.own.evidence(to).and_then(|it| it.refusal.as_ref()) else { return false };
+        situation.running_shows(to, |it| !it.failing_groups.is_disjoint(&refusal.groups))
+            && !situation.running_shows(to, |it| !it.delivered_groups.is_disjoint(&refusal.groups))
+    }
+
     /// Whether it works for the running workers, or `None` if they cannot tell at present.
     pub fn works_for_others(&self, situation: &Situation<'_>) -> Option<bool> {
         if situation.running().next().is_none() {
@@ -181,6 +189,7 @@ impl Obstacles {
                 }
                 match subject.works_for_others(situation) {
                     Some(false) => continue,
+                    Some(true) if subject.may_be_of_failing_groups(situation) => {}
                     Some(true) if has_handed_back || !matches!(subject, Subject::Topic(..)) => {
                         obstacle.lasted += elapsed
                     }

@@ -1,6 +1,7 @@
 //! Customers' endpoints. The topic of a message is its tenant, and the URL of an endpoint says how it behaves.
 
 mod crashes;
+mod majority;
 mod notices;
 mod replays;
 mod tables;

@@ -7,6 +7,7 @@ use rand::Rng;
 use tokio::time::Instant;
 
 use super::{Cohort, DEFAULT_GROUP, Demand, Flow, GroupName, Grouping, Kind, scope::Scope, unavailable::Unavailable};
+use crate::outbox::endpoints::CommonFailure;
 
 /// How long a limit counts after it kept a message waiting. It is free for moments, such as between two reads.
 const LIMITED_FOR: Duration = Duration::from_secs(5);
@@ -34,6 +35,8 @@ pub struct FlowState {
     pub unavailable: Option<Fault>,
     /// What may be said of the last failure without a login.
     pub public_failure: String,
+    /// Most of its endpoints that worked lately now fail.
+    pub has_common_failure: bool,
 }
 
 /// A group of `fairness.groupBy` in one worker.
@@ -86,6 +89,17 @@ pub struct DestinationState {
     pub limited_by: Option<SharedLimit>,
     /// Its window and its groups.
     pub flow: FlowState,
+}
+
+impl DestinationState {
+    /// Shows a Destination with endpoints as failing. The failures of single endpoints never do that.
+    pub(crate) fn set_common_failure(&mut self, failure: &CommonFailure, now: Instant) {
+        let text = format!("most endpoints that worked lately now fail, for example with {}", failure.error);
+        self.failing = Some((failure.endpoints, failure.since));
+        self.last_failure = Some((text.clone(), now));
+        self.flow.public_failure = text;
+        self.flow.has_common_failure = true;
+    }
 }
 
 /// A limit of a destination that holds for all workers together, so that more workers send no more.

@@ -105,7 +105,7 @@ impl Outlet {
     /// The value of `groupBy` for a request, if its messages have one.
     pub fn group_value(&self, flight: &Flight) -> Option<&str> {
         let GroupName::Value(value) = self.flow.group_name(flight.permit.cohort()) else { return None };
-        (self.config.group_by.is_some() && !value.is_empty()).then_some(value)
+        (!value.is_empty()).then_some(value)
     }
 
     pub fn ready_keys(&self, now: Instant) -> impl Iterator<Item = &QueueId> {

@@ -135,7 +135,6 @@ impl Connector {
         let status = |status: u16| Err(Fault::transient("status", "no").with_signal(Signal::of_status(status)));
         let arrivals = &mut *self.arrivals.lock().unwrap();
         match self.change {
-            Change::WrongPath if !endpoint.is_empty() => return Err(Fault::transient(FaultCode::PrivateAddress, "no")),
             _ if arrivals.is_down => return status(503),
             Change::WrongPath => return status(404),
             Change::RefusedForGood => return Err(Fault::refused(FaultCode::Http(404), "no")),
