@@ -117,3 +117,15 @@ def test_the_time_limit_ends_a_flush_in_the_server(shop: Shop) -> None:
             shop.handle_due(ship, handler_timeout=0.2, max_attempts=1)
         eventually(lambda: not shop.sql(waiting))
     engine.dispose()
+
+
+@only("postgresql")
+def test_a_new_transaction_is_noticed_and_a_new_application_name_is_harmless(shop: Shop) -> None:
+    async def run(message: Message, tx: Any) -> None:
+        await done(shop.stack.execute(tx, message.payload))
+
+    shop.receive('"SET LOCAL application_name = shop"')
+    assert shop.handle_due(run) == 1
+    shop.receive('"COMMIT AND CHAIN"')
+    with pytest.raises(Exception, match="ended the worker's transaction"):
+        shop.handle_due(run)

@@ -14,7 +14,7 @@ from ._inbox import Inbox
 from ._lease import Lease
 from ._mark import EndedError, set_mark, was_ended
 from ._message import Message, decode
-from ._sessions import application_name, cut_socket, freeze_sqlite
+from ._sessions import cut_socket, freeze_sqlite, transaction_name
 
 Handler = Callable[[Message, Any], Awaitable[object]]
 # The outcome of a cancelled attempt waits this number of seconds for a database that does not end its session.
@@ -131,9 +131,10 @@ class Attempt:
         if inbox.dialect == "sqlite":
             # A write in front keeps every other writer out, so no other worker can take over the message.
             await inbox.change(tx, "renew", self.row)
-        await set_mark(inbox.dialect, tx, self.row)
+        name = transaction_name(self.row) if inbox.dialect == "postgresql" else ""
+        await set_mark(inbox.dialect, tx, name)
         failure = self._cause or await self._call(handler, message, tx)
-        if not self._cause and await was_ended(inbox.dialect, tx, failure):
+        if not self._cause and await was_ended(inbox.dialect, tx, name, failure):
             raise EndedError(ENDED if failure is None else f"{ENDED}: {inbox.describe(failure)}") from failure
         if failure is not None:
             raise failure
@@ -193,7 +194,7 @@ class Attempt:
             if inbox.dialect == "mysql":
                 await inbox.end_session(f"KILL {self._mysql_session:d}")
             elif inbox.dialect == "postgresql":
-                named = application_name(self.row)
+                named = f"application_name = '{transaction_name(self.row)}'"
                 await inbox.end_session(f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {named}")
         except Exception as error:  # noqa: BLE001 - Each driver has errors of its own.
             inbox.report(WARNING, "cannot cancel the query of a handler", self.row, error)

@@ -6,9 +6,9 @@ worker leaves a mark that only lives as long as the transaction, and looks for i
 
 from typing import Any
 
-from ._database import Row, Transaction
+from ._database import Transaction
 from ._errors import AttemptError, DeadLetterError, causes
-from ._sessions import application_name, run_unprepared
+from ._sessions import reports_name, run_unprepared
 
 # MySQL may roll back after a deadlock, a lock that was not granted in time, and a row that changed since it was read.
 CONFLICTS = (1213, 1205, 1020)
@@ -18,22 +18,25 @@ class EndedError(AttemptError, DeadLetterError):
     """The handler has committed or rolled back."""
 
 
-async def set_mark(dialect: str, tx: Transaction[Any], row: Row) -> None:
+async def set_mark(dialect: str, tx: Transaction[Any], name: str) -> None:
     # After a savepoint, a handler on PostgreSQL could not choose its isolation level.
     if dialect != "postgresql":
         await tx.execute("SAVEPOINT queuebox_handler")
         return
-    mark, name = "SET LOCAL queuebox.handler = 'on'", f"SET LOCAL {application_name(row)}"
+    mark, naming = "SET LOCAL queuebox.handler = 'on'", f"SET LOCAL application_name = '{name}'"
     if tx.begins_lazily:
         await tx.execute(mark)
-    await run_unprepared(tx.driver, name if tx.begins_lazily else f"{mark}; {name}")
+    await run_unprepared(tx.driver, naming if tx.begins_lazily else f"{mark}; {naming}")
 
 
-async def was_ended(dialect: str, tx: Transaction[Any], failure: BaseException | None) -> bool:
+async def was_ended(dialect: str, tx: Transaction[Any], name: str, failure: BaseException | None) -> bool:
     if dialect == "mysql" and any(mysql_code(cause) in CONFLICTS for cause in causes(failure)):
         return False
     try:
         if dialect == "postgresql":
+            # The name ends with the transaction too. A handler may change it, so its absence proves nothing.
+            if failure is None and reports_name(tx.driver, name):
+                return False
             result = await tx.execute("SELECT current_setting('queuebox.handler', true) AS mark")
             return bool(result.rows[0]["mark"] != "on")
         if dialect == "mysql" and failure is not None:

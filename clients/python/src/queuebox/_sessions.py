@@ -8,10 +8,20 @@ from uuid import UUID
 
 from ._database import Row, result_of
 
+# The status that libpq reports inside a transaction that has not failed, while no statement runs.
+IDLE_IN_TRANSACTION = 2
 
-def application_name(row: Row) -> str:
-    """Returns the assignment that names a transaction of PostgreSQL, which is also the condition that finds it."""
-    return f"application_name = 'queuebox {UUID(str(row['id']))} {UUID(str(row['claim_token'])).hex[:8]}'"
+
+def transaction_name(row: Row) -> str:
+    """Returns the `application_name` of a handler's transaction on PostgreSQL. It needs no escaping."""
+    return f"queuebox {UUID(str(row['id']))} {UUID(str(row['claim_token'])).hex[:8]}"
+
+
+def reports_name(driver: Any, name: str) -> bool:
+    """Says whether psycopg knows that it is in the transaction with this name. The server reports each change of it."""
+    if not hasattr(driver, "pgconn") or driver.pgconn.transaction_status != IDLE_IN_TRANSACTION:
+        return False
+    return bool(driver.pgconn.parameter_status(b"application_name") == name.encode())
 
 
 async def run_unprepared(driver: Any, sql: str) -> None:
