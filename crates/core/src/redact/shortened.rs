@@ -28,9 +28,10 @@ pub(super) fn without_quotations(text: &str, secrets: &[String]) -> String {
     output.finish()
 }
 
-/// The punctuation of JSON and HTML ends a word too, so that a body without spaces keeps its other fields.
+/// The punctuation of JSON and HTML ends a word too, so that a body without spaces keeps its other fields. Square
+/// brackets do not, because a part of the word may have become `[REDACTED]` already.
 fn ends_word(byte: u8) -> bool {
-    byte.is_ascii_whitespace() || b"\"'`<>(){}[],".contains(&byte)
+    byte.is_ascii_whitespace() || b"\"'`<>(){},".contains(&byte)
 }
 
 /// Leaves out the scheme and the host of a URL, which harmless links have too.
