@@ -68,7 +68,8 @@ async fn expired_messages_that_hold_a_key_are_ordinary_dead_letters(kind: Kind) 
     world.db.wait_states("outbox", &[("sent", 8), ("dead", 4)]).await;
     let held = world.receiver.requests().into_iter().filter(|request| request.path() == "/other");
     assert_eq!(Vec::from_iter(held.map(|request| request.json()["n"].clone())), [1, 2, 3]);
-    said(&world, &worker, "explain", &["Nothing is blocking"]).await;
+    // The first cause is now the count of the dead letters that hold nothing.
+    said(&world, &worker, "explain", &["1. 4 dead letters"]).await;
     worker.wait_metric("queuebox_outbox_messages_dead", &[], |count| count == 0.0).await;
     world.finish().await;
 }
