@@ -4,13 +4,18 @@ use futures::future::join_all;
 use queuebox_testkit::{self as testkit, Process};
 use serde_json::json;
 
-use crate::support::{Kind, PATIENCE, Worker, World, on_servers};
+use crate::support::{Kind, PATIENCE, Worker, World, on_every_database};
 
 async fn start(kind: Kind, max_body_size: &str) -> (World, Worker) {
     let world = World::on(kind)
         .await
         .relay(json!({ "inbox": { "maxBodySize": max_body_size, "storeTimeout": "60s" } }))
         .source("hooks", json!({ "idempotencyKeyPath": null, "http": { "idempotencyKeyHeader": "id" } }));
+    let worker = start_in(&world).await;
+    (world, worker)
+}
+
+async fn start_in(world: &World) -> Worker {
     let (http, management) = (testkit::free_port(), testkit::free_port());
     let process = Process::program("/bin/sh")
         .args(["-c", r#"ulimit -d 262144 && exec "$0" run -f "$1""#])
@@ -20,7 +25,7 @@ async fn start(kind: Kind, max_body_size: &str) -> (World, Worker) {
         .env("TOKIO_WORKER_THREADS", "2");
     let worker = Worker::of(process.dir(world.folder()).spawn(), http, management);
     worker.ready().await;
-    (world, worker)
+    worker
 }
 
 fn body(bytes: usize) -> Vec<u8> {
@@ -39,6 +44,7 @@ async fn post(worker: &Worker, ids: std::ops::Range<usize>, encoding: &str, body
 async fn delivers(world: World, worker: Worker, messages: i64) {
     world.db.wait_states("outbox", &[("sent", messages)]).await;
     assert!(worker.process.terminate(PATIENCE).await.success(), "{}", worker.process.output());
+    assert!(!worker.process.output().contains("out of memory"), "{}", worker.process.output());
     world.finish().await;
 }
 
@@ -47,8 +53,11 @@ async fn largest_bodies_are_delivered_and_larger_ones_refused(kind: Kind) {
     assert_eq!(post(&worker, 0..1, "identity", &body(24_000_000)).await, 0);
     worker.wait_metric("queuebox_webhooks_rejected_total", &[("status", "413")], |count| count == 1.0).await;
     worker.process.wait_output("inbox.maxBodySize is lowered", PATIENCE).await;
-    // A little less than the limit, because MariaDB takes no statement of 16 MiB by default.
-    let largest = body(16_700_000);
+    let largest = body(match kind {
+        Kind::Sqlite => (256 << 20) / 24,
+        // A little less than the limit, because MariaDB takes no statement of 16 MiB by default.
+        _ => 16_700_000,
+    });
     for id in 1..3 {
         assert_eq!(post(&worker, id..id + 1, "identity", &largest).await, 1);
     }
@@ -67,5 +76,19 @@ async fn many_compressed_bodies_at_once_end_no_worker_on_postgres() {
     delivers(world, worker, stored).await;
 }
 
-// SQLite gets too little of `ulimit -d`, because the worker's own allocator reserves half of it.
-on_servers!(largest_bodies_are_delivered_and_larger_ones_refused);
+#[tokio::test]
+async fn a_backlog_whose_copies_exceed_the_memory_is_delivered_on_sqlite() {
+    // One transaction writes all copies, and the renewal of the lease waits for it.
+    let world = World::on(Kind::Sqlite).await.lease("5m").source("hooks", json!({}));
+    let second = json!({ "http": { "url": world.receiver.url_for("/second") } });
+    let world = world.destination("second", second).routes(&[("**", &["receiver", "second"])]);
+    world.migrate().await;
+    let backlog = "WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 36)
+        INSERT INTO inbox (source, idempotency_key, topic, payload)
+        SELECT 'hooks', n, 'hooks', json_quote(hex(zeroblob(2000000))) FROM numbers";
+    world.db.execute(backlog).await;
+    let worker = start_in(&world).await;
+    delivers(world, worker, 3 * 36).await;
+}
+
+on_every_database!(largest_bodies_are_delivered_and_larger_ones_refused);

@@ -21,6 +21,7 @@ use sqlx::{Row as _, Sqlite, query::Query, sqlite::SqliteArguments};
 
 use crate::{
     SqliteStore,
+    chunks::LARGEST_IN_INBOX,
     classify::{classify, is_raised, is_refused},
     lanes::LANE,
     outbox, read,
@@ -69,6 +70,7 @@ SELECT {i.id}, {i.source}, {i.idempotency_key}, {i.aggregate_id}, {i.event_type}
  ORDER BY {i.scheduled_at}, {i.created_at}, {i.id} LIMIT ?3";
 
 /// `?1` is an array of `[inbox id, outbox id, topic, headers]`. `row_no`, and with it `sequence`, follows its order.
+/// That is the order of `j.rowid`. For `j.key`, SQLite would sort the payloads of the whole batch in memory.
 pub(crate) const FORWARD: &str = "
 INSERT INTO {outbox} ({o.id}, {o.topic}, {o.key}, {o.payload}, {o.headers}, {o.trace_parent},
                       {o.payload_bytes}, {o.content_type}, --if i.payload_bytes
@@ -80,7 +82,7 @@ SELECT j.value ->> 1, j.value ->> 2, i.{i.aggregate_id}, i.{i.payload}, j.value 
        ?2, ?2, ?2
   FROM json_each(?1) AS j CROSS JOIN {inbox} AS i ON i.{i.id} = j.value ->> 0
  WHERE i.{i.consumption} = 'push' AND i.{i.state} = 'pending' AND i.{i.scheduled_at} <= ?2
- ORDER BY j.key";
+ ORDER BY j.rowid";
 
 pub(crate) const FORWARDED: &str = "
 UPDATE {inbox} SET {i.state} = 'processed', {i.processed_at} = ?2, {i.crashes} = 0,
@@ -271,19 +273,16 @@ impl SqliteStore {
             .iter()
             .map(|one| json!([one.inbox_id.to_string(), one.outbox_id.to_string(), one.topic, one.headers]))
             .collect();
-        let rows = Value::Array(rows).to_string();
-        let inserted = sqlx::query(self.sql(FORWARD))
-            .bind(rows.clone())
-            .bind(session.now.clone())
-            .bind(self.forwarded_attempts())
-            .execute(session.connection())
-            .await?;
-        let marked: Vec<String> = sqlx::query_scalar(self.sql(FORWARDED))
-            .bind(rows)
-            .bind(session.now.clone())
-            .fetch_all(session.connection())
-            .await?;
-        Ok((inserted.rows_affected(), marked.iter().filter_map(|id| id.parse().ok()).collect()))
+        let mut inserted = 0;
+        let mut marked: Vec<String> = Vec::with_capacity(rows.len());
+        for chunk in self.chunks(session, LARGEST_IN_INBOX, &rows).await? {
+            let insert =
+                sqlx::query(self.sql(FORWARD)).bind(&chunk).bind(session.now.clone()).bind(self.forwarded_attempts());
+            inserted += insert.execute(session.connection()).await?.rows_affected();
+            let mark = sqlx::query_scalar(self.sql(FORWARDED)).bind(chunk).bind(session.now.clone());
+            marked.append(&mut mark.fetch_all(session.connection()).await?);
+        }
+        Ok((inserted, marked.iter().filter_map(|id| id.parse().ok()).collect()))
     }
 }
 

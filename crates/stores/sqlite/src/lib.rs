@@ -14,6 +14,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod alive;
+mod chunks;
 mod classify;
 mod dead_keys;
 #[cfg(test)]

@@ -17,7 +17,9 @@ use serde_json::{Value, json};
 use sqlx::Row as _;
 
 use crate::{
-    OnSent, SqliteStore, classify,
+    OnSent, SqliteStore,
+    chunks::LARGEST_IN_OUTBOX,
+    classify,
     lanes::LANE,
     read::{self, id_list},
     row_reader::RowReader,
@@ -227,17 +229,15 @@ impl SqliteStore {
         rows: Vec<Value>,
         more: Option<String>,
     ) -> Result<Vec<Uuid>, Fault> {
-        if rows.is_empty() {
-            return Ok(Vec::new());
+        let mut ids: Vec<String> = Vec::with_capacity(rows.len());
+        for chunk in self.chunks(session, LARGEST_IN_OUTBOX, &rows).await.map_err(|error| classify(&error))? {
+            let mut query =
+                sqlx::query_scalar(self.sql(sql)).bind(chunk).bind(fence.token.to_string()).bind(session.now.clone());
+            if let Some(more) = &more {
+                query = query.bind(more);
+            }
+            ids.append(&mut query.fetch_all(session.connection()).await.map_err(|error| classify(&error))?);
         }
-        let mut query = sqlx::query_scalar(self.sql(sql))
-            .bind(Value::Array(rows).to_string())
-            .bind(fence.token.to_string())
-            .bind(session.now.clone());
-        if let Some(more) = more {
-            query = query.bind(more);
-        }
-        let ids: Vec<String> = query.fetch_all(session.connection()).await.map_err(|error| classify(&error))?;
         Ok(ids.iter().filter_map(|id| id.parse().ok()).collect())
     }
 

@@ -3,7 +3,7 @@
 use queuebox_core::ports::schema::{MigrateOptions, Schema as _};
 use sqlx::Row as _;
 
-use crate::{SqliteConfig, dead_keys, inbox, open, outbox, read, retention, route};
+use crate::{SqliteConfig, chunks, dead_keys, inbox, open, outbox, read, retention, route};
 
 #[tokio::test]
 async fn every_hot_statement_uses_its_index() {
@@ -26,6 +26,8 @@ async fn every_hot_statement_uses_its_index() {
         (outbox::DEAD, by_id),
         (outbox::RELEASE, by_id),
         (outbox::CLAIM, by_id),
+        (chunks::LARGEST_IN_OUTBOX, by_id),
+        (chunks::LARGEST_IN_INBOX, "INDEX sqlite_autoindex_inbox_1 (id=?)"),
         (route::ROUTED, by_id),
         (route::EXPANDED_PARENT, by_id),
         (route::CHILDREN, by_id),
@@ -56,6 +58,11 @@ async fn every_hot_statement_uses_its_index() {
         let plan: Vec<String> = rows.iter().map(|row| row.get(3)).collect();
         let plan = plan.join("\n");
         assert!(plan.contains(index), "{template}\nneeds {index}, has\n{plan}");
+        if [read::LOADED, route::CHILDREN, inbox::FORWARD].contains(&template) {
+            let mut outermost = rows.iter().filter(|row| row.get::<i64, _>(1) == 0);
+            let sorts = outermost.any(|row| row.get::<&str, _>(3).contains("ORDER BY"));
+            assert!(!sorts, "{template}\nsorts payloads in memory:\n{plan}");
+        }
         for line in plan.lines().filter(|line| line.starts_with("SCAN")) {
             let small = [
                 "VIRTUAL TABLE",

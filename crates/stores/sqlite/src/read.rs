@@ -28,6 +28,8 @@ pub(crate) const PENDING: &str = "o.{o.state} = 'pending' AND o.{o.id} NOT IN (S
 /// The rows are picked first, by an index and a limit, and only then numbered and summed. `octet_length` of a plain column is read from
 /// the record's head, so that a large payload is not touched before it is known to fit. `?5` now, `?6` `payload_max`, `?7` `bytes_max`,
 /// `?8` `queues_until`.
+///
+/// The result has no order, because SQLite would make four more copies of a payload to sort it.
 pub(crate) const LOADED: &str = "WITH picked AS (
     SELECT k.key AS place, o.rowid AS r, o.{o.sequence} AS a, o.{o.id} AS b, coalesce(octet_length({payload_bytes o}), octet_length({payload_text o})) AS size,
            min(coalesce(octet_length(o.{o.headers}), 0), 1048576) AS more
@@ -43,7 +45,7 @@ pub(crate) const LOADED: &str = "WITH picked AS (
            min(coalesce(octet_length(o.{o.headers}), 0), 1048576)
       FROM json_each(?4) AS i CROSS JOIN {outbox} AS o ON o.{o.id} = i.value WHERE {pending}),
 summed AS (
-    SELECT place, r, a, b, size,
+    SELECT place, r, size,
            SUM(more + CASE WHEN size <= ?6 THEN size ELSE 0 END) OVER (ORDER BY place, a, b ROWS UNBOUNDED PRECEDING)
              - more - CASE WHEN size <= ?6 THEN size ELSE 0 END AS before,
            COUNT(*) OVER () AS found
@@ -53,8 +55,7 @@ SELECT {found}, s.place, s.found, o.{o.max_attempts}, o.{o.created_at}, {attribu
        CASE WHEN s.size > ?6 THEN NULL ELSE coalesce({payload_bytes o}, {payload_text o}) END
        , json_object({header_columns}) --if header_columns
   FROM summed AS s CROSS JOIN {outbox} AS o ON o.rowid = s.r
- WHERE s.before < ?7
- ORDER BY s.place, s.a, s.b";
+ WHERE s.before < ?7";
 
 /// The column of [`LOADED`] with the size of the payload. The payload and the header columns follow it.
 const SIZE: usize = 18 + ATTRIBUTES.len();
@@ -215,7 +216,9 @@ impl SqliteStore {
             .bind(clamp(read.payload_max))
             .bind(clamp(read.bytes_max.max(1)))
             .bind(read.queues_until.unwrap_or(i64::MAX));
-        let rows = query.fetch_all(session.connection()).await.map_err(|error| classify(&error))?;
+        let mut rows = query.fetch_all(session.connection()).await.map_err(|error| classify(&error))?;
+        // The columns are the place, the sequence and the id.
+        rows.sort_by_cached_key(|row| (number(row, 11), number(row, 1), text(row, 0)));
         if let Some(row) = rows.first() {
             let found: i64 = row.try_get(12).map_err(|error| classify(&error))?;
             polled.is_cut = (rows.len() as u64) < found.unsigned_abs();

@@ -11,22 +11,23 @@ use queuebox_core::{
 use queuebox_sql::portable::Portable as _;
 use serde_json::{Value, json};
 
-use crate::{SqliteStore, classify, outbox::row_as_read, session::Session};
+use crate::{SqliteStore, chunks::LARGEST_IN_OUTBOX, classify, outbox::row_as_read, session::Session};
 
 /// Keeps the row's state and version, so that it is found again. The fifth element of the array is the destination.
 pub(crate) const ROUTED: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS destination FROM {as_read}) UPDATE {outbox} AS o SET {o.destination} = w.destination, {o.updated_at} = ?3 FROM w WHERE o.rowid = w.row RETURNING {o.id}";
 
 pub(crate) const EXPANDED_PARENT: &str = "UPDATE {outbox} SET {o.state} = 'sent', {o.crashes} = 0, {o.last_error} = ?4, {unclaimed} WHERE rowid IN (SELECT r.rowid FROM {as_read}) RETURNING {o.id}";
 
-/// The fifth element of the array holds the children, `[id, destination, last_error]` each. `sequence` follows from `parent_sequence`.
+/// The array has an element for each child: its parent as it was read, and then its id, destination and `last_error`.
+/// `sequence` follows from `parent_sequence`.
 pub(crate) const CHILDREN: &str = "INSERT INTO {outbox} ({o.id}, {content {o.*}}, {o.headers},
        {o.scheduled_at}, {o.created_at}, {o.updated_at}, {o.destination}, {o.parent_id}, parent_sequence, {o.state}, {o.last_error})
-     SELECT c.value ->> 0, {content p.{o.*}}, {copied_headers p},
-            CASE WHEN p.{o.attempt} > 0 THEN p.{o.created_at} ELSE p.{o.scheduled_at} END,
-           p.{o.created_at}, ?3, c.value ->> 1, lower(p.{o.id}), p.{o.sequence},
-            CASE WHEN c.value ->> 2 IS NULL THEN 'pending' ELSE 'sent' END, c.value ->> 2
-       FROM (SELECT r.rowid AS row, j.value AS wish, j.key AS n FROM {as_read}) AS w CROSS JOIN {outbox} AS p ON p.rowid = w.row, json_each(w.wish, '$[4]') AS c
-      ORDER BY w.n, c.key";
+     SELECT j.value ->> 4, {content r.{o.*}}, {copied_headers r},
+            CASE WHEN r.{o.attempt} > 0 THEN r.{o.created_at} ELSE r.{o.scheduled_at} END,
+            r.{o.created_at}, ?3, j.value ->> 5, lower(r.{o.id}), r.{o.sequence},
+            CASE WHEN j.value ->> 6 IS NULL THEN 'pending' ELSE 'sent' END, j.value ->> 6
+       FROM {as_read}
+      ORDER BY j.rowid";
 
 impl SqliteStore {
     /// Returns the ids of rows that were routed.
@@ -36,30 +37,38 @@ impl SqliteStore {
         fence: &Fence,
         rows: &[Routing],
     ) -> Result<Vec<Uuid>, Fault> {
-        let (mut one, mut each) = (Vec::new(), Vec::new());
+        let (mut one, mut parents, mut copies) = (Vec::new(), Vec::new(), Vec::new());
         for routing in rows {
-            let row = |to| row_as_read(routing.position, routing.version, [to]);
+            let row = |more: Vec<Value>| row_as_read(routing.position, routing.version, more);
             match &routing.to {
-                Destinations::One(destination) => one.push(row(json!(destination))),
+                Destinations::One(destination) => one.push(row(vec![json!(destination)])),
                 Destinations::Each(children) => {
-                    each.push(row(Child::stored(children, self.deletes_sent())
-                        .map(|child| json!([child.id.to_string(), child.destination, child.last_error()]))
-                        .collect()));
+                    parents.push(row(Vec::new()));
+                    for child in Child::stored(children, self.deletes_sent()) {
+                        let id = child.id.to_string();
+                        copies.push(row(vec![json!(id), json!(child.destination), json!(child.last_error())]));
+                    }
                 }
             }
         }
         let mut routed = self.change(session, fence, ROUTED, one, None).await?;
-        if !each.is_empty() {
+        if !parents.is_empty() {
+            self.insert_copies(session, fence, &copies).await.map_err(|error| classify(&error))?;
+            // Kept as `sent`, never deleted: an open child needs its parent (contract 13.4, onSent).
+            routed.extend(self.change(session, fence, EXPANDED_PARENT, parents, Some(EXPANDED.to_owned())).await?);
+        }
+        Ok(routed)
+    }
+
+    async fn insert_copies(&self, session: &mut Session, fence: &Fence, copies: &[Value]) -> Result<(), sqlx::Error> {
+        for chunk in self.chunks(session, LARGEST_IN_OUTBOX, copies).await? {
             sqlx::query(self.sql(CHILDREN))
-                .bind(Value::Array(each.clone()).to_string())
+                .bind(chunk)
                 .bind(fence.token.to_string())
                 .bind(session.now.clone())
                 .execute(session.connection())
-                .await
-                .map_err(|error| classify(&error))?;
-            // Kept as `sent`, never deleted: an open child needs its parent (contract 13.4, onSent).
-            routed.extend(self.change(session, fence, EXPANDED_PARENT, each, Some(EXPANDED.to_owned())).await?);
+                .await?;
         }
-        Ok(routed)
+        Ok(())
     }
 }
