@@ -126,6 +126,13 @@ fn hanging_suspects_delay_other_receivers_only_by_seconds(tier: Tier) {
 fn a_poison_message_among_hanging_ones_is_the_only_dead_letter(tier: Tier) {
     in_worlds(tier.seeds(20), async |seed| {
         let receivers = Receivers::draw(&mut StdRng::seed_from_u64(seed));
+        // The hanging messages may be suspects already. A poison message that takes its time would then end them too.
+        let kills = if receivers.response_time < SECOND / 4 { 4 } else { 0 };
+        for number in 0..kills {
+            let worker = receivers.start(100 + number).await;
+            sleep(8 * SECOND).await;
+            worker.abort();
+        }
         receivers.customers.send("poison", None);
         for number in 0..8 {
             receivers.send_to_healthy(5);

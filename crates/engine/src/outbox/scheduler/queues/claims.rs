@@ -8,7 +8,7 @@
 //!
 //! > A claim keeps the claims of other destinations and groups waiting only in the first second of its request.
 //!
-//! A poison message may strike later than that. So a row that the next crash would end runs next to no other suspect.
+//! A poison message may strike later than that. So no suspect starts next to a row that the next crash would end.
 
 use std::time::Duration;
 
@@ -23,6 +23,10 @@ const JOINED_MAX: usize = 256;
 const BUSY_FOR: Duration = Duration::from_secs(1);
 /// Suspects start only in the first half of a round of this length. Many of them in a row would stop all other claims.
 const ROUND: Duration = Duration::from_secs(4);
+
+/// After a takeover, a row waits this long for each crash after its first, up to the number below.
+const HEAD_START: Duration = Duration::from_millis(500);
+const HEAD_STARTS_MAX: i32 = 8;
 
 /// How likely a message is to crash its worker.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,6 +94,8 @@ pub struct Claims {
     /// The suspect that waits until no claim is busy. No other row is admitted meanwhile.
     next_suspect: Option<(Uuid, Suspicion)>,
     round_began: Option<Instant>,
+    /// When the first row asked for a claim after the worker had gained lanes.
+    recovery_began: Option<Instant>,
 }
 
 impl Claims {
@@ -97,6 +103,11 @@ impl Claims {
     pub fn admit(&mut self, row: &FoundRow, receiver: Receiver, config: &OutboxConfig, now: Instant) -> Admission {
         let suspicion = Suspicion::of(row, config);
         let new = Claim { id: row.position.id, receiver, suspicion, has_joined: false, sent_at: None };
+        // Rows with fewer crashes get a head start. If one of them is the poison message, it then adds no crash to the others.
+        let head_start = HEAD_START * (row.crashes.clamp(1, HEAD_STARTS_MAX + 1) - 1).unsigned_abs();
+        if now < *self.recovery_began.get_or_insert(now) + head_start {
+            return Admission::StepsAside;
+        }
         if !self.is_turn_of_suspects(now) {
             self.next_suspect = None;
         }
@@ -108,14 +119,17 @@ impl Claims {
         admission
     }
 
+    pub fn lanes_gained(&mut self) {
+        self.recovery_began = None;
+    }
+
     fn is_turn_of_suspects(&self, now: Instant) -> bool {
         self.round_began.is_some_and(|at| now < at + ROUND / 2)
     }
 
     fn admit_suspect(&mut self, new: &Claim, now: Instant) -> Admission {
         let excludes = |other: &Claim| {
-            let is_critical = other.suspicion.max(new.suspicion) == Suspicion::LastChance;
-            other.suspicion.is_suspect() && (is_critical || other.receiver == new.receiver)
+            other.suspicion == Suspicion::LastChance || (other.suspicion.is_suspect() && other.receiver == new.receiver)
         };
         if self.claimed.iter().any(excludes) {
             return Admission::StepsAside;

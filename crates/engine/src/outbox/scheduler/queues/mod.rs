@@ -166,6 +166,7 @@ impl Queues {
         if self.routes.fans_out {
             self.checked.forget(lanes);
         }
+        self.claims.lanes_gained();
         self.distrust_caches();
     }
 
