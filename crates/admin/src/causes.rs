@@ -393,7 +393,7 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
         status::DestinationState::Failing if seen.flow.has_common_failure => {
             let why = format!(
                 "{}. Check what all its requests share, such as signing, headers, transforms and the proxy. \
-                 No endpoint is disabled meanwhile, so disable those yourself that are really gone",
+                 Workers disable no endpoint meanwhile, so disable those yourself that are really gone",
                 seen.flow.public_failure
             );
             Some(down(CauseKind::DestinationFailing, "failing", why).since(seen.failing.map(|(_, since)| since)))

@@ -16,7 +16,7 @@ use queuebox_core::{
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 
-use super::{CACHED_FOR, Directory, Standing, failure_time::micros, notices::Notice};
+use super::{CACHED_FOR, Directory, failure_time::micros, notices::Notice};
 use crate::ids::Ids;
 
 const SAVE_EVERY: Duration = Duration::from_millis(500);
@@ -37,6 +37,8 @@ pub struct Results {
 struct Failures {
     /// The first one, or a 410.
     fault: Fault,
+    /// It is a 410 that disables the endpoint.
+    is_gone: bool,
     url_digest: String,
     /// The message that has failed, if it is only one and may be to blame.
     only_message: Option<Uuid>,
@@ -58,7 +60,7 @@ pub(super) fn id_of(record: &FailingEndpoint) -> &str {
 }
 
 impl Directory {
-    /// Takes note of an attempt. After a 410, its message is not tried again, unless most endpoints fail.
+    /// Takes note of an attempt. After a 410, its message is not tried again, unless the fault may be ours.
     pub fn record(&self, endpoint: &Arc<Endpoint>, row: &OutboxRow, result: &mut Result<u16, Fault>) {
         if result.as_ref().is_err_and(|fault| !fault.is_of_receiver()) {
             return;
@@ -69,12 +71,14 @@ impl Directory {
         match result {
             Ok(_) => *results = Results { success: Some(endpoint.clone()), failures: None },
             Err(fault) => {
-                if fault.code == GONE && self.standing() != Standing::Fails {
+                let is_gone = fault.code == GONE && self.majority.lock().believes_gone(endpoint);
+                if is_gone {
                     (fault.class, results.failures) = (Class::Refused, None);
                 }
                 let last = FailedAttempt::at_endpoint(jiff::Timestamp::now().as_microsecond(), 0, fault);
                 let failures = results.failures.get_or_insert_with(|| Failures {
                     fault: fault.clone(),
+                    is_gone,
                     url_digest: url_digest(endpoint),
                     only_message: Some(row.id),
                     last: last.clone(),
@@ -190,7 +194,7 @@ impl Directory {
             if is_our_fault {
                 continue;
             }
-            if failures.fault.code == GONE {
+            if failures.is_gone {
                 reasons.insert(record.notice_id, ("gone", error));
                 continue;
             }

@@ -54,8 +54,10 @@ pub struct Majority {
     /// The endpoints that have a record, each with the time and the error of its first failure.
     failing: HashMap<IdDigest, (Instant, String)>,
     /// The database's time at the last read, in hours.
-    hour: u16,
+    hour: Option<u16>,
     common_failure: Option<CommonFailure>,
+    /// The tenant of the first endpoint that has responded with 410 since the last success of any.
+    first_gone: Option<String>,
     role: Role,
 }
 
@@ -84,6 +86,9 @@ impl Majority {
     }
 
     pub fn note_attempt(&mut self, endpoint: &Endpoint, has_failed: bool) {
+        if !has_failed {
+            self.first_gone = None;
+        }
         let Role::OnTrial(Trial { tried, has_recovered }) = &mut self.role else { return };
         let owner = Owner::of(endpoint);
         if tried.len() < TRIED_MAX || tried.contains_key(&owner) {
@@ -91,6 +96,15 @@ impl Majority {
             let failed_before = tried.insert(owner, has_failed.then_some(id)).flatten();
             *has_recovered |= !has_failed && failed_before == Some(id);
         }
+    }
+
+    /// Whether a 410 of this endpoint means that it is gone. A 410 disables at once, before a majority could show. So that of a
+    /// second tenant in a row is only a failure, until some endpoint has succeeded again.
+    pub fn believes_gone(&mut self, endpoint: &Endpoint) -> bool {
+        let is_first = *self.first_gone.get_or_insert_with(|| endpoint.tenant.clone()) == endpoint.tenant;
+        let tenants = self.tally().tenants;
+        let has_few_tenants = self.hour.is_some() && tenants.failing + tenants.working < TENANTS_MIN;
+        self.standing() != Standing::Fails && (is_first || has_few_tenants)
     }
 
     fn standing(&self) -> Standing {
@@ -138,7 +152,7 @@ impl Majority {
     fn witnesses_after(&self, succeeded: &[&Endpoint]) -> Option<Witnesses> {
         let mut witnesses = self.witnesses.clone();
         for endpoint in succeeded.iter().step_by(succeeded.len() / OFFERED_MAX + 1) {
-            let new = Witness { id: digest(&endpoint.id), owner: Owner::of(endpoint), hour: self.hour };
+            let new = Witness { id: digest(&endpoint.id), owner: Owner::of(endpoint), hour: self.hour? };
             witnesses.add(new, |it| self.failing.contains_key(&it.id));
         }
         (self.common_failure.is_none() && witnesses != self.witnesses).then_some(witnesses)
@@ -182,7 +196,7 @@ impl Directory {
         let hours = self.store.now_us().await? / 3_600_000_000;
         let witnesses = self.stored_witnesses().await?;
         self.change_majority(|majority| {
-            majority.hour = hours as u16;
+            majority.hour = Some(hours as u16);
             majority.witnesses = witnesses;
             majority.failing.clear();
             majority.add_records(records);

@@ -202,16 +202,34 @@ fn a_large_tenant_or_host_fails_alone_and_stalls_no_rollout(tier: Tier) {
         let mut workers = world.start(Some("1/old"), None);
         world.pass(10, || {}).await;
         world.down.lock().unwrap().push("large");
+        let database = world.customers.database.clone();
         workers.extend(world.start(Some("2/new"), None));
         let judge = || {
             assert!(!workers.iter().any(reports_failure), "seed {seed}");
-            assert!(!workers.iter().any(|it| matches!(admission(it), Admission::Blocked(_))), "seed {seed}");
+            assert!(
+                !workers.iter().any(|it| matches!(admission(it), Admission::Blocked(_))),
+                "seed {seed}: {:?}",
+                database.survey("outbox").workers
+            );
         };
         // Attempts of workers on trial do not count for the disabling.
         world.pass(3 * DISABLE_AFTER_SECONDS, judge).await;
         assert!(workers.iter().all(|it| admission(it) == Admission::Admitted), "seed {seed}");
         assert_eq!((world.disabled("large"), world.disabled("ordinary")), (25, 0), "seed {seed}");
     });
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_410_from_everybody_disables_one_tenant_for_each_worker_at_most() {
+    let mut world = World::new(1);
+    world.tenants.retain(|tenant| !tenant.starts_with("careless"));
+    let workers = world.start(None, None);
+    world.pass(10, || {}).await;
+    stop(workers).await;
+    let workers = world.start(None, Some(status(410)));
+    world.pass(DISABLE_AFTER_SECONDS + 10, || {}).await;
+    assert!(world.disabled("ordinary") + world.disabled("large") <= workers.len());
+    assert!(workers.iter().all(reports_failure));
 }
 
 in_tiers! {
