@@ -301,7 +301,8 @@ async fn filters_reach_the_copies_of_a_corrected_message_and_no_others_on_sqlite
     world.db.wait_states("outbox", &[("sent", 3), ("pending", 2)]).await;
     let (is_ok, _, log) = world.command(&["cancel", "--destination", "customers/first"]).await;
     assert!(!is_ok && log.contains("set endpoint"), "{log}");
-    assert!(world.printed(&["cancel", "--id", &id]).await.contains("2 messages"));
+    let printed = world.printed(&["cancel", "--id", &id]).await;
+    assert!(printed.contains("2 messages") && printed.contains("found no subscriber stay"), "{printed}");
     assert!(world.printed(&["dead-letters", "list"]).await.contains("second"));
     world.finish().await;
 }

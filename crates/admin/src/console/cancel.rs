@@ -37,6 +37,7 @@ pub(super) async fn preview(
     let not_stopped = outcome.as_ref().map_or(left_by_last, |it| it.not_stopped);
     let found = outcome.and_then(|it| it.dry_run).unwrap_or_default();
     let (rows, messages) = (rows_of(&console, asked.table, &found.sample).await?, count(found.matched, "message"));
+    let has_endpoints = console.parts.relay.destinations.iter().any(|it| it.endpoints().is_some());
     let content = html! {
         h1 {
             @if let Some(done) = value(&pairs, "done").and_then(|done| done.parse().ok()) { (count(done, "message")) " cancelled" }
@@ -47,6 +48,7 @@ pub(super) async fn preview(
         @if not_stopped != NotStopped::default() {
             ul.consequences { @for warning in not_stopped.warnings() { li.warning { (warning) } } }
         }
+        @if has_endpoints && asked.table == Scope::Outbox { p.muted { (NotStopped::WITHOUT_SUBSCRIBER) } }
         (filters(asked.table, &pairs))
         @if found.matched > 0 {
             ul.consequences {

@@ -29,6 +29,10 @@ pub struct NotStopped {
 }
 
 impl NotStopped {
+    /// What users of a Relay with endpoints are told in any case. To count these rows, all finished ones would have to be read.
+    pub const WITHOUT_SUBSCRIBER: &str =
+        "Messages that have found no subscriber stay as they are, so a replay of dropped messages would send them.";
+
     /// What users are told, with the way to stop each kind.
     pub fn warnings(self) -> Vec<String> {
         let kinds = [

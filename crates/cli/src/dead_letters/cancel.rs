@@ -1,7 +1,7 @@
 //! `queuebox cancel`: makes dead letters of waiting messages, directly in the Relay's database.
 
 use clap::Args;
-use queuebox_admin::replay::{Verb, cancel_matching};
+use queuebox_admin::replay::{NotStopped, Verb, cancel_matching};
 use serde::Serialize;
 
 use super::{Filters, TableName, count, open, print_dry_run};
@@ -70,6 +70,9 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     if *output != Output::Json {
         for warning in outcome.not_stopped.warnings() {
             outln!("{warning}");
+        }
+        if filters.table != TableName::Inbox && relay.destinations.iter().any(|it| it.endpoints().is_some()) {
+            outln!("{}", NotStopped::WITHOUT_SUBSCRIBER);
         }
     }
     Ok(())
