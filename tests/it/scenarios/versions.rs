@@ -95,7 +95,7 @@ async fn receiving(world: &World, worker: &Worker) {
         for id in ["a", "A", "a "] {
             worker.post(source, json!({ "id": format!("{id}🙂"), "n": 1 }).to_string()).await.accepted();
         }
-        assert_eq!(worker.post(source, r#"{"id":"a🙂"}"#).await.status, 200);
+        assert_eq!(worker.post(source, r#"{"id":"a🙂","n":1}"#).await.status, 200);
     }
     let claimed = pull::claim(db, "tickets", 10).await;
     for (row, last) in claimed.iter().zip(["retry", "release", "dead"]) {
