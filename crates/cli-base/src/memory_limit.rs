@@ -14,6 +14,8 @@ const BODY_SHARE: u64 = SHARE * 4;
 const WEBHOOK_SHARE: u64 = 16;
 /// The same with SQLite, which makes its own copies inside the worker.
 const SQLITE_WEBHOOK_SHARE: u64 = 24;
+/// SQLite uses the allocator of the C library, so it gets none of the memory that the worker and its own allocator keep.
+const UNAVAILABLE_TO_SQLITE: u64 = 192 << 20;
 /// Above this share, the copies of one webhook take a noticeable part of the memory.
 const LARGE_WEBHOOK_SHARE: u64 = 128;
 
@@ -58,11 +60,13 @@ pub fn fit(relay: &mut checked::Relay, limit: u64) {
 
 /// A webhook that ends the worker takes all others with it that are not stored yet.
 fn fit_inbox(relay: &mut checked::Relay, limit: u64) {
-    let share = match relay.database.server {
-        checked::DatabaseServer::Sqlite { .. } => SQLITE_WEBHOOK_SHARE,
-        _ => WEBHOOK_SHARE,
+    let fitting = match relay.database.server {
+        checked::DatabaseServer::Sqlite { .. } => {
+            (limit / SQLITE_WEBHOOK_SHARE).min(limit.saturating_sub(UNAVAILABLE_TO_SQLITE) / WEBHOOK_SHARE)
+        }
+        _ => limit / WEBHOOK_SHARE,
     };
-    let body_max = (limit / share).max(1 << 20);
+    let body_max = fitting.max(1 << 20);
     let inbox = &mut relay.inbox;
     if inbox.max_body_bytes > body_max {
         tracing::warn!(
