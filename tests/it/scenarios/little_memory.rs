@@ -76,19 +76,23 @@ async fn many_compressed_bodies_at_once_end_no_worker_on_postgres() {
     delivers(world, worker, stored).await;
 }
 
-#[tokio::test]
-async fn a_backlog_whose_copies_exceed_the_memory_is_delivered_on_sqlite() {
-    // One transaction writes all copies, and the renewal of the lease waits for it.
-    let world = World::on(Kind::Sqlite).await.lease("5m").source("hooks", json!({}));
-    let second = json!({ "http": { "url": world.receiver.url_for("/second") } });
-    let world = world.destination("second", second).routes(&[("**", &["receiver", "second"])]);
-    world.migrate().await;
-    let backlog = "WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 36)
+mod alone {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_backlog_whose_copies_exceed_the_memory_is_delivered_on_sqlite() {
+        // One transaction writes all copies, and the renewal of the lease waits for it.
+        let world = World::on(Kind::Sqlite).await.lease("5m").source("hooks", json!({}));
+        let second = json!({ "http": { "url": world.receiver.url_for("/second") } });
+        let world = world.destination("second", second).routes(&[("**", &["receiver", "second"])]);
+        world.migrate().await;
+        let backlog = "WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 36)
         INSERT INTO inbox (source, idempotency_key, topic, payload)
         SELECT 'hooks', n, 'hooks', json_quote(hex(zeroblob(2000000))) FROM numbers";
-    world.db.execute(backlog).await;
-    let worker = start_in(&world).await;
-    delivers(world, worker, 3 * 36).await;
+        world.db.execute(backlog).await;
+        let worker = start_in(&world).await;
+        delivers(world, worker, 3 * 36).await;
+    }
 }
 
 on_every_database!(largest_bodies_are_delivered_and_larger_ones_refused);
