@@ -113,6 +113,8 @@ struct Seen {
     destination: Option<usize>,
     /// It has waited for its start, so there is a backlog.
     is_overdue: bool,
+    /// It was overdue at this look or an earlier one. A slow request lasts for several looks.
+    has_waited: bool,
     /// It is started, or was and has waited for another start since then.
     was_started: bool,
     progress: u64,
@@ -283,7 +285,7 @@ fn compare(before: &HashMap<Unmoved, Seen>, due: &[DueRow]) -> HashMap<Unmoved, 
     let moved = || before.iter().filter(|(row, _)| !still.contains(row)).map(|(_, seen)| seen);
     let moving: HashSet<Option<usize>> = moved().map(|seen| seen.destination).collect();
     let draining: HashSet<Option<usize>> =
-        moved().filter(|seen| seen.is_overdue).map(|seen| seen.destination).collect();
+        moved().filter(|seen| seen.has_waited).map(|seen| seen.destination).collect();
     let seen =
         due.iter().map(|&DueRow { ref row, destination, could_start, is_behind_limit, has_started, progress }| {
             let last = before.get(&unmoved(row));
@@ -293,10 +295,12 @@ fn compare(before: &HashMap<Unmoved, Seen>, due: &[DueRow]) -> HashMap<Unmoved, 
             let is_repeated =
                 is_behind_limit && last.is_some_and(|last| last.was_started) && !moving.contains(&destination);
             let is_stuck = (could_start && has_turn) || is_repeated;
+            let is_overdue = !has_started && row.due_in_us <= -OVERDUE_US;
             let seen = Seen {
                 position: row.position,
                 destination,
-                is_overdue: !has_started && row.due_in_us <= -OVERDUE_US,
+                is_overdue,
+                has_waited: is_overdue || last.is_some_and(|last| last.has_waited),
                 was_started: has_started || is_repeated,
                 progress,
                 streak: is_stuck.then(|| Streak::after(last.and_then(|last| last.streak))),
