@@ -11,8 +11,11 @@ use crate::{config::Rate, outbox::LimitUsage};
 const WINDOW: Duration = Duration::from_secs(2);
 /// A worker asks for this many times the rate that it uses.
 const HEADROOM: f64 = 1.1;
-/// If its messages wait for the rate, it cannot know how fast they would go, and tries this many times as much.
+/// If a busy key waits for the rate, the worker cannot know how fast it would go, and tries this many times as much.
 const GROWTH: f64 = 2.0;
+/// While no message waits, a worker takes this long to get its tokens back. No worker can use a share while it moves
+/// between them, so a small share for long wastes less than a large one for a moment.
+const REFILL: Duration = Duration::from_secs(8);
 
 /// A worker's need for one limit, in the unit of its reservation.
 pub struct Need {
@@ -43,16 +46,18 @@ impl Meter {
         self.samples.push_back(Sample { at: now, usage, needed_rate: (share * f64::from(RATE_PARTS)) as u32 });
     }
 
-    /// The rate that keeps up with the recent requests, or that makes up for the missing tokens within a window.
+    /// The rate that keeps up with the recent requests, or that makes up for the missing tokens.
     fn needed_per_second(&self, usage: LimitUsage, now: Instant) -> f64 {
-        let used = self.samples.front().map_or(0.0, |first| {
-            usage.started.saturating_sub(first.usage.started) as f64 / WINDOW.max(now - first.at).as_secs_f64()
+        let (requests, seconds) = self.samples.front().map_or((0.0, WINDOW.as_secs_f64()), |first| {
+            (usage.started.saturating_sub(first.usage.started) as f64, WINDOW.max(now - first.at).as_secs_f64())
         });
         let has_waited = usage.waited_for_token_at.is_some_and(|at| now < at + WINDOW / 2);
         if has_waited {
-            (used * GROWTH).max((usage.missing_tokens + usage.keys as f64) / WINDOW.as_secs_f64())
+            let factor = if usage.has_busy_key { GROWTH } else { HEADROOM };
+            (requests / seconds * factor).max((usage.missing_tokens + usage.keys as f64) / WINDOW.as_secs_f64())
         } else {
-            (used * HEADROOM).max(usage.missing_tokens / WINDOW.as_secs_f64())
+            // The first request does not count, because a lone one says nothing about a rate.
+            ((requests - 1.0) / seconds * HEADROOM).max(usage.missing_tokens / REFILL.as_secs_f64())
         }
     }
 

@@ -25,6 +25,8 @@ pub struct LimitUsage {
     pub(crate) keys: usize,
     /// The share of `maxInFlight` with which none of those would wait.
     pub(crate) wanted_in_flight: usize,
+    /// One of those keys may have further messages behind its next one.
+    pub(crate) has_busy_key: bool,
     /// The requests that it has started so far.
     pub(crate) started: u64,
     pub(crate) missing_tokens: f64,
@@ -55,10 +57,11 @@ impl Flow {
         ((f64::from(self.config.settings.max_in_flight) * self.share_of_lanes) as usize).max(1)
     }
 
-    pub fn limit_usage(&self, keys: usize, now: Instant) -> LimitUsage {
+    pub fn limit_usage(&self, keys: usize, has_busy_key: bool, now: Instant) -> LimitUsage {
         LimitUsage {
             in_flight: self.in_flight(),
             keys,
+            has_busy_key,
             wanted_in_flight: match self.grouping {
                 Grouping::None => keys,
                 Grouping::Shared => keys + reserved_permits(keys + reserved_permits(keys)),

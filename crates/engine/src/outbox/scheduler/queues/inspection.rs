@@ -177,15 +177,18 @@ impl Queues {
         let named = self.routes.names.iter().zip(&self.outlets).zip(oldest);
         let mut states =
             Vec::from_iter(named.map(|((name, it), at)| it.flow.status(name, is_busy, at, &it.ready, now)));
+        let mut has_busy_key = vec![false; self.outlets.len()];
         for buffer in self.buffers.values() {
             let Holder::Destination(to) = buffer.holder() else { continue };
+            has_busy_key[to] |= buffer.may_have_more() || buffer.waiting().len() > 1;
             let (state, current) = (&mut states[to], buffer.current().and_then(|id| self.started.get(&id)));
             let is_in_flight = current.is_some_and(|message| matches!(message.stage, Stage::Publish { .. }));
             state.queued += buffer.waiting().len();
             state.in_flight += u32::from(is_in_flight);
         }
         for (to, state) in states.iter_mut().enumerate() {
-            state.flow.usage = self.outlets[to].flow.limit_usage(self.loads.destinations[to].buffers, now);
+            let keys = self.loads.destinations[to].buffers;
+            state.flow.usage = self.outlets[to].flow.limit_usage(keys, has_busy_key[to], now);
         }
         states
     }
