@@ -2,6 +2,7 @@
 //! the health of a source, and ids against duplicates. TLS has a crate of its own, `queuebox-tls`.
 
 mod addresses;
+mod attributes;
 mod health;
 mod inbox;
 mod message_id;
@@ -10,6 +11,7 @@ mod session;
 mod source;
 
 pub use addresses::{Unreachable, connect_to_any};
+pub use attributes::message_attributes;
 pub use health::Health;
 pub use inbox::{admit_through_outage, not_stored, until_writable};
 pub use message_id::{MessageId, MessageIds};

@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use queuebox_connect::message_attributes;
 use queuebox_core::{headers, ports::Delivery};
 use sha2::{Digest, Sha256};
 
@@ -74,24 +75,10 @@ fn check_characters(text: &str) -> Result<(), String> {
     }
 }
 
-/// The destination's headers, the row's, then the standard ones. A later one replaces an earlier one of the same name.
+/// Returns the headers that are sent. Those that AWS would refuse are packed into one attribute.
 fn attributes(config: &DestinationConfig, delivery: &Delivery) -> Vec<(String, String)> {
-    let (id, attempt) = (delivery.id.to_string(), delivery.attempt.to_string());
-    let standard = [
-        ("x-message-id", id.as_str()),
-        ("x-topic", &delivery.topic),
-        ("x-attempt", &attempt),
-        ("x-message-key", delivery.key.as_deref().unwrap_or_default()),
-    ];
-    let given = config
-        .headers
-        .iter()
-        .chain(config.omitted_headers.filter(&delivery.headers))
-        .map(|(name, value)| (name.as_str(), value.as_str()));
-    let given = given.filter(|(name, _)| !headers::is_hop_by_hop(name));
-    let content_type = delivery.format.content_type().map(|content_type| ("content-type", content_type));
-    let added = content_type.into_iter().chain(standard).filter(|(name, _)| !config.omitted_headers.contains(name));
-    let mut all = headers::merge(given.chain(added));
+    let headers = message_attributes(&config.headers, &config.omitted_headers, delivery);
+    let mut all = Vec::from_iter(headers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     let is_wanted = |name: &str| {
         config
             .settings
@@ -99,8 +86,7 @@ fn attributes(config: &DestinationConfig, delivery: &Delivery) -> Vec<(String, S
             .as_ref()
             .is_none_or(|wanted| wanted.iter().any(|it| it.eq_ignore_ascii_case(name)))
     };
-    // An attribute cannot be empty, and an empty header counts as missing elsewhere too.
-    all.retain(|(name, value)| !value.is_empty() && is_wanted(name));
+    all.retain(|(name, _)| is_wanted(name));
     let is_allowed = |(name, value): &(&str, &str)| is_attribute_name(name) && check_characters(value).is_ok();
     let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
     if all.len() <= ATTRIBUTES_MAX && all.iter().all(is_allowed) {
