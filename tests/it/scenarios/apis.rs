@@ -142,20 +142,36 @@ async fn a_token_that_mysql_refuses_is_fetched_again() {
     world.finish().await;
 }
 
+/// A PostgreSQL server behind a port that demands TLS, and records the passwords.
+pub(super) struct TokenGate {
+    pub server: testkit::Postgres,
+    pub authority: Authority,
+    pub port: u16,
+    pub tokens: Arc<Mutex<Vec<String>>>,
+}
+
+impl TokenGate {
+    pub async fn start() -> Self {
+        let server =
+            testkit::private_postgres_with(&[("pg_hba", "local all all trust\nhost all all 127.0.0.1/32 trust\n")])
+                .await;
+        let (gate, tokens) =
+            (tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(Mutex::new(Vec::new())));
+        let (port, behind, seen, authority) =
+            (gate.local_addr().unwrap().port(), server.port(), tokens.clone(), Authority::new());
+        let tls = tokio_rustls::TlsAcceptor::from(Arc::new(authority.server_config(&authority.server())));
+        tokio::spawn(async move {
+            while let Ok((client, _)) = gate.accept().await {
+                tokio::spawn(ask_for_a_token(client, tls.clone(), behind, seen.clone()));
+            }
+        });
+        Self { server, authority, port, tokens }
+    }
+}
+
 #[tokio::test]
 async fn a_rotating_assertion_logs_in_to_postgres() {
-    let server =
-        testkit::private_postgres_with(&[("pg_hba", "local all all trust\nhost all all 127.0.0.1/32 trust\n")]).await;
-    let (gate, tokens) =
-        (tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(Mutex::new(Vec::new())));
-    let (port, behind, seen, authority) =
-        (gate.local_addr().unwrap().port(), server.port(), tokens.clone(), Authority::new());
-    let tls = tokio_rustls::TlsAcceptor::from(Arc::new(authority.server_config(&authority.server())));
-    tokio::spawn(async move {
-        while let Ok((client, _)) = gate.accept().await {
-            tokio::spawn(ask_for_a_token(client, tls.clone(), behind, seen.clone()));
-        }
-    });
+    let TokenGate { server, authority, port, tokens } = TokenGate::start().await;
     let name = server.fresh_database_name().await;
     let world = World::with(Db::postgres(server.url_of(&name)).await, tempfile::tempdir().unwrap()).await;
     let (_endpoint, oauth2) = token_endpoint(&world, 2).await;

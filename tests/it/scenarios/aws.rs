@@ -1,13 +1,11 @@
 //! SQS, and the identity of a pod, against an emulator.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
-use parking_lot::Mutex;
-use queuebox_testkit::{self as testkit, AWS_REGION, Answer, Authority, Aws, CANARY, Proxy, ProxyMode, Recorder};
+use queuebox_testkit::{self as testkit, AWS_REGION, Answer, Aws, CANARY, Proxy, ProxyMode, Recorder};
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
 
-use super::apis::ask_for_a_token;
+use super::apis::TokenGate;
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, World, number, text};
 
 pub(super) fn with_environment(world: World, aws: &Aws) -> World {
@@ -108,20 +106,10 @@ async fn a_message_of_a_queue_is_stored_once() {
 
 #[tokio::test]
 async fn the_identity_of_a_pod_logs_in_to_postgres_with_fresh_tokens() {
-    let (aws, authority, agent) = (testkit::aws().await, Authority::new(), Recorder::start().await);
+    let (aws, agent) = (testkit::aws().await, Recorder::start().await);
     let credentials = json!({ "AccessKeyId": "pod", "SecretAccessKey": CANARY, "Token": CANARY, "Expiration": "2100-01-01T00:00:00Z" });
     agent.answer_always(Answer::status(200).body(credentials.to_string()));
-    let server =
-        testkit::private_postgres_with(&[("pg_hba", "local all all trust\nhost all all 127.0.0.1/32 trust\n")]).await;
-    let (rds, tokens) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(Mutex::new(Vec::new())));
-    let (port, behind, seen) = (rds.local_addr().unwrap().port(), server.port(), tokens.clone());
-    let tls = tokio_rustls::TlsAcceptor::from(Arc::new(authority.server_config(&authority.server())));
-    tokio::spawn(async move {
-        while let Ok((client, _)) = rds.accept().await {
-            tokio::spawn(ask_for_a_token(client, tls.clone(), behind, seen.clone()));
-        }
-    });
-
+    let TokenGate { server, authority, port, tokens } = TokenGate::start().await;
     let name = server.fresh_database_name().await;
     let world = World::with(Db::postgres(server.url_of(&name)).await, tempfile::tempdir().unwrap()).await;
     let token_file = world.folder().join("token");
