@@ -86,6 +86,11 @@ pub trait SourceHarness: Sized + Send + Sync + 'static {
 
     /// What the broker can do.
     fn capabilities(&self) -> Capabilities;
+
+    /// Whether the broker tells a consumer how many messages wait.
+    fn reports_backlog(&self) -> bool {
+        true
+    }
 }
 
 /// Expands the whole suite into tests for one harness type. Add `log` for a [`LogHarness`].
@@ -575,8 +580,10 @@ pub async fn messages_wait_at_the_broker_until_the_inbox_is_writable<H: SourceHa
     running.intake.set_read_only(false);
     running.intake.holds(1).await;
     let waiting = || async { running.source.backlog().await.map_or(0, |backlog| backlog.waiting) };
-    until("a backlog", || async { (waiting().await >= UNACKNOWLEDGED_MAX as u64).then_some(()) }).await;
-    until("a lag", || async { running.source.lag().await.filter(|lag| *lag >= UNACKNOWLEDGED_MAX as u64) }).await;
+    if harness.reports_backlog() {
+        until("a backlog", || async { (waiting().await >= UNACKNOWLEDGED_MAX as u64).then_some(()) }).await;
+        until("a lag", || async { running.source.lag().await.filter(|lag| *lag >= UNACKNOWLEDGED_MAX as u64) }).await;
+    }
     running.intake.release();
     running.intake.stores(UNACKNOWLEDGED_MAX * 2).await;
     until("no backlog", || async { (waiting().await == 0).then_some(()) }).await;

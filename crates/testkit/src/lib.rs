@@ -28,6 +28,7 @@ mod ports;
 mod postgres;
 mod process;
 mod proxy;
+mod pubsub;
 mod rabbitmq;
 mod recorder;
 mod shared;
@@ -61,6 +62,7 @@ pub use postgres::{
 };
 pub use process::{Process, ProcessBuilder, Unfinished, queuebox_binary};
 pub use proxy::{Proxy, ProxyMode};
+pub use pubsub::{PubSub, pubsub};
 pub use rabbitmq::{
     RABBITMQ_MESSAGE_BYTES_MAX, RabbitMq, private_rabbitmq, private_rabbitmq_version, private_rabbitmq_with, rabbitmq,
     rabbitmq_cluster, try_private_rabbitmq_with, try_rabbitmq,

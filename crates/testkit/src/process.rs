@@ -67,9 +67,11 @@ pub struct Process {
 pub struct Unfinished;
 
 impl Process {
-    /// The built `queuebox` binary with these arguments. It sees none of this process' `QUEUEBOX_*` variables.
+    /// The built `queuebox` binary with these arguments. It sees none of this process' `QUEUEBOX_*` variables, and has
+    /// no Google identity.
     pub fn queuebox<S: AsRef<std::ffi::OsStr>>(args: impl IntoIterator<Item = S>) -> ProcessBuilder {
         let mut builder = Process::program(queuebox_binary()).args(args);
+        builder.command.envs(crate::pubsub::NO_GOOGLE_LOGIN);
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("QUEUEBOX_") {
                 builder.command.env_remove(name);
@@ -266,6 +268,12 @@ impl ProcessBuilder {
     /// An environment variable.
     pub fn env(mut self, name: &str, value: impl AsRef<std::ffi::OsStr>) -> Self {
         self.command.env(name, value);
+        self
+    }
+
+    /// Removes an environment variable.
+    pub fn without_env(mut self, name: &str) -> Self {
+        self.command.env_remove(name);
         self
     }
 

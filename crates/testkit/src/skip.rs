@@ -8,7 +8,16 @@ use std::{fs::File, io::Write};
 
 /// Ends the test as skipped, if the run allows that.
 pub(crate) fn skip_if_allowed(reason: &str) {
-    let Some(path) = std::env::var_os("QUEUEBOX_TEST_SKIPPED").filter(|path| !path.is_empty()) else { return };
+    skip_to_list("QUEUEBOX_TEST_SKIPPED", reason);
+}
+
+/// Ends the test as skipped in CI too, because `./dev packages` cannot install what it needs.
+pub(crate) fn skip_even_in_ci(reason: &str) {
+    skip_to_list("QUEUEBOX_TEST_UNAVAILABLE", reason);
+}
+
+fn skip_to_list(variable: &str, reason: &str) {
+    let Some(path) = std::env::var_os(variable).filter(|path| !path.is_empty()) else { return };
     // The lock stays until the process ends, so that a test with several threads writes one line.
     static ENDING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
     let _ending = ENDING.lock();
