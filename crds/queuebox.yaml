@@ -624,6 +624,8 @@ spec:
                   rule: "[has(self.postgres), has(self.sqlserver), has(self.mysql), has(self.sqlite)].filter(x, x).size() == 1"
                 - message: awsIam is supported only on PostgreSQL and MySQL
                   rule: "!has(self.sqlserver) || !has(self.sqlserver.awsIam)"
+                - message: googleIam is supported only on PostgreSQL and MySQL
+                  rule: "!has(self.sqlserver) || !has(self.sqlserver.googleIam) || !self.sqlserver.googleIam"
                 properties:
                   columnMapping:
                     description: Names of columns that differ from the defaults.
@@ -876,6 +878,10 @@ spec:
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     - message: oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam
                       rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
+                    - message: >-
+                        googleIam replaces the password; set no passwordFrom, secretRef, urlFrom,
+                        awsIam or oauth2
+                      rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
                       awsIam:
                         description: >-
@@ -898,6 +904,11 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      googleIam:
+                        description: |-
+                          Logs in to Cloud SQL with the Google identity of the worker, instead of a password. Not for sqlserver.
+                          Default false.
+                        type: boolean
                       host:
                         description: Host name or IP address.
                         maxLength: 255
@@ -1164,8 +1175,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
-                              set and for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
+                              googleIam is set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1268,6 +1279,10 @@ spec:
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     - message: oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam
                       rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
+                    - message: >-
+                        googleIam replaces the password; set no passwordFrom, secretRef, urlFrom,
+                        awsIam or oauth2
+                      rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
                       awsIam:
                         description: >-
@@ -1290,6 +1305,11 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      googleIam:
+                        description: |-
+                          Logs in to Cloud SQL with the Google identity of the worker, instead of a password. Not for sqlserver.
+                          Default false.
+                        type: boolean
                       host:
                         description: Host name or IP address.
                         maxLength: 255
@@ -1556,8 +1576,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
-                              set and for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
+                              googleIam is set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1658,6 +1678,10 @@ spec:
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     - message: oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam
                       rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
+                    - message: >-
+                        googleIam replaces the password; set no passwordFrom, secretRef, urlFrom,
+                        awsIam or oauth2
+                      rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
                       awsIam:
                         description: >-
@@ -1680,6 +1704,11 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      googleIam:
+                        description: |-
+                          Logs in to Cloud SQL with the Google identity of the worker, instead of a password. Not for sqlserver.
+                          Default false.
+                        type: boolean
                       host:
                         description: Host name or IP address.
                         maxLength: 255
@@ -1946,8 +1975,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
-                              set and for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
+                              googleIam is set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -3838,8 +3867,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
-                              set and for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
+                              googleIam is set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -4246,7 +4275,7 @@ spec:
               batch:
                 description: >-
                   Sends several messages in one HTTP request, or several of a key together to
-                  Kafka. {} uses the defaults.
+                  Kafka or Pub/Sub. {} uses the defaults.
                 x-kubernetes-validations:
                 - message: maxWait must be at most 5s
                   rule: "!has(self.maxWait) || self.maxWait.contains('d') || duration(self.maxWait) <= duration('5s')"
@@ -4269,7 +4298,7 @@ spec:
                     type: string
                     pattern: ^(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(B|[KMGT]iB?|[kMGT])$
                   maxMessages:
-                    description: Most messages in a request. Default 100, or 1000 with kafka.
+                    description: Most messages in a request. Default 100, or 1000 with kafka and pubsub.
                     type: integer
                     maximum: 1000
                     minimum: 1
@@ -4438,8 +4467,8 @@ spec:
                   auth:
                     description: Credentials that are sent.
                     x-kubernetes-validations:
-                    - message: set at most one of bearer, basic, header, oauth2
-                      rule: "[has(self.bearer), has(self.basic), has(self.header), has(self.oauth2)].filter(x, x).size() <= 1"
+                    - message: set at most one of bearer, basic, header, oauth2, google
+                      rule: "[has(self.bearer), has(self.basic), has(self.header), has(self.oauth2), has(self.google)].filter(x, x).size() <= 1"
                     properties:
                       basic:
                         description: "`Authorization: Basic …`."
@@ -4516,6 +4545,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         required:
                         - tokenFrom
+                      google:
+                        description: >-
+                          An ID token of the worker's Google identity, as Cloud Run takes it. {} uses the
+                          defaults.
+                        type: object
+                        properties:
+                          audience:
+                            description: "Audience of the token. Default: scheme, host and port of url. Required with urlFrom."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       header:
                         description: A secret value in any header.
                         type: object
@@ -6031,6 +6071,54 @@ spec:
               paused:
                 description: Stops deliveries. The messages wait. Default false.
                 type: boolean
+              pubsub:
+                description: Publishes messages to a Google Cloud Pub/Sub topic.
+                x-kubernetes-validations:
+                - message: "Pub/Sub keeps order only within a region; set region or endpoint, or ordered: false"
+                  rule: has(self.region) || has(self.endpoint) || (has(self.ordered) && !self.ordered)
+                properties:
+                  endpoint:
+                    description: >-
+                      URL to send requests to, instead of region. With http://, as for an emulator,
+                      there is no login.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  messageAttributes:
+                    description: "Names of the headers that are sent as attributes, in addition to x-message-id. Default: all."
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    maxItems: 99
+                    minItems: 1
+                    type: array
+                  ordered:
+                    description: >-
+                      Sends the key of a message as its ordering key. Without that, a batch can mix
+                      keys. Default true.
+                    type: boolean
+                  region:
+                    description: >-
+                      Region that takes the messages, such as europe-west1. With ordered, this or
+                      endpoint is required.
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  timeout:
+                    description: Longest time of one attempt. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                  topic:
+                    description: Full name of the topic, such as projects/shop/topics/orders.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                required:
+                - topic
+                type: object
               rabbitmq:
                 description: Publishes messages to a RabbitMQ exchange.
                 x-kubernetes-validations:
@@ -6465,13 +6553,14 @@ spec:
                 - expression
             type: object
             x-kubernetes-validations:
-            - message: set exactly one of http, rabbitmq, kafka, nats, sqs, sns
-              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs), has(self.sns)].filter(x, x).size() == 1"
+            - message: set exactly one of http, rabbitmq, kafka, nats, sqs, sns, pubsub
+              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs), has(self.sns), has(self.pubsub)].filter(x, x).size() == 1"
             - message: the kind of a Destination is immutable; create a new object instead
               rule: >-
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
-                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.sns) == has(oldSelf.sns)
+                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.sns) == has(oldSelf.sns) &&
+                has(self.pubsub) == has(oldSelf.pubsub)
             - message: batch is unsupported with endpointsFrom
               rule: "!has(self.batch) || !has(self.http) || !has(self.http.endpointsFrom)"
             - message: batch requires a body, and GET sends none
@@ -6540,7 +6629,7 @@ spec:
                 type: string
                 maxLength: 2048
               type:
-                description: "Type: http, rabbitmq, kafka, nats, sqs or sns."
+                description: "Type: http, rabbitmq, kafka, nats, sqs, sns or pubsub."
                 type: string
                 maxLength: 2048
             default:
@@ -8862,6 +8951,73 @@ spec:
                 - Json
                 - Bytes
                 type: string
+              pubsub:
+                description: Reads a Google Cloud Pub/Sub subscription.
+                type: object
+                properties:
+                  ackDeadline:
+                    description: >-
+                      Deadline that a worker keeps renewing while it stores a message, in whole
+                      seconds from 10s to 10m. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                  attributeHeaders:
+                    description: >-
+                      Names of the attributes that contain idempotency key, aggregate ID and event
+                      type.
+                    type: object
+                    properties:
+                      aggregateId:
+                        description: Header with the aggregate ID. Default x-aggregate-id.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      eventType:
+                        description: Header with the event type. Default x-event-type.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      idempotencyKey:
+                        description: Header with the idempotency key. Default x-idempotency-key.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                  batchSize:
+                    description: Most messages of one pull. Default 100.
+                    type: integer
+                    maximum: 1000
+                    minimum: 1
+                  concurrency:
+                    description: Number of batches that a worker pulls and stores at the same time. Default 4.
+                    type: integer
+                    maximum: 32
+                    minimum: 1
+                  endpoint:
+                    description: >-
+                      URL to send requests to, instead of region. With http://, as for an emulator,
+                      there is no login.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  eventTypeFromHeader:
+                    description: >-
+                      States that messages contain an event type, so that topic can use {{ eventType
+                      }}. Default false.
+                    type: boolean
+                  region:
+                    description: "Region to pull from, such as europe-west1. Default: Google chooses one."
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  subscription:
+                    description: Full name of a pull subscription, such as projects/shop/subscriptions/returns.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                required:
+                - subscription
               rabbitmq:
                 description: Reads a RabbitMQ queue.
                 x-kubernetes-validations:
@@ -9269,13 +9425,13 @@ spec:
             - relayRef
             type: object
             x-kubernetes-validations:
-            - message: set exactly one of http, rabbitmq, kafka, nats, sqs
-              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs)].filter(x, x).size() == 1"
+            - message: set exactly one of http, rabbitmq, kafka, nats, sqs, pubsub
+              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs), has(self.pubsub)].filter(x, x).size() == 1"
             - message: the kind of a Source is immutable; create a new object instead
               rule: >-
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
-                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs)
+                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.pubsub) == has(oldSelf.pubsub)
             - message: a pull Source must not have a topic
               rule: "!has(self.topic) || !has(self.consumption) || self.consumption == 'push'"
             - message: scheduledAtHeader requires initialDelay
@@ -9339,7 +9495,7 @@ spec:
                 type: string
                 maxLength: 2048
               type:
-                description: "Type: http, rabbitmq, kafka, nats or sqs."
+                description: "Type: http, rabbitmq, kafka, nats, sqs or pubsub."
                 type: string
                 maxLength: 2048
             default:

@@ -185,6 +185,13 @@ pub struct Server {
     pub tls: DatabaseTls,
 }
 
+impl Server {
+    /// Whether its access tokens are those of `googleIam`.
+    pub fn has_google_login(&self) -> bool {
+        matches!(self.oauth2.as_deref(), Some(OutboundAuth::Google(_)))
+    }
+}
+
 /// Where a database is and who logs in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "there are two of it in a process")]

@@ -102,6 +102,12 @@
 - {name: kafka login with a token, kind: Destination, decides: accept, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: OAUTHBEARER, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}}
 - {name: kafka login with an AWS identity, kind: Destination, decides: accept, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: OAUTHBEARER, awsIam: {region: eu-west-1}}}}}
 - {name: kafka login with an AWS identity and a token, kind: Destination, decides: cel, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: OAUTHBEARER, awsIam: {region: eu-west-1}, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}}
+- {name: pubsub destination, kind: Destination, decides: accept, spec: {pubsub: {topic: projects/p/topics/abc, endpoint: "http://127.0.0.1:1"}}}
+- {name: ordered pubsub destination without a region, kind: Destination, decides: cel, spec: {pubsub: {topic: projects/p/topics/abc}}}
+- {name: pubsub source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, pubsub: {subscription: projects/p/subscriptions/abc, endpoint: "http://127.0.0.1:1"}}}
+- {name: database login with a Google identity, kind: Relay, decides: accept, spec: {database: {postgres: {host: h, database: d, username: u, googleIam: true}}}}
+- {name: database login with a Google identity and a URL, kind: Relay, decides: cel, spec: {database: {mysql: {urlFrom: {secretKeyRef: {name: s, key: k}}, googleIam: true}}}}
+- {name: SQL Server with a Google identity, kind: Relay, decides: cel, spec: {database: {sqlserver: {host: h, database: d, username: u, googleIam: true}}}}
 - {name: sqs destination, kind: Destination, decides: accept, spec: {sqs: {queueUrl: "http://127.0.0.1:1/1/q.fifo", region: eu-west-1}}}
 - {name: sns destination, kind: Destination, decides: accept, spec: {sns: {topicArn: "arn:aws:sns:eu-west-1:1:t", endpoint: "http://127.0.0.1:1"}}}
 - {name: sqs source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, sqs: {queueUrl: "http://127.0.0.1:1/1/q", region: eu-west-1, unwrapSns: true}}}

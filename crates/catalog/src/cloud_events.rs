@@ -29,7 +29,7 @@ pub(crate) fn for_connector(destination: &checked::Destination) -> checked::Dest
         changed.headers.retain(|(name, _)| !is_ours(name));
         match binding(destination) {
             Binding::Http | Binding::Nats => headers::set(&mut changed.headers, "Content-Type", content_type),
-            Binding::Kafka => headers::set(&mut changed.headers, "content-type", content_type),
+            Binding::Kafka | Binding::PubSub => headers::set(&mut changed.headers, "content-type", content_type),
             // There it is a property.
             Binding::RabbitMq => {}
         }
@@ -41,9 +41,7 @@ pub(crate) fn for_connector(destination: &checked::Destination) -> checked::Dest
 pub(crate) fn content_type(destination: &checked::Destination) -> Option<&str> {
     destination.cloud_events.as_ref().map(|events| match events.mode {
         CloudEventsMode::Binary => events.data_content_type.as_str(),
-        CloudEventsMode::Structured if destination.batch.is_some_and(|batch| !batch.is_per_key) => {
-            "application/cloudevents-batch+json"
-        }
+        CloudEventsMode::Structured if destination.shared_body().is_some() => "application/cloudevents-batch+json",
         CloudEventsMode::Structured => STRUCTURED,
     })
 }
@@ -55,5 +53,6 @@ fn binding(destination: &checked::Destination) -> Binding {
         // AWS has no binding. Its events are structured, so only the name of their content type comes from here.
         DestinationConnector::Kafka(_) | DestinationConnector::Sqs(_) | DestinationConnector::Sns(_) => Binding::Kafka,
         DestinationConnector::Nats(_) => Binding::Nats,
+        DestinationConnector::PubSub(_) => Binding::PubSub,
     }
 }

@@ -56,7 +56,14 @@ impl CatalogError {
 
 /// The objects of a Relay that this program cannot run, because it was built without a cargo feature.
 pub fn unsupported(relay: &checked::Relay) -> Vec<CatalogError> {
-    if cfg!(feature = "aws") { Vec::new() } else { connectors::without_aws::unsupported(relay) }
+    let mut errors = Vec::new();
+    if !cfg!(feature = "aws") {
+        errors.extend(connectors::without_aws::unsupported(relay));
+    }
+    if !cfg!(feature = "gcp") {
+        errors.extend(connectors::without_gcp::unsupported(relay));
+    }
+    errors
 }
 
 /// Builds everything of one Relay.

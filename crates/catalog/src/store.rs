@@ -16,7 +16,7 @@ use queuebox_sqlite::SqliteConfig;
 use queuebox_sqlserver::{SqlServerConfig, SqlServerStore};
 
 use crate::{
-    connectors::{access_token, aws},
+    connectors::{access_token, aws, without_gcp},
     earlier_place, libpq_variables,
     secret::{optional, secret},
 };
@@ -177,9 +177,13 @@ async fn set_token(
     server: &checked::Server,
     secrets: &Arc<dyn SecretResolver>,
 ) -> Result<(), Fault> {
+    if server.has_google_login() && !cfg!(feature = "gcp") {
+        return Err(Fault::misconfigured("gcp_support", format!("googleIam: {}", without_gcp::MISSING)));
+    }
     if let Some(auth) = &server.oauth2 {
+        let field = if server.has_google_login() { "googleIam" } else { "oauth2" };
         let token = Box::pin(access_token(auth, secrets)).await;
-        target.password = Some(token.map_err(|reason| Fault::not_connected("token", format!("oauth2: {reason}")))?);
+        target.password = Some(token.map_err(|reason| Fault::not_connected("token", format!("{field}: {reason}")))?);
     }
     if let checked::DatabaseLogin::AwsIam { identity, .. } = &server.login {
         target.password = Some(Box::pin(aws::database_password(identity, target)).await?);

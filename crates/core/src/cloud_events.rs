@@ -23,6 +23,8 @@ pub enum Binding {
     Nats,
     /// `ce-id`. The specification has no binding for AMQP 0-9-1, so this is what the Python SDK reads.
     RabbitMq,
+    /// `ce-id`, as in Google's binding.
+    PubSub,
 }
 
 impl Binding {
@@ -31,7 +33,7 @@ impl Binding {
         match self {
             Self::Http | Self::Nats => (format!("ce-{attribute}"), utf8_percent_encode(value, ENCODED).to_string()),
             Self::Kafka => (format!("ce_{attribute}"), value.to_owned()),
-            Self::RabbitMq => (format!("ce-{attribute}"), value.to_owned()),
+            Self::RabbitMq | Self::PubSub => (format!("ce-{attribute}"), value.to_owned()),
         }
     }
 }

@@ -15,6 +15,7 @@ mod intake;
 pub mod kafka;
 pub mod nats;
 mod outbox;
+pub mod pubsub;
 pub mod rabbitmq;
 
 use schemars::JsonSchema;

@@ -8,7 +8,8 @@ use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
 const STORES: [&str; 4] = ["queuebox-postgres", "queuebox-sqlite", "queuebox-mysql", "queuebox-sqlserver"];
-const CONNECTORS: [&str; 5] = ["queuebox-http", "queuebox-rabbitmq", "queuebox-kafka", "queuebox-nats", "queuebox-aws"];
+const CONNECTORS: [&str; 6] =
+    ["queuebox-http", "queuebox-rabbitmq", "queuebox-kafka", "queuebox-nats", "queuebox-aws", "queuebox-gcp"];
 const SUPERVISOR: &str = "queuebox-supervisor";
 
 /// What tests may use in addition, in every crate.
@@ -18,7 +19,7 @@ const FOR_TESTS: [&str; 2] = ["queuebox-testkit", "queuebox-conformance"];
 const COMPOSERS: [&str; 3] = ["queuebox", "queuebox-bench", "queuebox-tests"];
 
 /// Drivers that only some crates may use.
-const OWNED: [(&str, &[&str]); 15] = [
+const OWNED: [(&str, &[&str]); 16] = [
     // Benchmarks and tests create the topics, queues and streams that they fill.
     ("rdkafka", &["queuebox-kafka", "queuebox-bench", "queuebox-tests"]),
     ("lapin", &["queuebox-rabbitmq", "queuebox-bench", "queuebox-tests"]),
@@ -26,6 +27,7 @@ const OWNED: [(&str, &[&str]); 15] = [
     ("aws-config", &["queuebox-aws"]),
     ("aws-sdk-sns", &["queuebox-aws"]),
     ("aws-sdk-sqs", &["queuebox-aws"]),
+    ("google-cloud-auth", &["queuebox-gcp"]),
     ("tiberius", &["queuebox-sqlserver", "queuebox-lab", "queuebox-bench", "queuebox-testkit"]),
     (
         "sqlx",

@@ -68,7 +68,7 @@ spec:
               batch:
                 description: >-
                   Sends several messages in one HTTP request, or several of a key together to
-                  Kafka. {} uses the defaults.
+                  Kafka or Pub/Sub. {} uses the defaults.
                 x-kubernetes-validations:
                 - message: maxWait must be at most 5s
                   rule: "!has(self.maxWait) || self.maxWait.contains('d') || duration(self.maxWait) <= duration('5s')"
@@ -91,7 +91,7 @@ spec:
                     type: string
                     pattern: ^(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(B|[KMGT]iB?|[kMGT])$
                   maxMessages:
-                    description: Most messages in a request. Default 100, or 1000 with kafka.
+                    description: Most messages in a request. Default 100, or 1000 with kafka and pubsub.
                     type: integer
                     maximum: 1000
                     minimum: 1
@@ -260,8 +260,8 @@ spec:
                   auth:
                     description: Credentials that are sent.
                     x-kubernetes-validations:
-                    - message: set at most one of bearer, basic, header, oauth2
-                      rule: "[has(self.bearer), has(self.basic), has(self.header), has(self.oauth2)].filter(x, x).size() <= 1"
+                    - message: set at most one of bearer, basic, header, oauth2, google
+                      rule: "[has(self.bearer), has(self.basic), has(self.header), has(self.oauth2), has(self.google)].filter(x, x).size() <= 1"
                     properties:
                       basic:
                         description: "`Authorization: Basic …`."
@@ -338,6 +338,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         required:
                         - tokenFrom
+                      google:
+                        description: >-
+                          An ID token of the worker's Google identity, as Cloud Run takes it. {} uses the
+                          defaults.
+                        type: object
+                        properties:
+                          audience:
+                            description: "Audience of the token. Default: scheme, host and port of url. Required with urlFrom."
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
                       header:
                         description: A secret value in any header.
                         type: object
@@ -1853,6 +1864,54 @@ spec:
               paused:
                 description: Stops deliveries. The messages wait. Default false.
                 type: boolean
+              pubsub:
+                description: Publishes messages to a Google Cloud Pub/Sub topic.
+                x-kubernetes-validations:
+                - message: "Pub/Sub keeps order only within a region; set region or endpoint, or ordered: false"
+                  rule: has(self.region) || has(self.endpoint) || (has(self.ordered) && !self.ordered)
+                properties:
+                  endpoint:
+                    description: >-
+                      URL to send requests to, instead of region. With http://, as for an emulator,
+                      there is no login.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  messageAttributes:
+                    description: "Names of the headers that are sent as attributes, in addition to x-message-id. Default: all."
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    maxItems: 99
+                    minItems: 1
+                    type: array
+                  ordered:
+                    description: >-
+                      Sends the key of a message as its ordering key. Without that, a batch can mix
+                      keys. Default true.
+                    type: boolean
+                  region:
+                    description: >-
+                      Region that takes the messages, such as europe-west1. With ordered, this or
+                      endpoint is required.
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  timeout:
+                    description: Longest time of one attempt. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                  topic:
+                    description: Full name of the topic, such as projects/shop/topics/orders.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                required:
+                - topic
+                type: object
               rabbitmq:
                 description: Publishes messages to a RabbitMQ exchange.
                 x-kubernetes-validations:
@@ -2287,13 +2346,14 @@ spec:
                 - expression
             type: object
             x-kubernetes-validations:
-            - message: set exactly one of http, rabbitmq, kafka, nats, sqs, sns
-              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs), has(self.sns)].filter(x, x).size() == 1"
+            - message: set exactly one of http, rabbitmq, kafka, nats, sqs, sns, pubsub
+              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs), has(self.sns), has(self.pubsub)].filter(x, x).size() == 1"
             - message: the kind of a Destination is immutable; create a new object instead
               rule: >-
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
-                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.sns) == has(oldSelf.sns)
+                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.sns) == has(oldSelf.sns) &&
+                has(self.pubsub) == has(oldSelf.pubsub)
             - message: batch is unsupported with endpointsFrom
               rule: "!has(self.batch) || !has(self.http) || !has(self.http.endpointsFrom)"
             - message: batch requires a body, and GET sends none
@@ -2362,7 +2422,7 @@ spec:
                 type: string
                 maxLength: 2048
               type:
-                description: "Type: http, rabbitmq, kafka, nats, sqs or sns."
+                description: "Type: http, rabbitmq, kafka, nats, sqs, sns or pubsub."
                 type: string
                 maxLength: 2048
             default:

@@ -628,6 +628,8 @@ spec:
                   rule: "[has(self.postgres), has(self.sqlserver), has(self.mysql), has(self.sqlite)].filter(x, x).size() == 1"
                 - message: awsIam is supported only on PostgreSQL and MySQL
                   rule: "!has(self.sqlserver) || !has(self.sqlserver.awsIam)"
+                - message: googleIam is supported only on PostgreSQL and MySQL
+                  rule: "!has(self.sqlserver) || !has(self.sqlserver.googleIam) || !self.sqlserver.googleIam"
                 properties:
                   columnMapping:
                     description: Names of columns that differ from the defaults.
@@ -880,6 +882,10 @@ spec:
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     - message: oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam
                       rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
+                    - message: >-
+                        googleIam replaces the password; set no passwordFrom, secretRef, urlFrom,
+                        awsIam or oauth2
+                      rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
                       awsIam:
                         description: >-
@@ -902,6 +908,11 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      googleIam:
+                        description: |-
+                          Logs in to Cloud SQL with the Google identity of the worker, instead of a password. Not for sqlserver.
+                          Default false.
+                        type: boolean
                       host:
                         description: Host name or IP address.
                         maxLength: 255
@@ -1168,8 +1179,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
-                              set and for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
+                              googleIam is set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1272,6 +1283,10 @@ spec:
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     - message: oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam
                       rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
+                    - message: >-
+                        googleIam replaces the password; set no passwordFrom, secretRef, urlFrom,
+                        awsIam or oauth2
+                      rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
                       awsIam:
                         description: >-
@@ -1294,6 +1309,11 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      googleIam:
+                        description: |-
+                          Logs in to Cloud SQL with the Google identity of the worker, instead of a password. Not for sqlserver.
+                          Default false.
+                        type: boolean
                       host:
                         description: Host name or IP address.
                         maxLength: 255
@@ -1560,8 +1580,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
-                              set and for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
+                              googleIam is set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -1662,6 +1682,10 @@ spec:
                       rule: "!has(self.awsIam) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom))"
                     - message: oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam
                       rule: "!has(self.oauth2) || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam))"
+                    - message: >-
+                        googleIam replaces the password; set no passwordFrom, secretRef, urlFrom,
+                        awsIam or oauth2
+                      rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
                       awsIam:
                         description: >-
@@ -1684,6 +1708,11 @@ spec:
                         maxLength: 255
                         minLength: 1
                         type: string
+                      googleIam:
+                        description: |-
+                          Logs in to Cloud SQL with the Google identity of the worker, instead of a password. Not for sqlserver.
+                          Default false.
+                        type: boolean
                       host:
                         description: Host name or IP address.
                         maxLength: 255
@@ -1950,8 +1979,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
-                              set and for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
+                              googleIam is set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer
@@ -3842,8 +3871,8 @@ spec:
                             type: object
                           mode:
                             description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom or awsIam is
-                              set and for sqlserver, otherwise Prefer.
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
+                              googleIam is set and for sqlserver, otherwise Prefer.
                             enum:
                             - Disable
                             - Prefer

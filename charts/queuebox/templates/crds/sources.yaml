@@ -2311,6 +2311,73 @@ spec:
                 - Json
                 - Bytes
                 type: string
+              pubsub:
+                description: Reads a Google Cloud Pub/Sub subscription.
+                type: object
+                properties:
+                  ackDeadline:
+                    description: >-
+                      Deadline that a worker keeps renewing while it stores a message, in whole
+                      seconds from 10s to 10m. Default 30s.
+                    maxLength: 32
+                    type: string
+                    pattern: >-
+                      ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                  attributeHeaders:
+                    description: >-
+                      Names of the attributes that contain idempotency key, aggregate ID and event
+                      type.
+                    type: object
+                    properties:
+                      aggregateId:
+                        description: Header with the aggregate ID. Default x-aggregate-id.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      eventType:
+                        description: Header with the event type. Default x-event-type.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      idempotencyKey:
+                        description: Header with the idempotency key. Default x-idempotency-key.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                  batchSize:
+                    description: Most messages of one pull. Default 100.
+                    type: integer
+                    maximum: 1000
+                    minimum: 1
+                  concurrency:
+                    description: Number of batches that a worker pulls and stores at the same time. Default 4.
+                    type: integer
+                    maximum: 32
+                    minimum: 1
+                  endpoint:
+                    description: >-
+                      URL to send requests to, instead of region. With http://, as for an emulator,
+                      there is no login.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  eventTypeFromHeader:
+                    description: >-
+                      States that messages contain an event type, so that topic can use {{ "{{" }} eventType
+                      }}. Default false.
+                    type: boolean
+                  region:
+                    description: "Region to pull from, such as europe-west1. Default: Google chooses one."
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  subscription:
+                    description: Full name of a pull subscription, such as projects/shop/subscriptions/returns.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                required:
+                - subscription
               rabbitmq:
                 description: Reads a RabbitMQ queue.
                 x-kubernetes-validations:
@@ -2718,13 +2785,13 @@ spec:
             - relayRef
             type: object
             x-kubernetes-validations:
-            - message: set exactly one of http, rabbitmq, kafka, nats, sqs
-              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs)].filter(x, x).size() == 1"
+            - message: set exactly one of http, rabbitmq, kafka, nats, sqs, pubsub
+              rule: "[has(self.http), has(self.rabbitmq), has(self.kafka), has(self.nats), has(self.sqs), has(self.pubsub)].filter(x, x).size() == 1"
             - message: the kind of a Source is immutable; create a new object instead
               rule: >-
                 has(self.http) == has(oldSelf.http) && has(self.rabbitmq) ==
                 has(oldSelf.rabbitmq) && has(self.kafka) == has(oldSelf.kafka) && has(self.nats) ==
-                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs)
+                has(oldSelf.nats) && has(self.sqs) == has(oldSelf.sqs) && has(self.pubsub) == has(oldSelf.pubsub)
             - message: a pull Source must not have a topic
               rule: "!has(self.topic) || !has(self.consumption) || self.consumption == 'push'"
             - message: scheduledAtHeader requires initialDelay
@@ -2788,7 +2855,7 @@ spec:
                 type: string
                 maxLength: 2048
               type:
-                description: "Type: http, rabbitmq, kafka, nats or sqs."
+                description: "Type: http, rabbitmq, kafka, nats, sqs or pubsub."
                 type: string
                 maxLength: 2048
             default:

@@ -170,11 +170,7 @@ impl Comparison {
     fn has_same_envelope(&self, old: &Forecast, new: &Forecast) -> bool {
         let [before, after] = [destination_of(&self.old.relay, old), destination_of(&self.new.relay, new)].map(|it| {
             it.map(|it| {
-                (
-                    it.batch.filter(|batch| !batch.is_per_key).map(|batch| (batch.format, batch.element)),
-                    &it.batch_transform,
-                    &it.cloud_events,
-                )
+                (it.shared_body().map(|batch| (batch.format, batch.element)), &it.batch_transform, &it.cloud_events)
             })
         });
         before == after

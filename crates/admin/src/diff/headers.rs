@@ -27,7 +27,7 @@ pub(super) fn names(destination: &Destination, forecast: &Forecast) -> Vec<Strin
     let omitted = &destination.omitted_headers;
     let mut added = Vec::new();
     // A request with a batch has no header of any one message.
-    if destination.batch.is_none_or(|batch| batch.is_per_key) {
+    if destination.shared_body().is_none() {
         names.extend(forecast.header_names.iter().filter(|name| omitted.lets_pass(name)).cloned());
         added = standard(&destination.connector, forecast);
     }
@@ -39,6 +39,9 @@ pub(super) fn names(destination: &Destination, forecast: &Forecast) -> Vec<Strin
         _ => {}
     }
     names.extend(added.into_iter().filter(|name| omitted.contains(name)).map(|name| format!("(no standard {name})")));
+    if let DestinationConnector::PubSub(pubsub) = &destination.connector {
+        names.retain(|name| pubsub.sends(name));
+    }
     let DestinationConnector::Http(http) = &destination.connector else { return names };
     names.extend(http.auth.as_ref().map(|auth| match auth {
         OutboundAuth::Header { name, .. } => name.clone(),
@@ -60,6 +63,7 @@ fn standard(connector: &DestinationConnector, forecast: &Forecast) -> Vec<&'stat
         DestinationConnector::Kafka(_) => false,
         DestinationConnector::Http(_)
         | DestinationConnector::Nats(_)
+        | DestinationConnector::PubSub(_)
         | DestinationConnector::Sqs(_)
         | DestinationConnector::Sns(_) => true,
     };

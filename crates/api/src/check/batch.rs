@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::settings::{
-    BatchElement, BatchFormat, BatchSettings, CloudEventsMode, HttpMethod, OnDeadLetter, OnError,
+    BatchElement, BatchFormat, BatchSettings, CloudEventsMode, HttpMethod, OnDeadLetter, OnError, pubsub,
 };
 
 use super::{
@@ -17,16 +17,23 @@ use crate::{
 
 /// After a much longer wait, the watchdog would report the message as stuck.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// Consumers of Kafka do not see batches, so only speed decides their default size.
-const KAFKA_MESSAGES: usize = 1_000;
+/// Consumers of a broker do not see batches, so only speed decides their default size.
+const BROKER_MESSAGES: usize = 1_000;
 
 pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<BatchSettings> {
     let (spec, defaults) = (destination.batch.as_ref()?, BatchSettings::default());
     if destination.connector.kafka.is_some() {
-        return Some(for_kafka(case, spec));
+        return Some(for_broker(case, spec, "kafka"));
+    }
+    if let Some(topic) = &destination.connector.pubsub {
+        let settings = BatchSettings { is_per_key: topic.is_ordered(), ..for_broker(case, spec, "pubsub") };
+        if settings.max_messages > pubsub::MESSAGES_MAX {
+            case.error("spec.batch.maxMessages", format!("must be at most {} with pubsub", pubsub::MESSAGES_MAX));
+        }
+        return Some(settings);
     }
     let Some(http) = &destination.connector.http else {
-        case.error("spec.batch", "supported only with http and kafka");
+        case.error("spec.batch", "supported only with http, kafka and pubsub");
         return None;
     };
     let (events, max_wait) = (destination.cloud_events.as_ref(), spec.max_wait.map_or(defaults.max_wait, |it| it.0));
@@ -101,7 +108,7 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Ba
     })
 }
 
-fn for_kafka(case: &Case<'_>, spec: &BatchSpec) -> BatchSettings {
+fn for_broker(case: &Case<'_>, spec: &BatchSpec, broker: &str) -> BatchSettings {
     const NO_BODY: &str = "each message stays a record of its own";
     for (field, is_set, reason) in [
         ("format", spec.format.is_some(), NO_BODY),
@@ -110,12 +117,12 @@ fn for_kafka(case: &Case<'_>, spec: &BatchSpec) -> BatchSettings {
         ("maxWait", spec.max_wait.is_some_and(|it| !it.0.is_zero()), "a batch takes the messages that wait already"),
     ] {
         if is_set {
-            case.error(&format!("spec.batch.{field}"), format!("unsupported with kafka, where {reason}; remove it"));
+            case.error(&format!("spec.batch.{field}"), format!("unsupported with {broker}, where {reason}; remove it"));
         }
     }
     let defaults = BatchSettings::default();
     BatchSettings {
-        max_messages: spec.max_messages.map_or(KAFKA_MESSAGES, |count| count as usize),
+        max_messages: spec.max_messages.map_or(BROKER_MESSAGES, |count| count as usize),
         max_bytes: spec.max_bytes.map_or(defaults.max_bytes, |size| size.0),
         is_per_key: true,
         ..defaults

@@ -57,6 +57,9 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
         if let Some(sending) = connector.aws() {
             sending.check_destination(case, &spec);
         }
+        if let DestinationConnector::PubSub(settings) = connector {
+            crate::connectors::pubsub::check_destination(case, &spec, settings);
+        }
     }
     endpoints::check_destination(case, &spec);
     let group_by = group_by(case, &spec);

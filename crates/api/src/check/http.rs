@@ -89,6 +89,19 @@ pub(crate) fn url(case: &Case<'_>, at: &str, text: &str) -> Option<Url> {
     Some(url)
 }
 
+/// Checks the field `endpoint` of a cloud service, and returns it without a slash at its end.
+pub(crate) fn endpoint(case: &Case<'_>, at: &str, text: &str) -> Option<String> {
+    plain_url(case, &format!("{at}.endpoint"), text).map(|url| url.as_str().trim_end_matches('/').to_owned())
+}
+
+pub(crate) fn plain_url(case: &Case<'_>, at: &str, text: &str) -> Option<Url> {
+    if text.contains(['@', '?', '#']) {
+        case.error(at, "must not contain credentials or parameters");
+        return None;
+    }
+    url(case, at, text)
+}
+
 pub(crate) fn outbound_auth(case: &Case<'_>, at: &str, auth: Option<&OutboundAuthSpec>) -> Option<OutboundAuth> {
     let auth = auth?;
     case.at_most_one(
@@ -98,6 +111,7 @@ pub(crate) fn outbound_auth(case: &Case<'_>, at: &str, auth: Option<&OutboundAut
             ("basic", auth.basic.is_some()),
             ("header", auth.header.is_some()),
             ("oauth2", auth.oauth2.is_some()),
+            ("google", auth.google.is_some()),
         ],
     );
     let mut found = None;

@@ -78,7 +78,11 @@ fn why_not_sent(name: &str, spec: &DestinationSpec, connector: &DestinationConne
         _ if is_own(&["x-message-key"]) => Some(OWN),
         DestinationConnector::Nats(_) if has_prefix(name, "nats-") => Some("NATS reserves this header"),
         _ if connector.aws().is_some_and(|aws| !aws.sends(name)) => Some("messageAttributes does not list it"),
-        DestinationConnector::Nats(_) | DestinationConnector::Sqs(_) | DestinationConnector::Sns(_) => of_connection,
+        DestinationConnector::PubSub(pubsub) if !pubsub.sends(name) => Some("messageAttributes does not list it"),
+        DestinationConnector::PubSub(_)
+        | DestinationConnector::Nats(_)
+        | DestinationConnector::Sqs(_)
+        | DestinationConnector::Sns(_) => of_connection,
         DestinationConnector::Http(http) if is(&credential_headers(http)) => Some("http.auth sets this header"),
         DestinationConnector::Http(http) if is(&signature_headers(http)) => Some("http.signing sets this header"),
         DestinationConnector::Http(http) if http.settings.method == HttpMethod::Get && is(&["content-type"]) => {

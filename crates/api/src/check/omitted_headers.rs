@@ -51,6 +51,14 @@ fn why_needed(name: &str, spec: &DestinationSpec, connector: &DestinationConnect
         _ if spec.cloud_events.is_some() && is_of_event => Some("it is a part of the CloudEvent"),
         DestinationConnector::Nats(_) if has_prefix(name, "nats-") => Some("NATS reserves this header"),
         DestinationConnector::Http(http) => why_needed_by_http(name, spec, http),
+        DestinationConnector::PubSub(_) if name == "x-message-id" && !is_replaced(name, spec) => {
+            Some("Pub/Sub drops no repeats, so subscribers need it")
+        }
+        DestinationConnector::PubSub(it)
+            if it.message_attributes.is_some() && it.sends(name) && !is_replaced(name, spec) =>
+        {
+            Some("messageAttributes lists it")
+        }
         _ if !is_replaced(name, spec)
             && connector.aws().is_some_and(|it| it.settings.message_attributes.is_some() && it.sends(name)) =>
         {

@@ -40,12 +40,16 @@ fn shared(one: &SourceConnector, other: &SourceConnector) -> Option<(&'static st
         (SourceConnector::Sqs(one), SourceConnector::Sqs(other)) => (one.settings.queue_url
             == other.settings.queue_url)
             .then_some(("spec.sqs.queueUrl", "give each its own queue")),
+        (SourceConnector::PubSub(one), SourceConnector::PubSub(other)) => (one.subscription.name
+            == other.subscription.name)
+            .then_some(("spec.pubsub.subscription", "give each its own subscription")),
         // The kinds are listed, so that a new one does not compile without its rule.
         (
             SourceConnector::Http(_)
             | SourceConnector::Kafka(_)
             | SourceConnector::Nats(_)
             | SourceConnector::RabbitMq(_)
+            | SourceConnector::PubSub(_)
             | SourceConnector::Sqs(_),
             _,
         ) => None,

@@ -36,6 +36,11 @@ pub struct Destination {
 }
 
 impl Destination {
+    /// The settings of `batch`, if its messages share one body. A broker keeps them apart.
+    pub fn shared_body(&self) -> Option<BatchSettings> {
+        self.batch.filter(|_| matches!(self.connector, DestinationConnector::Http(_)))
+    }
+
     /// `http.endpointsFrom`.
     pub fn endpoints(&self) -> Option<&EndpointsFrom> {
         let DestinationConnector::Http(http) = &self.connector else { return None };

@@ -12,12 +12,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_with::skip_serializing_none;
-use url::Url;
 
 pub use self::identity::{AwsIamSpec, AwsIdentity};
 use super::definition::{DestinationDefinition, PUBLISH_TIMEOUT, SourceDefinition};
 use crate::{
-    check::{Case, http, source::Attributes},
+    check::{
+        Case,
+        http::{endpoint, plain_url},
+        source::Attributes,
+    },
     spec::{DestinationSpec, source::AttributeHeadersSpec},
     value::{DurationText, POSITIVE_DURATION_PATTERN},
 };
@@ -240,18 +243,6 @@ fn queue_service(case: &Case<'_>, queue_url: &str, given: Option<&str>, iam: &Aw
     let identity = iam.check(case, at, "queueUrl", AwsIamSpec::region_of_host(host))?;
     let is_usual = host == format!("sqs.{}.amazonaws.com", identity.region);
     Some(AwsService { identity, endpoint: given.or_else(|| (!is_usual).then(|| url.origin().ascii_serialization())) })
-}
-
-fn endpoint(case: &Case<'_>, at: &str, text: &str) -> Option<String> {
-    plain_url(case, &format!("{at}.endpoint"), text).map(|url| url.as_str().trim_end_matches('/').to_owned())
-}
-
-fn plain_url(case: &Case<'_>, at: &str, text: &str) -> Option<Url> {
-    if text.contains(['@', '?', '#']) {
-        case.error(at, "must not contain credentials or parameters");
-        return None;
-    }
-    http::url(case, at, text)
 }
 
 /// The name of a queue or topic.

@@ -10,6 +10,7 @@ mod definition;
 pub mod http;
 pub mod kafka;
 pub mod nats;
+pub mod pubsub;
 pub mod rabbitmq;
 
 use self::definition::{destinations, sources};
@@ -27,6 +28,8 @@ destinations! {
     sqs: aws::SqsDestinationSpec => Sqs(aws::SqsDestination),
     /// Publishes messages to an Amazon SNS topic.
     sns: aws::SnsDestinationSpec => Sns(aws::SnsDestination),
+    /// Publishes messages to a Google Cloud Pub/Sub topic.
+    pubsub: pubsub::PubSubDestinationSpec => PubSub(pubsub::DestinationSettings),
 }
 
 sources! {
@@ -40,6 +43,8 @@ sources! {
     nats: nats::NatsSourceSpec => Nats(nats::NatsSource),
     /// Reads an Amazon SQS queue.
     sqs: aws::SqsSourceSpec => Sqs(aws::SqsSource),
+    /// Reads a Google Cloud Pub/Sub subscription.
+    pubsub: pubsub::PubSubSourceSpec => PubSub(pubsub::SourceSettings),
 }
 
 impl DestinationConnector {
@@ -52,6 +57,7 @@ impl DestinationConnector {
             Self::Nats(nats) => nats.settings.timeout,
             Self::Sqs(sqs) => sqs.sending.settings.timeout,
             Self::Sns(sns) => sns.sending.settings.timeout,
+            Self::PubSub(pubsub) => pubsub.timeout,
         }
     }
 
@@ -59,7 +65,7 @@ impl DestinationConnector {
     pub(crate) fn uses_routing_key(&self) -> bool {
         match self {
             Self::RabbitMq(_) | Self::Kafka(_) => true,
-            Self::Http(_) | Self::Nats(_) | Self::Sqs(_) | Self::Sns(_) => false,
+            Self::Http(_) | Self::Nats(_) | Self::Sqs(_) | Self::Sns(_) | Self::PubSub(_) => false,
         }
     }
 

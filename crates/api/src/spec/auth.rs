@@ -170,7 +170,7 @@ pub struct GithubSpec {
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = at_most_one(&["bearer", "basic", "header", "oauth2"])))]
+#[schemars(extend("x-kubernetes-validations" = at_most_one(&["bearer", "basic", "header", "oauth2", "google"])))]
 pub struct OutboundAuthSpec {
     /// `Authorization: Bearer <token>`.
     pub bearer: Option<OutboundBearerSpec>,
@@ -180,6 +180,17 @@ pub struct OutboundAuthSpec {
     pub header: Option<HeaderAuthSpec>,
     /// OAuth 2 client credentials.
     pub oauth2: Option<OAuth2Spec>,
+    /// An ID token of the worker's Google identity, as Cloud Run takes it. {} uses the defaults.
+    pub google: Option<GoogleAuthSpec>,
+}
+
+/// An ID token of the worker's Google identity.
+#[skip_serializing_none]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+pub struct GoogleAuthSpec {
+    /// Audience of the token. Default: scheme, host and port of url. Required with urlFrom.
+    #[schemars(length(min = 1, max = 2048))]
+    pub audience: Option<String>,
 }
 
 /// A bearer token.

@@ -71,7 +71,7 @@ pub struct DestinationSpec {
     pub transform: Option<TransformSpec>,
     /// Sends each message as a CloudEvent. {} uses the defaults.
     pub cloud_events: Option<CloudEventsSpec>,
-    /// Sends several messages in one HTTP request, or several of a key together to Kafka. {} uses the defaults.
+    /// Sends several messages in one HTTP request, or several of a key together to Kafka or Pub/Sub. {} uses the defaults.
     pub batch: Option<BatchSpec>,
     /// Limits of the traffic for the whole Relay. Each worker gets its share.
     pub limits: Option<LimitsSpec>,
@@ -97,7 +97,7 @@ pub struct DestinationSpec {
     pub connector: DestinationConnectorSpec,
 }
 
-/// Sends several messages together. With kafka, only maxMessages and maxBytes apply.
+/// Sends several messages together. With kafka and pubsub, only maxMessages and maxBytes apply.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
@@ -106,7 +106,7 @@ pub struct DestinationSpec {
     "!has(self.maxWait) || self.maxWait.contains('d') || duration(self.maxWait) <= duration('5s')",
     "maxWait must be at most 5s")))]
 pub struct BatchSpec {
-    /// Most messages in a request. Default 100, or 1000 with kafka.
+    /// Most messages in a request. Default 100, or 1000 with kafka and pubsub.
     #[schemars(range(min = 1, max = 1_000))]
     pub max_messages: Option<u32>,
     /// Largest body. A larger message is sent alone. Default 1MiB.

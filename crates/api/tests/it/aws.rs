@@ -8,7 +8,7 @@ use queuebox_api::{
 const QUEUE: &str = "queueUrl: 'https://sqs.eu-west-1.amazonaws.com/1/q'";
 const RDS: &str = "host: a-b-1.x.us-gov-west-1.rds.amazonaws.com, database: d, username: u";
 
-fn report(relay: &str, destination: &str) -> Report {
+pub(crate) fn report(relay: &str, destination: &str) -> Report {
     let head = |kind| format!("---\napiVersion: queuebox.io/v1alpha1\nkind: {kind}\nmetadata: {{name: a}}\nspec:");
     let relay = format!("{{routes: [{{topics: [t], destinations: [a]}}], {relay}}}");
     let mut manifests = Manifests::default();

@@ -41,7 +41,8 @@ fn settings_of_a_destination_that_cannot_work_are_named() {
         assert!(found.contains(expected), "{http} {others}: {found}");
     }
     assert!(
-        findings("Destination", "nats: {servers: 'h:1', subject: s}, batch: {}").contains("only with http and kafka")
+        findings("Destination", "nats: {servers: 'h:1', subject: s}, batch: {}")
+            .contains("only with http, kafka and pubsub")
     );
 }
 

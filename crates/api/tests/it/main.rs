@@ -9,6 +9,7 @@ mod check;
 mod deprecated;
 mod docs;
 mod fairness;
+mod google;
 mod http_destinations;
 mod load;
 mod message_forms;

@@ -31,6 +31,7 @@ fn two_sources_on_one_subscription_get_a_warning() {
         ("spec.kafka.groupId", "kafka: {bootstrapServers: 'same:9092', topics: [same], groupId: same}"),
         ("spec.nats.durable", "nats: {servers: 'nats://same', stream: same, durable: same}"),
         ("spec.rabbitmq.queueName", "rabbitmq: {url: 'amqp://same', queueName: same}"),
+        ("spec.pubsub.subscription", "pubsub: {subscription: projects/p/subscriptions/same}"),
         ("spec.sqs.queueUrl", "sqs: {queueUrl: 'https://sqs.eu-west-1.amazonaws.com/123456789012/same'}"),
     ] {
         assert!(warns_of(path, &report("", &[source, source])), "{source}");

@@ -17,7 +17,7 @@ use queuebox_http::{
     port::Handshake,
 };
 
-use super::{DestinationContext, SourceContext};
+use super::{DestinationContext, SourceContext, gcp};
 use crate::secret::{opener, optional, secret, tls_files};
 
 pub(super) fn destination(
@@ -42,6 +42,9 @@ pub(super) fn destination(
     config.headers.clone_from(&object.headers);
     config.omitted_headers = object.omitted_headers.clone();
     config.auth = http.auth.as_ref().map(|auth| auth.map_secrets(&opener(secrets)));
+    if let Some(OutboundAuth::Google(token)) = &http.auth {
+        config.token_issuer = Some(gcp::token_issuer(token)?);
+    }
     config.signing = http.signing.as_ref().and_then(|it| signing(it, secrets));
     config.tls = http.tls.as_ref().map(|tls| tls_files(tls, secrets)).unwrap_or_default();
     config.error_body_bytes_max = usize::try_from(relay.http.max_error_body_bytes).unwrap_or(usize::MAX);
@@ -106,15 +109,17 @@ impl SuccessCondition for SuccessWhen {
     }
 }
 
-/// The password of a database with `oauth2`. Like the database, its token endpoint may have a private address.
+/// The password of a database with `oauth2` or `googleIam`. Like the database, its token endpoint may have a private address.
 pub(crate) async fn access_token(
     auth: &checked::OutboundAuth,
     secrets: &Arc<dyn SecretResolver>,
 ) -> Result<Secret, String> {
-    let OutboundAuth::OAuth2(grant) = auth.map_secrets(&opener(secrets)) else {
-        return Err("must be OAuth 2".to_owned());
+    let tokens = match auth.map_secrets(&opener(secrets)) {
+        OutboundAuth::OAuth2(grant) => AccessTokens::new(grant, TlsFiles::default(), false)?,
+        OutboundAuth::Google(token) => AccessTokens::issued_by(gcp::token_issuer(&token)?, "googleIam"),
+        _ => return Err("must be OAuth 2".to_owned()),
     };
-    AccessTokens::new(grant, TlsFiles::default(), false)?.into_secret().await
+    tokens.into_secret().await
 }
 
 pub(super) fn source(http: &manifest::HttpSource, context: &SourceContext<'_>) -> HttpSource {

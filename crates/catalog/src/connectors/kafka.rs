@@ -50,7 +50,7 @@ fn cluster(
                 let tls = tls.clone().unwrap_or_default();
                 Arc::new(Granted(AccessTokens::new(grant, tls, relay.http.block_private_addresses)?))
             }
-            OutboundAuth::Basic { .. } | OutboundAuth::Header { .. } => {
+            OutboundAuth::Basic { .. } | OutboundAuth::Header { .. } | OutboundAuth::Google(_) => {
                 return Err("OAUTHBEARER needs an access token".to_owned());
             }
         })),

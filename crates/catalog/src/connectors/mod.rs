@@ -4,6 +4,8 @@
 
 #[cfg(feature = "aws")]
 pub(crate) mod aws;
+#[cfg(feature = "gcp")]
+mod gcp;
 mod http;
 #[cfg(feature = "brokers")]
 mod kafka;
@@ -13,6 +15,8 @@ mod nats;
 mod rabbitmq;
 #[cfg_attr(feature = "aws", allow(dead_code))]
 pub(crate) mod without_aws;
+#[cfg_attr(feature = "gcp", allow(dead_code))]
+pub(crate) mod without_gcp;
 
 use std::sync::Arc;
 
@@ -27,6 +31,8 @@ pub(crate) use self::http::access_token;
 pub use self::http::{examine_endpoint, inbound_auth};
 #[cfg(not(feature = "aws"))]
 pub(crate) use self::without_aws as aws;
+#[cfg(not(feature = "gcp"))]
+use self::without_gcp as gcp;
 
 #[cfg(not(feature = "brokers"))]
 const NO_BROKERS: &str = "this program was built without brokers; run ./dev build, or add --features brokers";
@@ -71,6 +77,7 @@ pub(crate) fn destination(context: &DestinationContext<'_>) -> Result<Arc<dyn De
         }
         DestinationConnector::Sqs(it) => aws::sqs(it, context.object)?,
         DestinationConnector::Sns(it) => aws::sns(it, context.object)?,
+        DestinationConnector::PubSub(it) => gcp::destination(it, context.object)?,
     })
 }
 
@@ -88,5 +95,6 @@ pub(crate) fn source(context: &SourceContext<'_>) -> Result<Receiver, String> {
             return Err(NO_BROKERS.to_owned());
         }
         SourceConnector::Sqs(it) => Receiver::Broker(aws::source(it)?),
+        SourceConnector::PubSub(it) => Receiver::Broker(gcp::source(it)?),
     })
 }

@@ -258,13 +258,16 @@ pub fn forwards(relay: &Relay) -> bool {
     relay.sources.iter().any(|source| source.settings.consumption == Consumption::Push)
 }
 
-/// What helps if the database refuses a token of `awsIam` or `oauth2`. The store takes that for a password.
+/// What helps if the database refuses a token of `awsIam`, `googleIam` or `oauth2`. The store takes that for a password.
 pub fn token_login_fix(relay: &Relay, fault: &Fault) -> Option<&'static str> {
     let (DatabaseServer::Postgres(server) | DatabaseServer::Mysql(server) | DatabaseServer::SqlServer(server)) =
         &relay.database.server
     else {
         return None;
     };
+    if fault.code == FaultCode::Login && server.has_google_login() {
+        return Some("with googleIam, set no password; add the IAM user, and grant it roles/cloudsql.instanceUser");
+    }
     if fault.code == FaultCode::Login && server.oauth2.is_some() {
         return Some("with oauth2, set no password; check oauth2.scope, and create a database user for the identity");
     }

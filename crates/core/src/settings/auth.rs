@@ -88,6 +88,16 @@ pub enum OutboundAuth<S = Secret> {
     Basic { username: String, password: S },
     Header { name: String, value: S },
     OAuth2(OAuth2<S>),
+    Google(GoogleToken),
+}
+
+/// A token of the worker's Google identity.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GoogleToken {
+    /// An ID token, with which a receiver such as Cloud Run learns who calls it.
+    Id { audience: String },
+    /// An access token that is the password at Cloud SQL.
+    CloudSql,
 }
 
 impl<S> OutboundAuth<S> {
@@ -99,6 +109,7 @@ impl<S> OutboundAuth<S> {
             }
             Self::Header { name, value } => OutboundAuth::Header { name: name.clone(), value: open(value) },
             Self::OAuth2(grant) => OutboundAuth::OAuth2(grant.map_secrets(open)),
+            Self::Google(token) => OutboundAuth::Google(token.clone()),
         }
     }
 }

@@ -44,6 +44,8 @@ pub enum SourceKind {
     Nats,
     /// Amazon SQS.
     Sqs,
+    /// Google Cloud Pub/Sub.
+    PubSub,
 }
 
 impl SourceKind {
@@ -55,6 +57,7 @@ impl SourceKind {
             Self::Kafka => "kafka",
             Self::Nats => "nats",
             Self::Sqs => "sqs",
+            Self::PubSub => "pubsub",
         }
     }
 
@@ -66,7 +69,7 @@ impl SourceKind {
     /// Whether the broker gives messages a key of its own, which is an origin of the aggregate.
     pub fn has_record_keys(self) -> bool {
         match self {
-            Self::Kafka | Self::Sqs => true,
+            Self::Kafka | Self::Sqs | Self::PubSub => true,
             Self::Http | Self::RabbitMq | Self::Nats => false,
         }
     }

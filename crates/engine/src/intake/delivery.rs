@@ -58,7 +58,7 @@ pub(crate) fn id(kind: SourceKind, received: &Received) -> Option<String> {
     match kind {
         // SQS assigns the id itself. A webhook has one only when it is replayed.
         SourceKind::Sqs | SourceKind::Http => received.message_id.clone(),
-        SourceKind::Kafka | SourceKind::Nats | SourceKind::RabbitMq => {
+        SourceKind::Kafka | SourceKind::Nats | SourceKind::RabbitMq | SourceKind::PubSub => {
             position(received).map(|_| fingerprint(received))
         }
     }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use queuebox_core::settings::TlsMode;
 
+use queuebox_core::settings::auth::{GoogleToken, OutboundAuth};
+
 use super::{SECOND, duration};
 use crate::{
     check::{Case, Target, http},
@@ -48,6 +50,9 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
     if let Some(it) = &spec.sqlserver {
         if it.aws_iam.is_some() {
             case.error(&format!("{at}.sqlserver.awsIam"), "supported only on PostgreSQL and MySQL");
+        }
+        if it.google_iam == Some(true) {
+            case.error(&format!("{at}.sqlserver.googleIam"), "supported only on PostgreSQL and MySQL");
         }
         let mut it = it.clone();
         if let Some(oauth2) = &it.oauth2 {
@@ -212,7 +217,8 @@ fn camel_case(column: &str) -> String {
 }
 
 fn server(case: &Case<'_>, at: &str, spec: &ServerSpec, port: u16, mode: TlsMode) -> Server {
-    let mode = if spec.aws_iam.is_some() || spec.oauth2.is_some() { TlsMode::VerifyFull } else { mode };
+    let has_token = spec.aws_iam.is_some() || spec.google_iam == Some(true) || spec.oauth2.is_some();
+    let mode = if has_token { TlsMode::VerifyFull } else { mode };
     let tls = database_tls(case, &format!("{at}.tls"), spec.tls.as_ref(), mode);
     let login = login(case, at, spec, port);
     let login = spec.aws_iam.as_ref().and_then(|iam| aws_login(case, at, iam, &login)).unwrap_or(login);
@@ -221,7 +227,12 @@ fn server(case: &Case<'_>, at: &str, spec: &ServerSpec, port: u16, mode: TlsMode
         case.error_with_hint(&format!("{at}.oauth2"), "replaces the password", hint);
     }
     let oauth2 = spec.oauth2.as_ref().and_then(|it| http::oauth2(case, &format!("{at}.oauth2"), it)).map(Box::new);
-    let server = Server { login, oauth2, schema: spec.schema.clone(), tls };
+    let google = (spec.google_iam == Some(true)).then(|| Box::new(OutboundAuth::Google(GoogleToken::CloudSql)));
+    if google.is_some() && (spec.oauth2.is_some() || !matches!(login, DatabaseLogin::Parts { password: None, .. })) {
+        let hint = "set no passwordFrom, secretRef, urlFrom, awsIam or oauth2";
+        case.error_with_hint(&format!("{at}.googleIam"), "replaces the password", hint);
+    }
+    let server = Server { login, oauth2: oauth2.or(google), schema: spec.schema.clone(), tls };
     check_token_is_encrypted(case, at, &server);
     server
 }
@@ -241,7 +252,13 @@ fn aws_login(case: &Case<'_>, at: &str, iam: &AwsIamSpec, login: &DatabaseLogin)
 
 /// The token is sent as it is, and anyone who reads it can log in.
 fn check_token_is_encrypted(case: &Case<'_>, at: &str, server: &Server) {
-    let field = if server.oauth2.is_some() { "oauth2" } else { "awsIam" };
+    let field = if server.has_google_login() {
+        "googleIam"
+    } else if server.oauth2.is_some() {
+        "oauth2"
+    } else {
+        "awsIam"
+    };
     if (server.oauth2.is_some() || matches!(server.login, DatabaseLogin::AwsIam { .. }))
         && matches!(server.tls.mode, TlsMode::Disable | TlsMode::Prefer)
     {

@@ -2,7 +2,11 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use queuebox_core::{
-    settings::{EndpointsFrom, HttpMethod, StatusRule, auth::Proxy, http::DestinationSettings},
+    settings::{
+        EndpointsFrom, HttpMethod, StatusRule,
+        auth::{GoogleToken, Proxy},
+        http::DestinationSettings,
+    },
     template::UrlTemplate,
 };
 use schemars::JsonSchema;
@@ -18,7 +22,7 @@ use crate::{
     crd::{exactly_one, rule, together},
     secret::Reference,
     spec::{
-        auth::{OutboundAuthSpec, SigningSpec},
+        auth::{GoogleAuthSpec, OutboundAuthSpec, SigningSpec},
         common::{SecretRef, TlsSpec},
     },
     value::{DurationText, POSITIVE_DURATION_PATTERN},
@@ -203,6 +207,7 @@ impl DestinationDefinition for HttpDestination {
         let url = spec.url.as_ref().and_then(|text| url(case, text));
         let reference = case.optional_reference(&format!("{at}.urlFrom"), spec.url_from.as_ref());
         let auth = http::outbound_auth(case, &format!("{at}.auth"), spec.auth.as_ref());
+        let auth = auth.or_else(|| google_auth(case, spec.auth.as_ref()?.google.as_ref()?, url.as_ref()));
         // The token endpoint uses the same files.
         let token_is_encrypted =
             matches!(&auth, Some(OutboundAuth::OAuth2(grant)) if grant.token_url.scheme() == "https");
@@ -313,4 +318,16 @@ fn statuses(case: &Case<'_>, statuses: &[IntOrString]) -> Vec<StatusRule> {
         }
     }
     rules
+}
+
+fn google_auth(case: &Case<'_>, spec: &GoogleAuthSpec, url: Option<&HttpUrl>) -> Option<OutboundAuth> {
+    let audience = match (&spec.audience, url) {
+        (Some(audience), _) => audience.clone(),
+        (None, Some(HttpUrl::Fixed(url) | HttpUrl::Template { origin: url, .. })) => url.origin().ascii_serialization(),
+        (None, _) => {
+            case.error("spec.http.auth.google.audience", "required without url");
+            return None;
+        }
+    };
+    Some(OutboundAuth::Google(GoogleToken::Id { audience }))
 }

@@ -22,7 +22,9 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = exactly_one(&DATABASES)
-    .and(rule("!has(self.sqlserver) || !has(self.sqlserver.awsIam)", "awsIam is supported only on PostgreSQL and MySQL"))))]
+    .and(rule("!has(self.sqlserver) || !has(self.sqlserver.awsIam)", "awsIam is supported only on PostgreSQL and MySQL"))
+    .and(rule("!has(self.sqlserver) || !has(self.sqlserver.googleIam) || !self.sqlserver.googleIam",
+        "googleIam is supported only on PostgreSQL and MySQL"))))]
 pub struct DatabaseSpec {
     /// PostgreSQL 14 and later.
     pub postgres: Option<ServerSpec>,
@@ -103,6 +105,9 @@ pub struct ServerSpec {
     pub password_from: Option<SecretRef>,
     /// Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of a password. Not for sqlserver.
     pub aws_iam: Option<AwsIamSpec>,
+    /// Logs in to Cloud SQL with the Google identity of the worker, instead of a password. Not for sqlserver.
+    /// Default false.
+    pub google_iam: Option<bool>,
     /// Logs in with an OAuth 2 access token instead of a password, as Microsoft Entra ID gives it out.
     pub oauth2: Option<OAuth2Spec>,
     /// Schema of the tables. Default: the search path of the user, dbo for sqlserver. MySQL has none.
@@ -134,6 +139,13 @@ fn server_rule() -> Rules {
         &format!("!has(self.oauth2) || !({})", has(&["passwordFrom", "secretRef", "urlFrom", "awsIam"])),
         "oauth2 replaces the password; set no passwordFrom, secretRef, urlFrom or awsIam",
     ))
+    .and(rule(
+        &format!(
+            "!has(self.googleIam) || !self.googleIam || !({})",
+            has(&["passwordFrom", "secretRef", "urlFrom", "awsIam", "oauth2"])
+        ),
+        "googleIam replaces the password; set no passwordFrom, secretRef, urlFrom, awsIam or oauth2",
+    ))
 }
 
 /// Encryption of a connection to a database.
@@ -142,7 +154,7 @@ fn server_rule() -> Rules {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = together("certFrom", "keyFrom")))]
 pub struct DatabaseTlsSpec {
-    /// How strictly the server is verified. Default VerifyFull if caFrom or awsIam is set and for sqlserver, otherwise Prefer.
+    /// How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
     pub mode: Option<TlsMode>,
     /// CA certificates that are trusted, instead of those of the system.
     pub ca_from: Option<CaRef>,

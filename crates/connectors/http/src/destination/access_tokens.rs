@@ -4,17 +4,21 @@ use std::{sync::Arc, time::Duration};
 
 use queuebox_tls::SystemRoots;
 
-use super::{ConfigError, HttpDestinationConfig, OAuth2, OutboundAuth, Target, auth::Credential};
+use super::{ConfigError, HttpDestinationConfig, OAuth2, OutboundAuth, Target, TokenIssuer, auth::Credential};
 use crate::{Secret, SecretError, TlsFiles, client::progress::Progress};
 
 /// How often the token of a secret is checked for its end. This is also the pause after a failed request.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// The longest wait for the token of a cloud identity.
+const ISSUE_MAX: Duration = Duration::from_secs(30);
 
 /// Gets tokens with client credentials. It shares the cache of the HTTP destinations.
 #[derive(Debug)]
 pub struct AccessTokens {
     credential: Credential,
     timeout: Duration,
+    /// The field of the manifest that errors name.
+    field: &'static str,
 }
 
 impl AccessTokens {
@@ -23,11 +27,16 @@ impl AccessTokens {
         let defaults = HttpDestinationConfig::new(Target::Fixed(grant.token_url.clone()));
         let config = HttpDestinationConfig { tls, block_private_addresses, ..defaults };
         let client = |url| config.client(url, SystemRoots::Always, false);
-        match Credential::new(Some(&OutboundAuth::OAuth2(grant)), &config.tokens, client) {
-            Ok(credential) => Ok(Self { credential, timeout: config.settings.timeout }),
+        match Credential::new(Some(&OutboundAuth::OAuth2(grant)), &config.tokens, None, client) {
+            Ok(credential) => Ok(Self { credential, timeout: config.settings.timeout, field: "oauth2" }),
             Err(ConfigError::TokenUrl(reason)) => Err(format!("oauth2.tokenUrl: {reason}")),
             Err(other) => Err(other.to_string()),
         }
+    }
+
+    /// Caches and renews the tokens of a cloud identity, which the manifest selects with `field`.
+    pub fn issued_by(issuer: Arc<dyn TokenIssuer>, field: &'static str) -> Self {
+        Self { credential: Credential::issued_by(issuer), timeout: ISSUE_MAX, field }
     }
 
     /// A secret whose value is the current token. A secret is read without waiting, so a task renews the token.
@@ -40,7 +49,8 @@ impl AccessTokens {
                 tokio::time::sleep(CHECK_EVERY).await;
             }
         });
-        let failed = |reason| SecretError { reference: "the token of oauth2".to_owned(), reason };
+        let field = tokens.field;
+        let failed = move |reason| SecretError { reference: format!("the token of {field}"), reason };
         Ok(Secret::renewable(move || token.borrow().clone().map_err(failed), move || tokens.report_refusal()))
     }
 

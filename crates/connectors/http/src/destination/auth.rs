@@ -1,5 +1,5 @@
 //! Credentials for requests that QueueBox sends (contract 10.2): bearer, basic, any header, OAuth2 client
-//! credentials.
+//! credentials, and tokens of a cloud identity.
 //!
 //! Access tokens are cached per client, URL, scope and parameters. A token is renewed in the background from half of its
 //! lifetime on, and used until it ends. A refusal drops the cached token once. If the new one is refused too,
@@ -80,6 +80,13 @@ struct Token {
     on_trial: bool,
 }
 
+/// Gets the tokens of a cloud identity, whose library this crate does not know.
+#[async_trait::async_trait]
+pub trait TokenIssuer: std::fmt::Debug + Send + Sync {
+    /// Returns a new token and its lifetime, or the reason without any secret.
+    async fn issue(&self) -> Result<(String, Duration), String>;
+}
+
 /// The credential of a destination.
 #[derive(Debug)]
 pub(super) enum Credential {
@@ -117,6 +124,7 @@ impl Credential {
     pub(super) fn new(
         auth: Option<&OutboundAuth>,
         tokens: &TokenCache,
+        issuer: Option<Arc<dyn TokenIssuer>>,
         client: impl FnOnce(Url) -> Result<Client, UrlError>,
     ) -> Result<Self, ConfigError> {
         Ok(match auth.cloned() {
@@ -129,9 +137,17 @@ impl Credential {
             Some(OutboundAuth::OAuth2(config)) => {
                 let client = client(config.token_url.clone()).map_err(ConfigError::TokenUrl)?;
                 let slot = tokens.slot(&config);
-                Self::OAuth2(Arc::new(Grant { config, client, slot }))
+                Self::OAuth2(Arc::new(Grant {
+                    origin: Origin::Endpoint(Box::new(TokenEndpoint { config, client })),
+                    slot,
+                }))
             }
+            Some(OutboundAuth::Google(_)) => Self::issued_by(issuer.ok_or(ConfigError::NoIssuer)?),
         })
+    }
+
+    pub(super) fn issued_by(issuer: Arc<dyn TokenIssuer>) -> Self {
+        Self::OAuth2(Arc::new(Grant { origin: Origin::Issuer(issuer), slot: Arc::default() }))
     }
 
     /// The header for the next request.
@@ -177,7 +193,7 @@ impl Credential {
                 .flat_map(|password| [format!("{username}:{password}").into(), password])
                 .collect(),
             Self::OAuth2(grant) => {
-                let mut known = values([&grant.config.client_secret]);
+                let mut known = grant.endpoint().map(|it| values([&it.config.client_secret])).unwrap_or_default();
                 known.extend(grant.slot.lock().token.as_ref().map(|token| token.value.clone()));
                 known
             }
@@ -185,8 +201,10 @@ impl Credential {
     }
 
     pub(super) fn close(&self) {
-        if let Self::OAuth2(grant) = self {
-            grant.client.close();
+        if let Self::OAuth2(grant) = self
+            && let Some(endpoint) = grant.endpoint()
+        {
+            endpoint.client.close();
         }
     }
 }
@@ -291,15 +309,34 @@ impl Slot {
     }
 }
 
-/// The client credentials grant of one destination.
+/// The tokens of one destination.
 #[derive(Debug)]
 pub(super) struct Grant {
-    config: OAuth2,
-    client: Client,
+    origin: Origin,
     slot: Arc<Slot>,
 }
 
+#[derive(Debug)]
+enum Origin {
+    Endpoint(Box<TokenEndpoint>),
+    Issuer(Arc<dyn TokenIssuer>),
+}
+
+/// The server that takes the client credentials.
+#[derive(Debug)]
+struct TokenEndpoint {
+    config: OAuth2,
+    client: Client,
+}
+
 impl Grant {
+    fn endpoint(&self) -> Option<&TokenEndpoint> {
+        match &self.origin {
+            Origin::Endpoint(endpoint) => Some(endpoint),
+            Origin::Issuer(_) => None,
+        }
+    }
+
     async fn current(self: &Arc<Self>, progress: &Progress) -> Result<HeaderValue, Fault> {
         if let Some(header) = self.slot.usable() {
             if let Some(fetching) = self.slot.begin_renewal() {
@@ -321,20 +358,28 @@ impl Grant {
             Ok(Err(fault)) => fault.detail,
             Err(_) => "the token endpoint did not respond".to_owned(),
         };
-        let (client, host) = (&self.config.client_id, self.config.token_url.host_str());
+        let client = self.endpoint().map(|it| &it.config.client_id);
+        let host = self.endpoint().and_then(|it| it.config.token_url.host_str());
         tracing::warn!(client, host, "cannot renew the access token, using the old one until it ends: {reason}");
     }
 
     async fn fetch(&self) -> Result<HeaderValue, Fault> {
         loop {
-            let (token, stated) = self.ask().await?;
+            let (token, stated) = match &self.origin {
+                Origin::Endpoint(endpoint) => endpoint.ask().await?,
+                Origin::Issuer(issuer) => {
+                    issuer.issue().await.map_err(|reason| Fault::not_connected("token", reason))?
+                }
+            };
             match self.slot.life(stated) {
                 Ok(life) => return self.slot.store(&token, life),
                 Err(ask_again_at) => tokio::time::sleep_until(ask_again_at).await,
             }
         }
     }
+}
 
+impl TokenEndpoint {
     /// Sends one request to the token endpoint. Returns the token and the lifetime that the response states.
     async fn ask(&self) -> Result<(String, Duration), Fault> {
         // Has its own progress: the phase of the attempt stays "fetching the access token", and no byte of the

@@ -40,7 +40,7 @@ use queuebox_tls::SystemRoots;
 use self::endpoint::{Endpoint, Endpoints};
 pub use self::{
     access_tokens::AccessTokens,
-    auth::{OAuth2, OutboundAuth, TokenCache},
+    auth::{OAuth2, OutboundAuth, TokenCache, TokenIssuer},
     batch::BodyTransform,
     credentials::examine_endpoint,
     endpoint::Target,
@@ -75,6 +75,8 @@ pub struct HttpDestinationConfig {
     pub omitted_headers: OmittedHeaders,
     /// Credential that is sent with each request.
     pub auth: Option<OutboundAuth>,
+    /// Gets the tokens if `auth` is a cloud identity.
+    pub token_issuer: Option<Arc<dyn TokenIssuer>>,
     /// Signature of each request.
     pub signing: Option<Signing>,
     /// Private CA and client certificate.
@@ -119,6 +121,7 @@ impl HttpDestinationConfig {
             headers: Vec::new(),
             omitted_headers: OmittedHeaders::default(),
             auth: None,
+            token_issuer: None,
             signing: None,
             tls: TlsFiles::default(),
             success_when: None,
@@ -166,6 +169,9 @@ pub enum ConfigError {
     /// The URL of the token endpoint.
     #[error("http.auth.oauth2.tokenUrl: {0}")]
     TokenUrl(UrlError),
+    /// `auth` is a cloud identity, and `token_issuer` is missing.
+    #[error("http.auth.google: nothing issues its tokens")]
+    NoIssuer,
     /// The name of the header with the credential.
     #[error("invalid header name {0:?}")]
     AuthHeader(String),
@@ -196,7 +202,8 @@ impl HttpDestination {
     pub fn new(config: HttpDestinationConfig) -> Result<Self, ConfigError> {
         let endpoints = Endpoints::new(&config)?;
         let token_client = |url| config.client(url, SystemRoots::Always, false);
-        let auth = auth::Credential::new(config.auth.as_ref(), &config.tokens, token_client)?;
+        let auth =
+            auth::Credential::new(config.auth.as_ref(), &config.tokens, config.token_issuer.clone(), token_client)?;
         Ok(Self {
             endpoints,
             forwards_query: config.settings.forwards_query,

@@ -1,0 +1,56 @@
+//! The Google identity of the worker, from Application Default Credentials.
+//!
+//! Google's library stops renewing a token after a permanent error, and reads a key file only once. So each new client
+//! gets a new [`Identity`].
+
+use std::time::Duration;
+
+use google_cloud_auth::credentials::{Builder, CacheableResource, Credentials};
+use http::{Extensions, HeaderMap};
+
+use crate::fault::{one_line, root_cause};
+
+pub(crate) const FILE_VARIABLE: &str = "GOOGLE_APPLICATION_CREDENTIALS";
+const SCOPE: &str = "https://www.googleapis.com/auth/pubsub";
+
+/// Only error messages need the name of the identity, so it must not delay a login for long.
+const NAME_WAIT_MAX: Duration = Duration::from_secs(2);
+
+pub(crate) struct Identity {
+    credentials: Credentials,
+    pub name: String,
+}
+
+impl Identity {
+    pub async fn load() -> Result<Self, String> {
+        let credentials = Builder::default().with_scopes([SCOPE]).build().map_err(no_token)?;
+        let email = async { Builder::default().build_signer().ok()?.client_email().await.ok() };
+        let email = tokio::time::timeout(NAME_WAIT_MAX, email).await.ok().flatten();
+        Ok(Self { credentials, name: one_line(&email.unwrap_or_else(|| format!("the identity of {}", origin()))) })
+    }
+
+    /// Returns the headers with the token, and with the quota project if there is one.
+    pub async fn headers(&self) -> Result<HeaderMap, String> {
+        match self.credentials.headers(Extensions::new()).await.map_err(no_token)? {
+            CacheableResource::New { data, .. } => Ok(data),
+            CacheableResource::NotModified => Err(failed_login("the token is missing")),
+        }
+    }
+}
+
+fn origin() -> String {
+    match std::env::var_os(FILE_VARIABLE) {
+        Some(path) => format!("the file {} ({FILE_VARIABLE})", path.display()),
+        None => format!("the metadata server or gcloud ({FILE_VARIABLE} is not set)"),
+    }
+}
+
+pub(crate) fn no_token(error: impl std::error::Error + 'static) -> String {
+    let cause = root_cause(&error);
+    // The parser quotes the line that it cannot read, which may be the whole key.
+    failed_login(if cause.contains("PEM") { "private_key is not valid PEM" } else { &cause })
+}
+
+pub(crate) fn failed_login(reason: &str) -> String {
+    one_line(&format!("cannot log in to Google with {}: {reason}", origin()))
+}

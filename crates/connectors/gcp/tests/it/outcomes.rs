@@ -1,0 +1,129 @@
+//! Limits, and responses that the emulator never gives.
+
+use std::sync::Arc;
+
+use queuebox_conformance::{
+    destination::{HANG, delivery},
+    source::{self, FakeIntake, Running},
+};
+use queuebox_core::{
+    Class,
+    ports::{Delivery, Destination, source::SourceHealth},
+};
+use queuebox_gcp::PubSubDestination;
+use queuebox_testkit::{Answer, Recorded, Recorder};
+use serde_json::json;
+
+use crate::{destination_at, error, source_at};
+
+/// Starts a topic that refuses empty requests, and those that contain the text `off-schema`.
+async fn topic() -> (Recorder, PubSubDestination) {
+    let server = Recorder::start().await;
+    server.answer_with(|request| match request.json()["messages"].as_array() {
+        Some(messages) if !request.text().contains("off-schema") => {
+            Answer::ok().body(json!({ "messageIds": vec!["1"; messages.len()] }).to_string())
+        }
+        _ => error(400, "INVALID_ARGUMENT"),
+    });
+    let destination = destination_at(server.url(), "projects/p/topics/orders");
+    (server, destination)
+}
+
+fn with_header(name: &str, value: &str) -> Delivery {
+    Delivery { headers: vec![(name.to_owned(), value.to_owned())], ..delivery(0) }
+}
+
+fn with_bytes(count: usize) -> Delivery {
+    Delivery { payload: vec![0; count].into(), ..delivery(0) }
+}
+
+#[tokio::test]
+async fn only_an_invalid_message_uses_an_attempt() {
+    let (server, destination) = topic().await;
+    for (response, class, text) in [
+        (error(400, "INVALID_ARGUMENT"), Class::Refused, "scripted"),
+        (error(400, "FAILED_PRECONDITION"), Class::NotConnected, "cannot be used"),
+        (Answer::status(400), Class::NotConnected, "not from Pub/Sub"),
+        (error(401, "UNAUTHENTICATED"), Class::NotConnected, "https"),
+        (error(403, "PERMISSION_DENIED"), Class::NotConnected, "denies access"),
+        (error(404, "NOT_FOUND"), Class::NotConnected, "does not exist"),
+        (error(429, "RESOURCE_EXHAUSTED"), Class::NotConnected, "quota"),
+        (error(503, "UNAVAILABLE"), Class::NotConnected, "cannot be reached"),
+        (error(500, "INTERNAL"), Class::Ambiguous, "did not confirm"),
+        (Answer::ok().body("{}"), Class::Ambiguous, "not one of Pub/Sub"),
+        (Answer::ok().body(r#"{"messageIds":[]}"#), Class::Ambiguous, "0 ids for 1"),
+    ] {
+        destination.publish(delivery(0)).await.unwrap();
+        server.answer_next([response]);
+        let fault = destination.publish(delivery(0)).await.unwrap_err();
+        assert_eq!((fault.class, fault.is_outage), (class, class == Class::Ambiguous), "{fault}");
+        assert!(fault.detail.contains(text), "{fault}");
+    }
+}
+
+#[tokio::test]
+async fn a_message_beyond_a_limit_is_refused_with_that_limit() {
+    let (_server, destination) = topic().await;
+    let with_key = |bytes| Delivery { key: Some("k".repeat(bytes)), ..delivery(0) };
+    let with_headers =
+        |count| Delivery { headers: (0..count).map(|n| (format!("h{n}"), "1".into())).collect(), ..delivery(0) };
+    for (within, beyond, text) in [
+        (with_key(1024), with_key(1025), "its key has 1025 bytes"),
+        (with_headers(96), with_headers(97), "101 attributes"),
+        (with_header("a", &"ü".repeat(512)), with_header("a", &"ü".repeat(513)), "1026 bytes"),
+        (with_header(&"n".repeat(256), "1"), with_header(&"n".repeat(257), "1"), "257 bytes"),
+        (with_header("googclient_a", "1"), with_header("Google-Id", "1"), "\"Google-Id\""),
+        (with_bytes(7_499_000), with_bytes(7_500_000), "the limit is 10000000"),
+    ] {
+        destination.publish(within).await.unwrap();
+        let fault = destination.publish(beyond).await.unwrap_err();
+        assert!(fault.class == Class::Refused && fault.detail.contains(text), "{fault}");
+    }
+}
+
+#[tokio::test]
+async fn a_run_ends_before_a_limit_or_a_refused_message() {
+    let (_server, destination) = topic().await;
+    let (good, bad) = (delivery(0), with_header("a", "off-schema"));
+    for (next, delivered) in [
+        (vec![good.clone(); 1500], 1000),
+        (vec![with_bytes(4_000_000); 2], 2),
+        (vec![good.clone(), with_header("goog", "1"), good.clone()], 2),
+        (vec![good.clone(), bad.clone(), good.clone()], 2),
+    ] {
+        assert_eq!(destination.publish_run(&good, &next).await, Ok(delivered));
+    }
+    assert_eq!(destination.publish_run(&bad, &[good]).await.unwrap_err().class, Class::Refused);
+}
+
+#[tokio::test]
+async fn a_message_is_held_through_an_outage_and_its_late_acknowledgement_stops_nothing() {
+    let (server, intake) = (Recorder::start().await, FakeIntake::new());
+    let message = json!({ "messageId": "1", "orderingKey": "k", "attributes": { "x-message-id": "own" } });
+    let pulled = json!({ "receivedMessages": [{ "ackId": "a", "message": message }] });
+    server.answer_next([error(400, "INVALID_ARGUMENT"), Answer::ok().body(pulled.to_string())]);
+    server.answer_with(|request| match request.path().rsplit(':').next() {
+        Some("acknowledge") => error(400, "INVALID_ARGUMENT"),
+        _ => Answer::ok().body("{}"),
+    });
+    intake.hold();
+    let running = Running::start(Arc::new(source_at(server.url(), "projects/p/subscriptions/s")), intake.clone());
+    intake.holds(1).await;
+    intake.set_read_only(true);
+    intake.decide(|_| source::Answer::Fail);
+    intake.release();
+    for request in &server.wait_for(4, HANG).await[2..] {
+        assert_eq!(request.json(), json!({ "ackIds": ["a"], "ackDeadlineSeconds": 10 }));
+    }
+    assert_ne!(running.source.health(), SourceHealth::Up);
+
+    intake.decide(|_| source::Answer::Take);
+    intake.set_read_only(false);
+    running.is_up().await;
+    running.stop().await;
+    let is_acknowledgement = |request: &&Recorded| request.path().ends_with(":acknowledge");
+    let bodies = Vec::from_iter(server.requests().iter().filter(is_acknowledgement).map(Recorded::json));
+    assert_eq!(bodies, [json!({}), json!({ "ackIds": ["a"] })], "a reconnect would add an empty one");
+    let (_, stored, _) = intake.log().pop().unwrap();
+    assert_eq!((stored.message_id.as_deref(), stored.record_key.as_deref()), (Some("own"), Some("k")));
+}
