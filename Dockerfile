@@ -18,7 +18,7 @@ COPY . .
 # Packed relocations save a worker 2.5 MB of memory. They need glibc 2.36, which only the image is sure to have.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo rustc --locked --release -p queuebox --bin queuebox --no-default-features --features aws \
+    cargo rustc --locked --release -p queuebox --bin queuebox --no-default-features --features aws,gcp \
         -- -C link-arg=-Wl,-z,pack-relative-relocs \
     && install -D -m755 target/release/queuebox /out/queuebox
 

@@ -86,7 +86,7 @@ jobs:
           version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$version" --profile minimal
           cargo "+$version" check --workspace --all-targets --locked
-          # The whole workspace turns on the feature aws.
+          # The whole workspace turns on the features aws and gcp.
           cargo "+$version" check -p queuebox --locked
 
   rustdoc:
