@@ -179,5 +179,10 @@ async fn no_message_of_sqs_is_thrown_away_unseen() {
     judge_worlds(Protocol::Sqs, Kind::Postgres).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_message_of_pubsub_is_thrown_away_unseen() {
+    judge_worlds(Protocol::PubSub, Kind::Postgres).await;
+}
+
 on_every_database!(no_webhook_is_thrown_away_unseen);
 on_every_broker!(no_message_of_a_broker_is_thrown_away_unseen);

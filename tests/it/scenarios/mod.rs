@@ -82,6 +82,8 @@ mod first_hour;
 #[cfg(feature = "all")]
 mod forwarded_attempts;
 #[cfg(feature = "all")]
+mod google_logins;
+#[cfg(feature = "all")]
 mod hazards;
 #[cfg(feature = "all")]
 mod health;
@@ -121,6 +123,8 @@ mod own_tables;
 mod privacy;
 #[cfg(feature = "all")]
 mod prometheus;
+#[cfg(feature = "all")]
+mod pubsub;
 #[cfg(feature = "all")]
 mod real_input;
 #[cfg(feature = "all")]

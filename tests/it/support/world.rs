@@ -32,7 +32,7 @@ pub struct World {
     folder: tempfile::TempDir,
     relay: Value,
     others: BTreeMap<(&'static str, String), Value>,
-    environment: Vec<(String, String)>,
+    environment: Vec<(String, Option<String>)>,
     workers: Mutex<Vec<Arc<Worker>>>,
 }
 
@@ -53,7 +53,7 @@ impl World {
             "outbox": { "backoff": { "initial": "200ms", "max": "1s" } },
             "admin": { "enabled": true, "insecure": true },
         });
-        let environment = vec![("DATABASE_URL".to_owned(), db.address.clone())];
+        let environment = vec![("DATABASE_URL".to_owned(), Some(db.address.clone()))];
         let world = World {
             name: "shop".to_owned(),
             uid: None,
@@ -121,7 +121,7 @@ impl World {
     /// Adds or changes a Source. Without anything else it is an HTTP source at `/NAME` with `$.id` for the key.
     pub fn source(mut self, name: &str, patch: Value) -> Self {
         let mut base = json!({ "relayRef": { "name": "shop" }, "idempotencyKeyPath": "$.id" });
-        if !["rabbitmq", "kafka", "nats", "sqs"].iter().any(|kind| patch.get(kind).is_some()) {
+        if !["rabbitmq", "kafka", "nats", "sqs", "pubsub"].iter().any(|kind| patch.get(kind).is_some()) {
             merge(&mut base, json!({ "http": { "path": format!("/{name}") }, "topic": name }));
         }
         merge(self.others.entry(("Source", name.to_owned())).or_insert(base), patch);
@@ -130,7 +130,14 @@ impl World {
 
     /// Sets an environment variable of the workers that are started from now on.
     pub fn env(mut self, name: &str, value: &str) -> Self {
-        self.environment.push((name.to_owned(), value.to_owned()));
+        self.environment.push((name.to_owned(), Some(value.to_owned())));
+        self
+    }
+
+    /// Removes an environment variable of the workers that are started from now on.
+    #[cfg(feature = "all")]
+    pub fn without_env(mut self, name: &str) -> Self {
+        self.environment.push((name.to_owned(), None));
         self
     }
 
@@ -166,7 +173,10 @@ impl World {
     /// The program with these arguments and the world's environment.
     pub fn program(&self, arguments: &[&str]) -> testkit::ProcessBuilder {
         let program = Process::queuebox(arguments).dir(self.folder.path());
-        self.environment.iter().fold(program, |program, (name, value)| program.env(name, value))
+        self.environment.iter().fold(program, |program, (name, value)| match value {
+            Some(value) => program.env(name, value),
+            None => program.without_env(name),
+        })
     }
 
     /// Runs a command on the manifests. Returns whether it has succeeded, its output and its log.

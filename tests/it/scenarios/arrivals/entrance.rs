@@ -18,12 +18,14 @@ pub enum Protocol {
     Http,
     Broker(BrokerKind),
     Sqs,
+    PubSub,
 }
 
 pub enum Entrance {
     Http,
     Broker(Line),
     Sqs { aws: Aws, url: String },
+    PubSub(testkit::PubSub),
 }
 
 impl Entrance {
@@ -31,6 +33,7 @@ impl Entrance {
         match protocol {
             Protocol::Http => Self::Http,
             Protocol::Broker(kind) => Self::Broker(Broker::shared(kind).await.line().await),
+            Protocol::PubSub => Self::PubSub(testkit::pubsub().await),
             Protocol::Sqs => {
                 let aws = testkit::aws().await;
                 let url = aws.create_queue(&testkit::unique("qb")).await;
@@ -50,6 +53,7 @@ impl Entrance {
                 }
                 spec
             }
+            Self::PubSub(pubsub) => crate::scenarios::pubsub::source(pubsub),
             Self::Sqs { aws, url } => json!({ "sqs": {
                 "queueUrl": url, "region": AWS_REGION, "endpoint": aws.url(), "waitTime": "1s", "visibilityTimeout": "5s",
             } }),
@@ -63,6 +67,10 @@ impl Entrance {
             Self::Broker(line) => {
                 let message = |sent: Sent| Message { headers: sent.headers, ..Message::new(sent.body) };
                 line.publish(&Vec::from_iter(messages.into_iter().map(message))).await;
+            }
+            Self::PubSub(pubsub) => {
+                let message = |sent: Sent| json!({ "data": sent.body, "attributes": Value::from_iter(sent.headers) });
+                pubsub.publish(messages.into_iter().map(message)).await;
             }
             Self::Sqs { aws, url } => {
                 let entry = |sent: &Sent| {
@@ -80,6 +88,7 @@ impl Entrance {
         match self {
             Self::Http => {}
             Self::Broker(line) => line.all_acknowledged().await,
+            Self::PubSub(pubsub) => crate::scenarios::pubsub::all_acknowledged(pubsub).await,
             Self::Sqs { aws, url } => {
                 testkit::eventually("all are deleted", PATIENCE, async || {
                     (aws.outstanding(url).await == 0).then_some(())
