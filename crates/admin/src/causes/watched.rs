@@ -6,7 +6,10 @@ use queuebox_api::{checked, status::CauseKind};
 use queuebox_core::ports::schema::{Hazard, HazardKind};
 use queuebox_engine::{
     rejected_webhooks::Rejections,
-    worker::{WorkerState, lease_manager::ExceededLimit},
+    worker::{
+        WorkerState,
+        lease_manager::{CountedLimit, ExceededLimit},
+    },
 };
 use tokio::time::Instant;
 
@@ -15,9 +18,13 @@ use super::{Cause, words};
 /// A statement that takes this long is not just slow.
 const UNANSWERED: Duration = Duration::from_secs(15);
 
-pub(super) fn exceeded_limit(ExceededLimit { destination, detail }: &ExceededLimit) -> Cause {
+pub(super) fn exceeded_limit(ExceededLimit { destination, limit, detail }: &ExceededLimit) -> Cause {
     let what = format!("Too many workers for Destination {destination}");
-    Cause::new(CauseKind::MaxInFlightExceeded, what, detail).about(destination).counted()
+    let kind = match limit {
+        CountedLimit::MaxInFlight => CauseKind::MaxInFlightExceeded,
+        CountedLimit::Burst => CauseKind::BurstExceeded,
+    };
+    Cause::new(kind, what, detail).about(destination).counted()
 }
 
 pub(super) fn hazard(hazard: &Hazard) -> Cause {

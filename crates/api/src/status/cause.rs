@@ -122,6 +122,8 @@ pub enum CauseKind {
     DestinationSlowed,
     /// More workers deliver than `limits.maxInFlight` of a Destination allows requests.
     MaxInFlightExceeded,
+    /// More workers deliver than `limits.burst` of a Destination allows requests.
+    BurstExceeded,
     /// Groups of a Destination wait for their breaker or for `Retry-After`.
     GroupsHeld,
     /// Messages wait for customers' endpoints that fail.

@@ -34,7 +34,7 @@ use tokio::{
 };
 
 pub(crate) use self::renewal::LocalLease;
-pub use self::status::{ExceededLimit, LaneOwner, LeaseState};
+pub use self::status::{CountedLimit, ExceededLimit, LaneOwner, LeaseState};
 use super::health::HealthMonitor;
 use crate::{
     config::RelayConfig,

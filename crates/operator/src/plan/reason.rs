@@ -14,6 +14,7 @@ pub const UNPROVEN: &str = "Unproven";
 pub const WORKER_IMPAIRED: &str = "WorkerImpaired";
 pub const FAILING_SINCE_ROLLOUT: &str = "FailingSinceRollout";
 pub const MAX_IN_FLIGHT_EXCEEDED: &str = "MaxInFlightExceeded";
+pub const BURST_EXCEEDED: &str = "BurstExceeded";
 pub const NO_WARNINGS: &str = "NoWarnings";
 
 // Ready, Reconciling and Stalled.

@@ -29,7 +29,7 @@ pub struct LeaseState {
     pub lanes: (u32, u32),
     /// Live workers of the Relay.
     pub workers: usize,
-    /// The Destinations whose `maxInFlight` is below the number of workers that deliver.
+    /// The limits of Destinations that are below the number of workers that deliver.
     pub exceeded_limits: Vec<ExceededLimit>,
     /// Workers whose lanes this one waits for.
     pub lane_owners: Vec<LaneOwner>,
@@ -45,11 +45,19 @@ pub struct LeaseState {
     pub health: HealthState,
 }
 
-/// A `maxInFlight` that does not hold, because each worker may always have one request in flight.
+/// A limit that counts whole requests. Each worker gets at least one of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CountedLimit {
+    MaxInFlight,
+    Burst,
+}
+
+/// A limit that does not hold, because there are more workers than it allows requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExceededLimit {
     /// The name of the Destination.
     pub destination: String,
+    pub limit: CountedLimit,
     /// What holds instead, and what to do.
     pub detail: String,
 }
@@ -98,7 +106,7 @@ impl LeaseManager {
         });
     }
 
-    /// Warns of each `maxInFlight` that is below the number of workers with lanes.
+    /// Warns of each `maxInFlight` and `burst` that is below the number of workers with lanes.
     pub(super) fn show_exceeded_limits(&self, survey: &LaneOwnership) {
         let config = &self.parts.config;
         let has_lanes = |name: &String| survey.lanes.iter().any(|lane| lane.worker.as_ref() == Some(name));
@@ -108,19 +116,22 @@ impl LeaseManager {
             .filter(|it| it.live && it.relay_uid == config.relay_uid && has_lanes(&it.worker))
             .count();
         let mut exceeded = Vec::new();
-        for (name, destination) in
-            config.destinations.iter().filter(|(_, it)| (it.settings.max_in_flight as usize) < workers)
-        {
-            let detail = format!(
-                "limits.maxInFlight is {}, but the receiver gets up to {workers} requests at a time, one from each worker; \
-                 run fewer workers or raise the limit",
-                destination.settings.max_in_flight
-            );
-            let limit = ExceededLimit { destination: name.clone(), detail };
-            if !self.parts.state.borrow().exceeded_limits.contains(&limit) {
-                tracing::warn!(destination = name, "{}", limit.detail);
+        for (name, destination) in &config.destinations {
+            let limits = [
+                (CountedLimit::MaxInFlight, "maxInFlight", Some(destination.settings.max_in_flight)),
+                (CountedLimit::Burst, "burst", destination.settings.rate.map(|rate| rate.burst)),
+            ];
+            for (limit, field, value) in limits {
+                let Some(value) = value.filter(|value| (*value as usize) < workers) else { continue };
+                let detail = format!(
+                    "limits.{field} is {value}, but the receiver gets up to {workers} requests at a time, one from each \
+                     worker; run fewer workers or raise the limit"
+                );
+                exceeded.push(ExceededLimit { destination: name.clone(), limit, detail });
             }
-            exceeded.push(limit);
+        }
+        for limit in exceeded.iter().filter(|limit| !self.parts.state.borrow().exceeded_limits.contains(limit)) {
+            tracing::warn!(destination = limit.destination, "{}", limit.detail);
         }
         self.parts
             .state

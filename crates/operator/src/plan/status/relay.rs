@@ -100,8 +100,13 @@ fn warning(view: &RelayView<'_>, now: Timestamp) -> Option<Cause> {
     }
     // The cause has an age only while the worker still has its lanes.
     let aside = causes(CauseKind::WorkerImpaired).filter(|it| it.for_seconds.is_none()).map(|it| &it.message).min();
-    let exceeded = causes(CauseKind::MaxInFlightExceeded).map(|it| &it.message).min();
-    let exceeded = exceeded.map(|it| Cause::new(reason::MAX_IN_FLIGHT_EXCEEDED, cause::readable(it)));
+    let limits = [
+        (CauseKind::MaxInFlightExceeded, reason::MAX_IN_FLIGHT_EXCEEDED),
+        (CauseKind::BurstExceeded, reason::BURST_EXCEEDED),
+    ];
+    let exceeded = limits.into_iter().find_map(|(kind, reason)| {
+        causes(kind).map(|it| &it.message).min().map(|it| Cause::new(reason, cause::readable(it)))
+    });
     aside.map(|it| Cause::new(reason::WORKER_IMPAIRED, cause::readable(it))).or(unproven).or(exceeded)
 }
 

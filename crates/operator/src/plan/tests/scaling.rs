@@ -47,13 +47,15 @@ fn scaling_a_relay_with_autoscaling_causes_one_warning() {
 
 #[test]
 fn more_workers_than_max_in_flight_are_a_warning() {
-    let (mut observed, mut memory) = delivering();
-    let mut status = working("Up", 0, 0.0);
-    status["causes"] = json!([{"kind": "MaxInFlightExceeded", "name": "out", "message": "up to 4 requests at a time"}]);
-    say(&mut observed, status, at(2));
-    step(&mut observed, &mut memory, at(2));
-    assert_eq!(condition(&observed.relays[0], "Warning"), ("True", "MaxInFlightExceeded"));
-    assert_eq!(observed.relays[0].condition("Warning").unwrap()["message"], "up to 4 requests at a time");
+    for kind in ["MaxInFlightExceeded", "BurstExceeded"] {
+        let (mut observed, mut memory) = delivering();
+        let mut status = working("Up", 0, 0.0);
+        status["causes"] = json!([{"kind": kind, "name": "out", "message": "up to 4 requests at a time"}]);
+        say(&mut observed, status, at(2));
+        step(&mut observed, &mut memory, at(2));
+        assert_eq!(condition(&observed.relays[0], "Warning"), ("True", kind));
+        assert_eq!(observed.relays[0].condition("Warning").unwrap()["message"], "up to 4 requests at a time");
+    }
 }
 
 #[test]

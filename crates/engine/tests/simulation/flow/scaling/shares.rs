@@ -180,16 +180,24 @@ in_tiers!(all: shares_follow_the_work_and_stay_within_the_limit);
 
 #[tokio::test(start_paused = true)]
 async fn more_workers_than_max_in_flight_are_reported() {
-    let mut pods =
-        Pods::new(Settings { max_in_flight: 2, ..Settings::draw(&mut StdRng::seed_from_u64(0)) }, Weather::CALM);
+    let settings = Settings { max_in_flight: 2, ..Settings::draw(&mut StdRng::seed_from_u64(0)) };
+    assert_limit_of_two_is_reported(settings, "maxInFlight").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn more_workers_than_the_burst_are_reported() {
+    let rate = Some(Rate { per_second: 2.0, burst: 2 });
+    assert_limit_of_two_is_reported(Settings { rate, ..Settings::draw(&mut StdRng::seed_from_u64(0)) }, "burst").await;
+}
+
+async fn assert_limit_of_two_is_reported(settings: Settings, field: &str) {
+    let mut pods = Pods::new(settings, Weather::CALM);
+    let expected = format!("limits.{field} is 2, but the receiver gets up to 4 requests");
     for (workers, is_exceeded) in [(2, false), (4, true), (2, false)] {
         pods.scale_to(workers);
         sleep(15 * SECOND).await;
         let limits = pods.workers[0].state().lease.exceeded_limits;
         assert_eq!(limits.len(), usize::from(is_exceeded), "{workers} workers");
-        assert!(
-            limits.iter().all(|it| it.detail.contains("is 2, but the receiver gets up to 4 requests")),
-            "{limits:?}"
-        );
+        assert!(limits.iter().all(|it| it.detail.contains(&expected)), "{limits:?}");
     }
 }
