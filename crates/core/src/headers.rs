@@ -1,7 +1,7 @@
 //! Header names: compared in any case, joined by one set of rules (contract 6.3, 7.4, 8).
 
 use std::{
-    collections::{HashMap, hash_map::Entry},
+    collections::HashMap,
     hash::{Hash, Hasher},
 };
 
@@ -73,15 +73,19 @@ pub fn has_prefix(name: &str, prefix: &str) -> bool {
 /// Joins headers of several origins: a later one replaces an earlier one of the same name in any case. Linear, since senders
 /// choose how many there are.
 pub fn merge<'a, V>(headers: impl IntoIterator<Item = (&'a str, V)>) -> Vec<(&'a str, V)> {
-    let mut places: HashMap<AnyCase<'a>, usize> = HashMap::new();
+    /// Comparing a name with this many others is quicker than hashing it.
+    const FEW: usize = 8;
+    let mut later_places: HashMap<AnyCase<'a>, usize> = HashMap::new();
     let mut merged: Vec<(&'a str, V)> = Vec::new();
     for header in headers {
-        match places.entry(AnyCase(header.0)) {
-            Entry::Occupied(place) => merged[*place.get()] = header,
-            Entry::Vacant(place) => {
-                place.insert(merged.len());
-                merged.push(header);
-            }
+        let place = match merged.iter().take(FEW).position(|(name, _)| name.eq_ignore_ascii_case(header.0)) {
+            Some(place) => place,
+            None if merged.len() < FEW => merged.len(),
+            None => *later_places.entry(AnyCase(header.0)).or_insert(merged.len()),
+        };
+        match merged.get_mut(place) {
+            Some(earlier) => *earlier = header,
+            None => merged.push(header),
         }
     }
     merged
