@@ -361,13 +361,12 @@ impl Dispatcher {
     }
 
     fn on_published(&mut self, published: Published, now: Instant) {
-        for message in published.attempted().iter().filter_map(|id| self.scheduler.message(*id)) {
-            if published.result.is_ok() {
-                self.late_lanes.delivered(&message.row, now);
-            }
-            if !matches!(published.result, Err(Failure::Dead(DeadCode::Cancelled | DeadCode::EndpointDisabled, _))) {
-                self.report_publish(&message, published.result.as_ref().err(), now);
-            }
+        let attempted = Vec::from_iter(published.attempted().iter().filter_map(|id| self.scheduler.message(*id)));
+        if published.result.is_ok() {
+            attempted.iter().for_each(|message| self.late_lanes.delivered(&message.row, now));
+        }
+        if !matches!(published.result, Err(Failure::Dead(DeadCode::Cancelled | DeadCode::EndpointDisabled, _))) {
+            self.report_request(&attempted, published.result.as_ref().err(), now);
         }
         self.record_request(&published, now);
         self.scheduler.published(published, now);

@@ -104,9 +104,11 @@ impl Dispatcher {
         self.show_state(now);
     }
 
-    pub(super) fn report_publish(&self, message: &Outgoing<'_>, failure: Option<&Failure>, now: Instant) {
-        let (metrics, destination) = (&self.parts.metrics, self.name(message.destination));
-        let directory = self.publishers[message.destination].directory.as_ref();
+    /// Counts the messages of one request. They share the lookups of their labels, and one read of the clock.
+    pub(super) fn report_request(&self, messages: &[Outgoing<'_>], failure: Option<&Failure>, now: Instant) {
+        let Some(first) = messages.first() else { return };
+        let (metrics, destination) = (&self.parts.metrics, self.name(first.destination));
+        let directory = self.publishers[first.destination].directory.as_ref();
         let is_of_customer =
             |fault: &Fault| fault.is_of_receiver() && directory.is_some_and(|it| it.common_failure().is_none());
         let outcome = match failure {
@@ -114,15 +116,21 @@ impl Dispatcher {
             Some(Failure::Attempt(fault)) if is_of_customer(fault) => "endpoint_failure",
             Some(_) => "failure",
         };
-        metrics.processing.observe((now - message.read_at).as_secs_f64());
-        metrics.destination_messages.with_label_values(&[destination, outcome]).inc();
-        if failure.is_none() {
-            // Our clock may differ from the database's. That is good enough for a metric.
-            let age_us = message.created_at_us.map_or(0, |created| jiff::Timestamp::now().as_microsecond() - created);
-            metrics.latency.with_label_values(&[destination]).observe(age_us.max(0) as f64 / 1e6);
-            tracing::debug!(message_id = %message.row.position.id, destination, "delivered");
-            self.count(message, Status::Sent, None);
+        messages.iter().for_each(|message| metrics.processing.observe((now - message.read_at).as_secs_f64()));
+        metrics.destination_messages.with_label_values(&[destination, outcome]).inc_by(messages.len() as u64);
+        if failure.is_some() {
+            return;
         }
+        let latency = metrics.latency.with_label_values(&[destination]);
+        // Our clock may differ from the database's. That is good enough for a metric.
+        let now_us = jiff::Timestamp::now().as_microsecond();
+        for message in messages {
+            let age_us = message.created_at_us.map_or(0, |created| now_us - created);
+            latency.observe(age_us.max(0) as f64 / 1e6);
+            tracing::debug!(message_id = %message.row.position.id, destination, "delivered");
+            self.tell_tail(message, Status::Sent, None);
+        }
+        metrics.outbox_messages.with_label_values(&[Status::Sent.as_str()]).inc_by(messages.len() as u64);
     }
 
     pub(super) fn report_written(&mut self, message: &Message) {
