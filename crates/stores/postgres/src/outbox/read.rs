@@ -95,14 +95,15 @@ SELECT l.part, l.ord, l.id, l.sequence, l.lane, l.topic, l.key, l.destination, l
        , l.header_columns --if header_columns
   FROM (SELECT b.*, CASE WHEN b.before < $21 THEN coalesce(b.payload_bytes, convert_to(b.payload::text, {encoding})) END AS body,
                CASE WHEN b.before < $21 THEN b.headers::text END AS header_text
-          FROM (SELECT p.*, sum({size}) OVER (ROWS UNBOUNDED PRECEDING) - {size} AS before
+          FROM (SELECT p.*, coalesce(sum({size}) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING), 0) AS before
                   FROM ({parts}) p) b
         OFFSET 0) l";
 
+/// The size is an integer, because a sum of bigints has the slow type `numeric`. No value has more than 1 GiB.
 pub(crate) const SIZE: &str = "(
     least(coalesce(pg_column_size(p.payload_bytes), pg_column_size(p.payload), 0)
-          * CASE WHEN coalesce(pg_column_compression(p.payload_bytes), pg_column_compression(p.payload)) IS NULL THEN 1 ELSE 100::bigint END, $20)
-  + least(coalesce(pg_column_size(p.headers), 0) * CASE WHEN pg_column_compression(p.headers) IS NULL THEN 1 ELSE 100::bigint END, 1048576))";
+          * CASE WHEN coalesce(pg_column_compression(p.payload_bytes), pg_column_compression(p.payload)) IS NULL THEN 1 ELSE 100::bigint END, $20, 1073741824)
+  + least(coalesce(pg_column_size(p.headers), 0) * CASE WHEN pg_column_compression(p.headers) IS NULL THEN 1 ELSE 100::bigint END, 1048576))::integer";
 
 /// Through the index on (sequence). The first condition on `sequence` is for the index, the second for rows that share it.
 const SCAN: &str = "
