@@ -18,9 +18,9 @@ use crate::outbox::{
 };
 
 /// A fast destination holds as many buffers as it ends in this time.
-const READ_AHEAD: Duration = Duration::from_millis(150);
+const READ_AHEAD: Duration = Duration::from_millis(400);
 /// A destination that ends this many buffers in that time delivers rows about as quickly as it could read past them.
-const FAST_BUFFERS: usize = 1_200;
+const FAST_BUFFERS: usize = 3_200;
 /// All cohorts of a destination together may hold this many times its capacity.
 const BUDGETS: usize = 4;
 /// With `batch`, the budget has at most one key for this many of its bytes, because parked keys take memory too.
@@ -109,6 +109,11 @@ impl Queues {
     fn max_buffers(&self, to: usize) -> usize {
         let least = (self.outlets[to].flow.ceiling() * 2).max(self.config.outbox.batch_size.min(512) as usize);
         least.max(self.loads.destinations[to].recently_ended()).min(self.config.bounds.buffers)
+    }
+
+    /// Whether the destinations have just ended as many buffers as one read can fill.
+    pub(super) fn ends_queues_quickly(&self) -> bool {
+        self.loads.destinations.iter().map(Load::recently_ended).sum::<usize>() >= self.config.bounds.queues
     }
 
     /// With `batch`, the keys for twice this many requests.

@@ -25,6 +25,8 @@ use crate::outbox::{
 
 /// Rows that a read allows for each key at least. Finding the front of a queue costs as much as three more rows.
 const ROWS_PER_KEY: usize = 4;
+/// A read takes fewer keys to reach the ends of their queues, but makes room for at most this many rows of each.
+const ROWS_PER_KEY_MAX: usize = 8;
 /// Rows that a read allows for each key while keys have one row each. The second row shows where a queue ends.
 const ROWS_PER_SHORT_QUEUE: usize = 2;
 
@@ -39,6 +41,8 @@ pub struct LastRead {
     left_rows: bool,
     /// The read found at most one row in each of its key queues.
     had_short_queues: bool,
+    /// The average number of rows in those of its key queues that had any.
+    queue_length: usize,
     /// The [ages](Polled::ages) of its rows, from which they expire.
     ages: Map<Uuid, i64>,
 }
@@ -82,23 +86,40 @@ impl Queues {
         if self.last_read.was_for_turns { &mut self.wanted_for_turns } else { &mut self.wanted }
     }
 
+    /// The rows that a read makes room for with each key. A queue that fills this room must be read again only to find
+    /// its end, so the room is one row more than the last queues had.
+    fn rows_per_key(&self) -> usize {
+        // Other buffers must be left to deliver during a read of many keys.
+        if self.last_read.had_short_queues && self.buffers.len() >= self.config.bounds.queues * 2 {
+            ROWS_PER_SHORT_QUEUE
+        } else if self.ends_queues_quickly() {
+            (self.last_read.queue_length + 1).clamp(ROWS_PER_KEY, ROWS_PER_KEY_MAX)
+        } else {
+            ROWS_PER_KEY
+        }
+    }
+
     /// Moves queues from one list of wanted buffers into a read, until the read is full.
     fn choose_keys(&mut self, read: &mut Read, now: Instant) {
         let bounds = self.config.bounds;
         let batch_size = self.config.outbox.batch_size as usize;
-        // Other buffers must be left to deliver during a read of many keys.
-        let reads_many = self.last_read.had_short_queues && self.buffers.len() >= bounds.queues * 2;
         let is_for_turns = self.last_read.was_for_turns;
-        let rows_of = |read: &Read| match reads_many {
-            _ if is_for_turns => (read.queues.len() + 1) * read.queue_limit as usize,
-            true => read.queues.len() * ROWS_PER_SHORT_QUEUE,
-            false => read.queues.len() * ROWS_PER_KEY,
+        let rows_per_key = self.rows_per_key();
+        let is_full = |read: &Read| {
+            let keys = read.queues.len() + 1;
+            if is_for_turns {
+                keys * read.queue_limit as usize + read.rows.len() >= batch_size
+            } else {
+                // A read without keys can always take one, however small `batchSize` is.
+                let rows = if keys == 1 { 1 } else { keys * rows_per_key };
+                rows + read.rows.len() > batch_size
+            }
         };
         // Only the destinations of this read get the mark again.
         self.outlets.iter_mut().for_each(|outlet| outlet.has_unread_keys &= is_for_turns);
         let mut later = Vec::new();
         while read.queues.len() + read.rows.len() < bounds.queues
-            && rows_of(read) + read.rows.len() < batch_size
+            && !is_full(read)
             && let Some(queue) = self.wanted_list().pop_front()
         {
             // A store spends the bytes of a read on key queues first. While bytes are short, later keys wait.
@@ -212,6 +233,8 @@ impl Queues {
             self.last_read.left_rows =
                 polled.is_cut || polled.queues.iter().any(|rows| rows.len() >= read.queue_limit as usize);
             self.last_read.had_short_queues = polled.queues.iter().all(|rows| rows.len() < ROWS_PER_SHORT_QUEUE);
+            let lengths = || polled.queues.iter().map(Vec::len).filter(|length| *length > 0);
+            self.last_read.queue_length = lengths().sum::<usize>().div_ceil(lengths().count().max(1));
         }
         let holds = Holds::new(&mut self.routes, &polled.dead_letters);
         let mut queues = polled.queues.drain(..);
