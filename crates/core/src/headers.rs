@@ -212,6 +212,8 @@ mod tests {
         // Compared one by one these would take hours.
         let names: Vec<String> = (0..1_000_000).map(|n| format!("x-{n}")).collect();
         assert_eq!(merge(names.iter().map(|name| (name.as_str(), ()))).len(), 1_000_000);
+        let twenty = |value| names[..20].iter().map(move |name| (name.as_str(), value));
+        assert_eq!(merge(twenty(1).chain(twenty(2).rev())), Vec::from_iter(twenty(2)));
     }
 
     #[test]
