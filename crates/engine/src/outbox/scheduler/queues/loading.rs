@@ -37,7 +37,7 @@ impl Queues {
             return true;
         }
         let Some(first) = rows.first() else {
-            self.remove_buffer(&queue);
+            self.end_empty_queue(&queue);
             return false;
         };
         let expected = holder.destination().and_then(|to| Some((to, self.route_to(to, first)?)));

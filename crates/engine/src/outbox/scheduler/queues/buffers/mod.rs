@@ -105,6 +105,15 @@ impl Queues {
         }
     }
 
+    /// Removes a buffer whose read has found no row. If it has used up an earlier read, it counts as ended like a buffer
+    /// that knew the end of its queue.
+    pub(super) fn end_empty_queue(&mut self, queue: &QueueId) {
+        if let Some(buffer) = self.buffers.get(queue).filter(|it| it.row_bytes().is_some() && !it.keeps_turn()) {
+            self.loads[buffer.holder()].ended += 1;
+        }
+        self.remove_buffer(queue);
+    }
+
     /// Once a buffer has no messages left, lets it wait for a read if its queue may have more, and otherwise removes
     /// it.
     fn want_or_end(&mut self, queue: &QueueId, gains_turn: bool) {
