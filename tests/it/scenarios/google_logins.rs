@@ -75,6 +75,23 @@ async fn an_http_receiver_gets_an_id_token_once_google_issues_one() {
 }
 
 #[tokio::test]
+async fn doctor_says_what_is_wrong_with_a_key_file() {
+    let (world, _google) = with_identity(World::on(Kind::Sqlite).await, true).await;
+    let world = world.destination("receiver", json!({ "http": { "auth": { "google": {} } } }));
+    for (content, expected) in [
+        ("", "use the JSON file as Google has issued it"),
+        ("\u{feff}{}", "without a byte order mark"),
+        (r#"{"type": "other"}"#, r#"unsupported type "other""#),
+        (r#"{"type": "authorized_user"}"#, "use or impersonate a service account"),
+    ] {
+        std::fs::write(world.folder().join("key"), content).unwrap();
+        let (is_ok, said, _) = world.command(&["doctor"]).await;
+        assert!(!is_ok && said.contains(expected), "{said}");
+    }
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn an_access_token_is_the_password_at_cloud_sql() {
     let gate = TokenGate::start().await;
     for has_key in [false, true] {

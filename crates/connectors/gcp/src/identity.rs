@@ -5,7 +5,10 @@
 
 use std::time::Duration;
 
-use google_cloud_auth::credentials::{Builder, CacheableResource, Credentials};
+use google_cloud_auth::{
+    build_errors,
+    credentials::{Builder, CacheableResource, Credentials},
+};
 use http::{Extensions, HeaderMap};
 
 use crate::fault::{one_line, root_cause};
@@ -23,7 +26,7 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub async fn load() -> Result<Self, String> {
-        let credentials = Builder::default().with_scopes([SCOPE]).build().map_err(no_token)?;
+        let credentials = Builder::default().with_scopes([SCOPE]).build().map_err(unusable)?;
         let email = async { Builder::default().build_signer().ok()?.client_email().await.ok() };
         let email = tokio::time::timeout(NAME_WAIT_MAX, email).await.ok().flatten();
         Ok(Self { credentials, name: one_line(&email.unwrap_or_else(|| format!("the identity of {}", origin()))) })
@@ -42,6 +45,18 @@ fn origin() -> String {
     match std::env::var_os(FILE_VARIABLE) {
         Some(path) => format!("the file {} ({FILE_VARIABLE})", path.display()),
         None => format!("the metadata server or gcloud ({FILE_VARIABLE} is not set)"),
+    }
+}
+
+/// Explains credentials that Google's library does not accept, whose own text may be a single word.
+pub(crate) fn unusable(error: build_errors::Error) -> String {
+    const EXPECTED: &str = "use the JSON file as Google has issued it, in UTF-8 without a byte order mark";
+    if error.is_not_supported() {
+        failed_login("this type of credentials cannot get such a token; use or impersonate a service account")
+    } else if error.is_unknown_type() {
+        failed_login(&format!("unsupported type {:?}; {EXPECTED}", root_cause(&error)))
+    } else {
+        format!("{}; {EXPECTED}", no_token(error))
     }
 }
 
