@@ -94,19 +94,59 @@ fn runbooks_are_where_the_value_says() {
     assert!(links("").iter().all(|(_, link)| link.is_null()));
 }
 
+/// Each query of the dashboard, after its panel.
+fn dashboard_queries() -> Vec<(Value, Value)> {
+    let dashboard: Value = serde_json::from_str(&read("deploy/monitoring/dashboard.json")).unwrap();
+    let mut queries = Vec::new();
+    for panel in dashboard["panels"].as_array().unwrap() {
+        let targets = panel["targets"].as_array().into_iter().flatten();
+        queries.extend(targets.map(|target| (panel.clone(), target.clone())));
+    }
+    assert!(queries.len() > 20);
+    queries
+}
+
 #[test]
 fn the_dashboard_names_real_metrics() {
-    let dashboard: Value = serde_json::from_str(&read("deploy/monitoring/dashboard.json")).unwrap();
-    let targets: Vec<&Value> = dashboard["panels"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter_map(|panel| panel["targets"].as_array())
-        .flatten()
-        .collect();
-    assert!(targets.len() > 20);
-    for target in targets {
-        check(target["expr"].as_str().unwrap());
+    for (_, query) in dashboard_queries() {
+        check(query["expr"].as_str().unwrap());
+    }
+}
+
+#[test]
+fn the_dashboard_shows_endpoints_and_triggers() {
+    let shown: String = dashboard_queries().iter().map(|(_, query)| query["expr"].to_string()).collect();
+    let mut wanted: Vec<String> = metrics().into_keys().collect();
+    wanted.retain(|name| name.contains("endpoint") || name.contains("trigger"));
+    assert!(wanted.len() >= 3, "{wanted:?}");
+    wanted.retain(|name| !shown.contains(name));
+    assert!(wanted.is_empty(), "no panel shows {wanted:?}");
+}
+
+/// Two namespaces can have Relays of one name, and two Relays can have Destinations or Sources of one name.
+#[test]
+fn alerts_and_dashboard_keep_equal_names_apart() {
+    let queries = dashboard_queries().into_iter().map(|(_, query)| query);
+    for query in queries.chain(alerts()) {
+        let expression = query["expr"].as_str().unwrap();
+        for group in expression.split("by (").skip(1) {
+            let group: Vec<&str> = words(group.split(')').next().unwrap()).collect();
+            for (label, scope) in [("relay", "namespace"), ("destination", "relay"), ("source", "relay")] {
+                assert!(!group.contains(&label) || group.contains(&scope), "group by {scope} too: {expression}");
+            }
+            if let Some(legend) = query["legendFormat"].as_str().filter(|_| !expression.starts_with("sum(")) {
+                let is_named = |label: &&str| *label == "le" || legend.contains(&format!("{{{{{label}}}}}"));
+                assert!(group.iter().all(is_named), "the legend {legend} lacks one of {group:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_dashboard_shows_only_durations_in_seconds() {
+    for (panel, query) in dashboard_queries() {
+        let is_duration = query["expr"].as_str().unwrap().contains("_seconds");
+        assert_eq!(panel["fieldConfig"]["defaults"]["unit"] == "s", is_duration, "{}: {query}", panel["title"]);
     }
 }
 

@@ -3,7 +3,10 @@
 use queuebox_testkit::{self as testkit, Answer, Process, Recorder};
 use serde_json::{Value, json};
 
-use super::pull::{claim, receive, settle};
+use super::{
+    endpoints::with_printed_table,
+    pull::{claim, receive, settle},
+};
 use crate::{
     chart::read,
     support::{Kind, OutboxRow, PATIENCE, World},
@@ -72,8 +75,9 @@ async fn every_alert_passes_its_test() {
 
 #[tokio::test]
 async fn the_dashboard_has_data_and_first_events_raise_alerts_on_sqlite() {
-    let world = World::on(Kind::Sqlite)
+    let world = with_printed_table(World::on(Kind::Sqlite).await)
         .await
+        .routes(&[("webhook.*", &["customers"]), ("**", &["receiver"])])
         .relay(json!({
             "outbox": { "pendingGaugeInterval": "1s" },
             "inbox": { "forwarding": { "pendingGaugeInterval": "1s" } },
@@ -87,10 +91,10 @@ async fn the_dashboard_has_data_and_first_events_raise_alerts_on_sqlite() {
     assert_eq!(worker.post("hooks", "not JSON").await.status, 400);
     let prometheus = Prometheus::start(&world, worker.management, operator.port());
     prometheus.shows("queuebox_inbox_source_dead == 0", "source", &["hooks", "tasks"]).await;
-    prometheus.shows("queuebox_destination_up == 1", "destination", &["receiver"]).await;
+    prometheus.shows("queuebox_destination_up == 1", "destination", &["customers", "receiver"]).await;
     prometheus
         .shows(
-            "queuebox_outbox_destination_messages_total == 0",
+            r#"queuebox_outbox_destination_messages_total{destination="receiver"} == 0"#,
             "outcome",
             &["endpoint_failure", "failure", "success"],
         )
