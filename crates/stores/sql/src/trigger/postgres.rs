@@ -122,6 +122,11 @@ const SETTINGS: [(&str, &str); 5] = [
 
 const VARIABLES: &str = "old_row jsonb; new_row jsonb; old_key text; new_key text; column_name text;";
 
+/// Managed services give their administrator no rights on the tables of other roles.
+const ADVICE: &str = "-- Run this as the owner of the table. TRUNCATE publishes nothing.
+-- An administrator can run it too. One who is no superuser first needs `GRANT the_owner TO CURRENT_USER`.
+";
+
 /// A function takes at most 100 arguments.
 const MEMBERS_MAX: usize = 50;
 
@@ -139,7 +144,7 @@ pub async fn script(store: &impl Portable, names: &Names, trigger: &Trigger) -> 
         plan.warn(&format!("a write can turn lastval() of these sequences into 0, until the table's owner has SELECT on them: {sequences}"));
     }
     Ok(format!(
-        "{}-- Run this as the owner of the table, or as an administrator. TRUNCATE publishes nothing.\n{}{}",
+        "{}{ADVICE}{}{}",
         plan.heading,
         statement(trigger, &creation(&target, &plan)),
         if trigger.existing_rows { load(&plan) } else { String::new() },
