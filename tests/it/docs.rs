@@ -1,11 +1,11 @@
-//! The guide is run as it is written: the commands of the quick start in one shell, and the SQL that applications copy.
+//! The guide is run as it is written: the commands of the quick start in one shell, and the code that receivers copy.
 
 use std::path::Path;
 
 use queuebox_testkit::{self as testkit, Process, Recorder};
 use serde_json::{Value, json};
 
-use crate::support::{Db, Kind, OutboxRow, PATIENCE, World};
+use crate::support::{Kind, OutboxRow, PATIENCE, World};
 
 /// Blocks of a page: first line after the fence, and text.
 fn blocks(page: &str) -> Vec<(&str, String)> {
@@ -82,68 +82,6 @@ async fn first_steps_are_right() {
     for said in ["Destination warehouse ", "{\"messageId\"", "{\"status\":\"duplicate\"}", "no_route"] {
         assert!(out.contains(said), "{said}: {out}");
     }
-}
-
-/// An application that has only the documented permissions publishes with the documented statements.
-#[tokio::test]
-async fn publishing_as_documented() {
-    let page = std::fs::read_to_string(testkit::workspace_root().join("docs/guide/publish.md")).unwrap();
-    let sql: Vec<String> = blocks(&page).into_iter().filter(|(info, _)| *info == "sql").map(|(_, text)| text).collect();
-    let [order, reminder, grants] = sql.try_into().unwrap();
-    let world = World::on(Kind::Postgres).await;
-    world.start().await;
-    let role = testkit::unique("shop_app_");
-    let grants = grants.replace("shop_app", &role);
-    let orders = "CREATE TABLE orders (id BIGINT PRIMARY KEY, status TEXT); INSERT INTO orders VALUES (7, 'new');";
-    let orders = format!("{orders} CREATE ROLE {role}; GRANT SELECT, UPDATE ON orders TO {role};");
-    world.db.execute(&format!("{orders} {grants} SET ROLE {role}; {order} {reminder} RESET ROLE;")).await;
-    let requests = world.receiver.wait_for(1, PATIENCE).await;
-    assert_eq!(requests[0].json(), json!({ "order": 7 }));
-    assert_eq!(requests[0].header("x-message-key"), "customer-7");
-    world.db.wait_states("outbox", &[("pending", 1), ("sent", 1)]).await;
-    world.finish().await;
-}
-
-/// The page's table, mapping, command and insert, with an HTTP receiver and a role that owns nothing.
-#[tokio::test]
-async fn a_table_of_debezium_is_taken_over_as_documented() {
-    let page = std::fs::read_to_string(testkit::workspace_root().join("docs/guide/existing-tables.md")).unwrap();
-    let of = |kind: &str| -> Vec<String> {
-        blocks(&page).into_iter().filter(|(info, _)| *info == kind).map(|(_, text)| text).collect()
-    };
-    let [table, insert] = of("sql").try_into().unwrap();
-    let mut relay: Value = serde_saphyr::from_str(of("yaml")[0].split("---").next().unwrap()).unwrap();
-    relay["spec"]["database"].as_object_mut().unwrap().remove("postgres");
-    let world = World::on(Kind::Postgres).await.relay(relay["spec"].take());
-    let (role, mut url) = (testkit::unique("relay_"), reqwest::Url::parse(&world.db.address).unwrap());
-    url.set_username(&role).and(url.set_password(Some("w"))).unwrap();
-    let destination = json!({ "http": { "url": world.receiver.url_for("/events") } });
-    let world = world.destination("events", destination).env("DATABASE_URL", url.as_str());
-    world.db.execute(&format!("CREATE ROLE {role} LOGIN PASSWORD 'w'; {table} {}", insert.repeat(50))).await;
-
-    let folder = world.write_manifests(testkit::free_port(), testkit::free_port());
-    let run = async |line: &str| {
-        let line = line.split(" > ").next().unwrap().replace("shop.yaml", folder.to_str().unwrap());
-        let (status, out, log) =
-            world.program(&line.split_whitespace().skip(1).collect::<Vec<_>>()).run(PATIENCE).await;
-        assert!(status.success(), "{line}: {out}{log}");
-        out
-    };
-    let commands = of("sh");
-    world.db.execute(&run(&commands[0]).await).await;
-    let findings = run(commands[2].lines().next().unwrap()).await;
-    assert!(findings.contains("all polls use an index"), "{findings}");
-    let worker = world.start().await;
-    world.db.execute(&format!("{} {insert}", insert.replace("'{\"order\": 7}'", "NULL"))).await;
-    world.db.wait_states("outboxevent", &[("sent", 51), ("dead", 1)]).await;
-    let requests = world.receiver.requests();
-    assert_eq!(requests.len(), 1, "old rows count as sent");
-    assert_eq!((requests[0].header("x-topic"), requests[0].header("x-message-key")), ("OrderCreated", "7"));
-    assert_eq!(requests[0].json(), json!({ "order": 7 }));
-    assert!(page.contains("remove-after-insert"), "the page warns of rows that are deleted at once");
-    worker.process.terminate(PATIENCE).await;
-    world.db.execute(&format!("DROP OWNED BY {role}; DROP ROLE {role}")).await;
-    world.finish().await;
 }
 
 /// The functions of the page accept what QueueBox signs, and nothing with another body or secret.
@@ -246,101 +184,6 @@ async fn compose_service_delivers() {
     let requests = receiver.wait_for(1, PATIENCE).await;
     assert_eq!((requests[0].header("x-topic"), requests[0].json()), ("order.created", json!({ "order": 7 })));
     assert!(worker.terminate(PATIENCE).await.success());
-}
-
-/// The same on MySQL, with the user and the rights of its page.
-#[tokio::test]
-async fn publishing_as_documented_on_mysql() {
-    let page = std::fs::read_to_string(testkit::workspace_root().join("docs/guide/mysql.md")).unwrap();
-    let sql: Vec<String> = blocks(&page).into_iter().filter(|(info, _)| *info == "sql").map(|(_, text)| text).collect();
-    let [relay, order, grant, both_forms] = sql.try_into().unwrap();
-    let server = testkit::mysql().await;
-    let shop = server.fresh_database_name().await;
-    let name = format!("{shop}_queuebox");
-    let (owner, app) = (testkit::unique("relay"), testkit::unique("shop_app"));
-    let ours = |text: &str| {
-        let text = text.replace("queuebox.", "@.").replace("queuebox;", "@;");
-        text.replace("shop_app", &app).replace("relay", &owner).replace('@', &name)
-    };
-    server.sql(&shop, &ours(&relay)).await;
-    let orders = "CREATE TABLE orders (id BIGINT PRIMARY KEY, status TEXT); INSERT INTO orders VALUES (7, 'new');";
-    server.sql(&shop, &format!("{orders} CREATE USER {app}; GRANT SELECT, UPDATE ON {shop}.orders TO {app};")).await;
-
-    let folder = tempfile::Builder::new().prefix("queuebox-world-").tempdir().unwrap();
-    let world = World::with(Db::mysql(server.url_of(&name)).await, folder).await;
-    let world = world.env("DATABASE_URL", &format!("mysql://{owner}:PASSWORD@127.0.0.1:{}/{name}", server.port()));
-    world.start().await;
-    server.sql(&name, &ours(&grant)).await;
-    let application = Db::mysql(format!("mysql://{app}@127.0.0.1:{}/{shop}", server.port())).await;
-    application.execute(&ours(&order)).await;
-    let requests = world.receiver.wait_for(1, PATIENCE).await;
-    assert_eq!(requests[0].json(), serde_json::json!({ "order": 7 }));
-    assert_eq!(requests[0].header("x-message-key"), "customer-7");
-
-    // As Django and SQLAlchemy write a UUID.
-    let insert =
-        |id: &str| format!("INSERT INTO {name}.outbox (id, topic, payload) VALUES ('{id}', 'order.paid', '1')");
-    application.execute(&insert("0f8fad5bd9cb469fa16570867728950e")).await;
-    let requests = world.receiver.wait_for(2, PATIENCE).await;
-    assert_eq!(requests[1].header("x-message-id"), "0f8fad5b-d9cb-469f-a165-70867728950e");
-    server.sql(&name, &ours(&both_forms)).await;
-    for repeated_or_invalid in ["0f8fad5b-d9cb-469f-a165-70867728950e", "zf8fad5bd9cb469fa16570867728950e"] {
-        assert!(application.try_execute(&insert(repeated_or_invalid)).await.is_err());
-    }
-    application.execute(&ours(&order)).await;
-    world.receiver.wait_for(3, PATIENCE).await;
-    assert_eq!(application.rows(&format!("SELECT id FROM {name}.outbox")).await.len(), 3);
-    world.finish().await;
-    server.sql("information_schema", &format!("DROP USER {owner}, {app}; DROP DATABASE {name}")).await;
-}
-
-/// The same on SQL Server, as the user of the test server: Babelfish gives nobody else the right to make tables.
-#[tokio::test]
-#[ignore = "needs QUEUEBOX_TEST_SQLSERVER_URL"]
-async fn publishing_as_documented_on_sqlserver() {
-    let page = std::fs::read_to_string(testkit::workspace_root().join("docs/guide/sqlserver.md")).unwrap();
-    let sql: Vec<String> = blocks(&page).into_iter().filter(|(info, _)| *info == "sql").map(|(_, text)| text).collect();
-    let [_, order, _] = sql.try_into().unwrap();
-    let server = testkit::sqlserver().await;
-    let name = server.fresh_database_name().await;
-    let orders =
-        "CREATE TABLE orders (id BIGINT PRIMARY KEY, status NVARCHAR(20)); INSERT INTO orders VALUES (7, N'new')";
-    server.sql(&name, orders).await;
-    server.sql(&name, "CREATE SCHEMA queuebox").await;
-    let folder = tempfile::Builder::new().prefix("queuebox-world-").tempdir().unwrap();
-    let world = World::with(Db::sqlserver(server.url_of(&name)).await, folder).await;
-    let world = world.relay(json!({ "database": { "sqlserver": { "schema": "queuebox" } } }));
-    world.start().await;
-    server.sql(&name, &order).await;
-    let requests = world.receiver.wait_for(1, PATIENCE).await;
-    assert_eq!(requests[0].json(), serde_json::json!({ "order": 7 }));
-    assert_eq!(requests[0].header("x-message-key"), "customer-7");
-    world.finish().await;
-}
-
-#[tokio::test]
-async fn changes_of_a_table_are_published_as_documented_on_postgres() {
-    let page = std::fs::read_to_string(testkit::workspace_root().join("docs/guide/table-changes.md")).unwrap();
-    let [(_, manifests), (_, commands), (_, update), (_, payload)] = blocks(&page).try_into().unwrap();
-    let world = World::on(Kind::Postgres).await;
-    world.db.execute("CREATE TABLE orders (id int PRIMARY KEY, status text, total int); INSERT INTO orders VALUES (7, 'new', 30)").await;
-    let ports =
-        format!("spec:\n  http: {{port: {}, managementPort: {}}}\n", testkit::free_port(), testkit::free_port());
-    let manifests = manifests.replace("8099", &world.receiver.port().to_string()).replacen("spec:\n", &ports, 1);
-    std::fs::write(world.folder().join("shop.yaml"), manifests).unwrap();
-    let program =
-        |line: &str| world.program(&line.split(' ').skip(1).take_while(|word| *word != ">").collect::<Vec<_>>());
-    let [migrate, trigger, _psql, run] = commands.lines().collect::<Vec<_>>().try_into().unwrap();
-    assert!(program(migrate).run(PATIENCE).await.0.success());
-    let (_, script, log) = program(trigger).run(PATIENCE).await;
-    // The server of the tests allows two-phase commits, which is not the default.
-    assert!(log.lines().all(|line| line.contains("max_prepared_transactions")), "{log}");
-    world.psql(&script).await.unwrap();
-    let _worker = program(run).spawn();
-    world.db.execute(&update).await;
-    let request = world.receiver.wait_for(1, PATIENCE).await.remove(0);
-    assert_eq!((request.header("x-topic"), request.header("x-message-key")), ("orders.updated", "orders:7"));
-    assert_eq!(request.json(), serde_json::from_str::<Value>(&payload).unwrap());
 }
 
 /// The receiver of the page verifies each request with the official library of Standard Webhooks.

@@ -24,6 +24,8 @@ mod docs;
 mod earlier_commands;
 #[cfg(feature = "all")]
 mod examples;
+#[cfg(feature = "all")]
+mod guide_sql;
 mod scenarios;
 mod support;
 #[cfg(feature = "all")]
