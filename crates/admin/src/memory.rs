@@ -15,8 +15,8 @@ use queuebox_core::{
     ports::{
         MessageHistory, Pauses, Scope,
         history::{
-            Deleted, Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Place, Pruned,
-            Select, Selected,
+            Deleted, Direction, Edit, EndpointFilter, Expansion, HistoryCursor, HistoryEntry, HistoryFilter,
+            HistoryRow, Place, Pruned, Select, Selected,
         },
         outbox::PruneRule,
         pauses::Pause,
@@ -36,6 +36,8 @@ pub struct Memory {
     pub pauses: Mutex<Vec<Pause>>,
     /// The statement of this number, counted from 1, fails; 0 = none.
     pub fails_at: AtomicUsize,
+    /// The number of rows that pages have returned.
+    pub rows_read: AtomicUsize,
 }
 
 /// An outbox row; the number is its id, its sequence, and its second since [`EPOCH_US`].
@@ -135,12 +137,23 @@ fn meets(filter: &HistoryFilter, row: &HistoryRow) -> bool {
         && same(filter.event_type.as_ref(), row.event_type.as_ref())
         && same(filter.consumption.as_ref(), row.consumption.as_ref())
         && same(filter.parent_id.as_ref(), row.parent_id.as_ref())
+        && filter.endpoint.as_ref().is_none_or(|endpoint| is_for(endpoint, row))
         && filter
             .code
             .as_ref()
             .is_none_or(|code| row.last_error.as_ref().is_some_and(|error| error.starts_with(&format!("{code}:"))))
         && filter.created_after_us.is_none_or(|after| row.created_at_us > after)
         && filter.created_before_us.is_none_or(|before| row.created_at_us < before)
+}
+
+fn is_for(endpoint: &EndpointFilter, row: &HistoryRow) -> bool {
+    let has_id = row.endpoint().is_some_and(|id| endpoint.ids.iter().any(|wanted| wanted == id));
+    match row.state {
+        State::Sent if row.parent_id.is_none() => false,
+        State::Sent if !endpoint.columns.is_empty() => row.destination.iter().any(|it| endpoint.columns.contains(it)),
+        State::Pending | State::Processing if row.endpoint().is_none() => endpoint.includes_uncopied,
+        _ => has_id,
+    }
 }
 
 #[async_trait]
@@ -169,6 +182,10 @@ impl MessageHistory for Memory {
         limit: u32,
     ) -> Result<Vec<HistoryRow>, Fault> {
         let order = |cursor: HistoryCursor| (cursor.created_at, cursor.id);
+        let place = |row: &HistoryRow| match direction {
+            Direction::HighestSequenceFirst => order(row.place_by_sequence()),
+            _ => order(row.cursor),
+        };
         let rows = self.rows.lock().unwrap();
         let mut found: Vec<HistoryRow> = rows
             .iter()
@@ -176,15 +193,16 @@ impl MessageHistory for Memory {
             .map(|(_, entry)| entry.row.clone())
             .filter(|row| match (after, direction) {
                 (None, _) => true,
-                (Some(after), Direction::NewestFirst) => order(row.cursor) < order(after),
-                (Some(after), Direction::OldestFirst) => order(row.cursor) > order(after),
+                (Some(after), Direction::OldestFirst) => place(row) > order(after),
+                (Some(after), _) => place(row) < order(after),
             })
             .collect();
-        found.sort_by_key(|row| order(row.cursor));
-        if direction == Direction::NewestFirst {
+        found.sort_by_key(place);
+        if direction != Direction::OldestFirst {
             found.reverse();
         }
         found.truncate(limit as usize);
+        self.rows_read.fetch_add(found.len(), Ordering::SeqCst);
         Ok(found)
     }
 

@@ -1,6 +1,8 @@
 //! Decides which rows a filter selects. The database checks a part of it. Its result is then checked again with the
 //! whole filter, since the database knows neither patterns nor routes, and some databases ignore case.
 
+use std::collections::BTreeSet;
+
 use queuebox_api::checked::{Route, current_name};
 use queuebox_core::{
     Fault,
@@ -8,7 +10,8 @@ use queuebox_core::{
     pattern::Pattern,
     ports::{
         MessageHistory,
-        history::{HistoryFilter, HistoryRow},
+        endpoints::Recipient,
+        history::{EndpointFilter, HistoryFilter, HistoryRow},
     },
 };
 
@@ -61,9 +64,27 @@ impl Matcher<'_> {
             created_after_us: filter.created_after_us,
             created_before_us: filter.created_before_us,
             parent_id: None,
+            // Ids are found faster, and may name an original, which the delivery log lacks.
+            endpoint: self.endpoint().filter(|_| filter.ids.is_empty()),
             includes_locked: false,
             idempotency_key: None,
         }
+    }
+
+    /// The filter's endpoint at its destination, or else at each Destination with endpoints, also under their former names.
+    pub fn endpoint(&self) -> Option<EndpointFilter> {
+        let ids = Vec::from_iter(crate::endpoint_id::spellings(self.filter.endpoint.as_deref()?));
+        let mut names: BTreeSet<&str> = match self.target() {
+            Some(name) => [name].into(),
+            None => self.routes.iter().flat_map(|route| &route.with_endpoints).map(String::as_str).collect(),
+        };
+        for (former, current) in self.routes.iter().flat_map(|route| &route.former_names) {
+            if names.contains(current.as_str()) {
+                names.insert(former);
+            }
+        }
+        let columns = names.iter().flat_map(|name| ids.iter().map(|id| Recipient::new(name, Some(id)).column()));
+        Some(EndpointFilter { columns: columns.collect(), ids, includes_uncopied: false })
     }
 
     /// Whether the database may return rows that the filter does not select.

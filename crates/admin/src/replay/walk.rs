@@ -344,6 +344,10 @@ impl<'a> Walk<'a> {
     async fn pages(&self) -> Result<Pages, Fault> {
         let mut filter = self.matcher.in_database(self.states.clone());
         filter.includes_locked = self.verb == Verb::Cancel;
+        if let Some(endpoint) = &mut filter.endpoint {
+            // A cancellation counts the messages that it cannot stop.
+            endpoint.includes_uncopied = self.verb == Verb::Cancel;
+        }
         add_copies(self.history, self.table, &mut filter.ids).await?;
         Ok(Pages::new(self.table, filter, self.verb == Verb::Replay))
     }

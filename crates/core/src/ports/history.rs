@@ -42,8 +42,22 @@ pub struct HistoryFilter {
     pub created_before_us: Option<i64>,
     /// Outbox: children of this parent.
     pub parent_id: Option<Uuid>,
+    /// Outbox: the rows for one customer's endpoint.
+    pub endpoint: Option<EndpointFilter>,
     /// Waits for rows that others have locked, where a page would skip them.
     pub includes_locked: bool,
+}
+
+/// The rows for one customer's endpoint. A store may return some others too, so the caller checks each row.
+#[derive(Debug, Clone, Default)]
+pub struct EndpointFilter {
+    /// The spellings of its id, at least one. They select the rows that are not `sent`, under the name of any Destination.
+    pub ids: Vec<String>,
+    /// The values `NAME/ID` that select its `sent` copies through the index of the delivery log. If there are none, the
+    /// database reads all copies to compare `ids`.
+    pub columns: Vec<String>,
+    /// Also selects the waiting rows that name no endpoint, because they may still get a copy for this one.
+    pub includes_uncopied: bool,
 }
 
 /// A place in the order of `(created_at, id)`.
@@ -169,6 +183,8 @@ pub enum Direction {
     NewestFirst,
     /// For scans.
     OldestFirst,
+    /// The reverse of the order of delivery. The cursor of a row is [`HistoryRow::place_by_sequence`].
+    HighestSequenceFirst,
 }
 
 /// A place in the order in which messages were first delivered.
@@ -348,6 +364,8 @@ pub struct SearchResult {
     pub places: Vec<HistoryCursor>,
     /// Where the search goes on, with the `created_at` of the last row that was looked at, in microseconds since 1970; `None` = every row was looked at.
     pub next: Option<(HistoryCursor, i64)>,
+    /// The store could not read the rows by their age, so those that it has not read may be newer than these.
+    pub is_unordered: bool,
 }
 
 impl SearchResult {
@@ -358,14 +376,14 @@ impl SearchResult {
         rows.truncate(limit);
         let last = rows.last().filter(|_| has_more).map(|(place, row)| (*place, row.created_at_us));
         let (places, rows) = rows.into_iter().unzip();
-        Self { rows, places, next: last.or(end) }
+        Self { rows, places, next: last.or(end), is_unordered: false }
     }
 }
 
 /// Finished rows of one database.
 #[async_trait]
 pub trait MessageHistory: Send + Sync + 'static {
-    /// A page of rows in the order `(created_at, id)`, behind `after`.
+    /// A page of rows behind `after`, in the order `(created_at, id)` unless `direction` names another.
     async fn page(
         &self,
         table: Scope,

@@ -20,7 +20,8 @@ use queuebox_core::{
 };
 use queuebox_sql::{
     edit::{self, Dialect},
-    history::{Condition, column, conditions, finished_states, order},
+    endpoint_filter,
+    history::{Condition, column, conditions, finished_states, is_by_sequence, order},
     rows::{history_entry, history_row},
 };
 
@@ -105,7 +106,9 @@ fn filter(table: Scope, filter: &HistoryFilter, created: &str) -> (String, Args)
         };
         sql.push_str(&format!("\n   AND {text}"));
     }
-    (sql, args)
+    // Parameters have no numbers here.
+    let endpoint = endpoint_filter::condition::<MysqlStore>(queuebox_sql::Dialect::Mysql, table, filter, 0);
+    (sql + &endpoint.line(), endpoint.values.into_iter().fold(args, Args::bind))
 }
 
 impl MysqlStore {
@@ -138,16 +141,27 @@ impl MysqlStore {
             Scope::Outbox => (OUTBOX_ROW, "o.{o.id}"),
             Scope::Inbox => (INBOX_ROW, "i.{i.id}"),
         };
-        let (from, created) = self.page_source(table, filters);
+        let (from, created, number, value) = if is_by_sequence(table, direction) {
+            ("{outbox} o", "o.{o.created_at}", "o.{o.sequence}", "?")
+        } else {
+            let (from, created) = self.page_source(table, filters);
+            (from, created, created, AT)
+        };
         let (than, order) = order(direction);
         let (mut sql, mut args) = filter(table, filters, created);
         if let Some(HistoryCursor { created_at, id: last }) = after {
             // `id` settles ties, so a page that ends inside equal times goes on behind the last row.
-            sql.push_str(&format!("\n   AND ({created} {than} {AT} OR {created} = {AT} AND {id} {than} ?)"));
+            sql.push_str(&format!("\n   AND ({number} {than} {value} OR {number} = {value} AND {id} {than} ?)"));
             args = args.bind(created_at).bind(created_at).uuid(last);
         }
+        // MySQL takes the order from the index of the delivery log only without the id. That index has no ties, because a
+        // message has one copy for an endpoint.
+        let is_one_log = is_by_sequence(table, direction)
+            && filters.states == [State::Sent]
+            && filters.endpoint.as_ref().is_some_and(|endpoint| endpoint.columns.len() == 1);
+        let by_id = if is_one_log { String::new() } else { format!(", {id} {order}") };
         let sql = format!(
-            "SELECT {row}\n  FROM {from}\n WHERE {created} IS NOT NULL{sql}\n ORDER BY {created} {order}, {id} {order} LIMIT ?"
+            "SELECT {row}\n  FROM {from}\n WHERE {number} IS NOT NULL{sql}\n ORDER BY {number} {order}{by_id} LIMIT ?"
         );
         let rows = self.db.rows_once(&self.tables.get().render(&sql, &[]), args.bind(limit)).await?;
         rows.iter().map(|row| history_row(&mut RowReader::of(row))).collect()

@@ -22,6 +22,8 @@ use queuebox_core::{
 };
 use queuebox_sql::{
     edit::{self, Dialect},
+    endpoint_filter,
+    history::{column, is_by_sequence, order},
     retention::applies,
     rows::{history_entry, history_row},
     template::fill,
@@ -70,9 +72,12 @@ const INBOX_FILTER: &str = "
    AND ($10::timestamptz IS NULL OR i.{i.created_at} < $10)";
 
 /// `id` settles ties, so a page that ends inside equal times goes on behind the last row.
-const PAGE: &str = "SELECT {row}{filter}
-   AND ($13::timestamptz IS NULL OR ({t}.{{t}.created_at}, {t}.{{t}.id}) {than} ($13, $14::uuid))
- ORDER BY {t}.{{t}.created_at} {order}, {t}.{{t}.id} {order} LIMIT $15";
+const PAGE: &str = "SELECT {row}{filter}{of_endpoint}
+   AND ($13::{type} IS NULL OR ({number}, {id}) {than} ($13, $14::uuid))
+ ORDER BY {number} {order}, {id} {order} LIMIT $15";
+
+/// The parameters of a page or a selection before those of `{of_endpoint}`.
+const PARAMETERS: usize = 15;
 
 const OUTBOX_ENTRY: &str = "
 SELECT {row}, {payload_format o}::text, {payload_bytes o}::bytea, convert_to({payload_text o}::text, {encoding}), convert_to(o.{o.headers}::text, {encoding}),
@@ -146,22 +151,40 @@ impl PostgresStore {
         after: Option<HistoryCursor>,
         limit: u32,
     ) -> Result<Vec<HistoryRow>, Error> {
-        let newest = direction == Direction::NewestFirst;
-        let name = if newest { "page_newest" } else { "page_oldest" };
-        let sql = self.variant(name, u32::from(table == Scope::Inbox), || {
-            let (row, rows, alias) = match table {
-                Scope::Outbox => (OUTBOX_ROW, OUTBOX_FILTER, "o"),
-                Scope::Inbox => (INBOX_ROW, INBOX_FILTER, "i"),
-            };
-            let (than, order) = if newest { ("<", "DESC") } else { (">", "ASC") };
-            let texts = [("row", row), ("filter", rows), ("t", alias), ("than", than), ("order", order)];
-            (fill(PAGE, &texts), self.words())
-        });
-        let args = filter_args(filter)
-            .bind(after.map(|cursor| Ticks(cursor.created_at)))
-            .bind(after.map(|cursor| cursor.id))
-            .bind(i64::from(limit));
-        self.db.rows_planned(&sql, args).await?.iter().map(|row| history_row(&mut RowReader::of(row))).collect()
+        let (row, rows) = if table == Scope::Outbox { (OUTBOX_ROW, OUTBOX_FILTER) } else { (INBOX_ROW, INBOX_FILTER) };
+        let (args, last) = (filter_args(filter), after.map(|cursor| cursor.created_at));
+        let (number, kind, args) = if is_by_sequence(table, direction) {
+            (column(table, "sequence"), "bigint", args.bind(last))
+        } else {
+            (column(table, "created_at"), "timestamptz", args.bind(last.map(Ticks)))
+        };
+        let (than, order) = order(direction);
+        let id = column(table, "id");
+        let texts = [
+            ("row", row),
+            ("filter", rows),
+            ("type", kind),
+            ("number", &number),
+            ("id", &id),
+            ("than", than),
+            ("order", order),
+        ];
+        let args = args.bind(after.map(|cursor| cursor.id)).bind(i64::from(limit));
+        let rows = self.filtered_rows(table, filter, &fill(PAGE, &texts), args).await?;
+        rows.iter().map(|row| history_row(&mut RowReader::of(row))).collect()
+    }
+
+    /// Runs a page or a selection, after it has filled in `{of_endpoint}`.
+    async fn filtered_rows(
+        &self,
+        table: Scope,
+        filter: &HistoryFilter,
+        template: &str,
+        args: Args,
+    ) -> Result<Vec<PgRow>, Error> {
+        let endpoint = endpoint_filter::condition::<Self>(queuebox_sql::Dialect::Postgres, table, filter, PARAMETERS);
+        let sql = self.tables.get().render(&fill(template, &[("of_endpoint", &endpoint.line())]), &self.words());
+        self.db.rows_planned(&sql.into(), endpoint.values.into_iter().fold(args, Args::bind)).await
     }
 
     async fn whole(&self, table: Scope, id: Uuid) -> Result<Option<HistoryEntry>, Error> {

@@ -47,7 +47,8 @@ pub enum Condition<'a> {
     Before(i64),
 }
 
-/// The conditions of a filter that apply to a table, each with its column.
+/// The conditions of a filter that apply to a table, each with its column. That for an endpoint is
+/// [separate](crate::endpoint_filter), and includes the states.
 pub fn conditions(table: Scope, filter: &HistoryFilter) -> Vec<(&'static str, Condition<'_>)> {
     let own = match table {
         Scope::Outbox => vec![
@@ -61,8 +62,9 @@ pub fn conditions(table: Scope, filter: &HistoryFilter) -> Vec<(&'static str, Co
             ("consumption", filter.consumption.map(|consumption| Condition::Text(consumption.as_str()))),
         ],
     };
+    let has_endpoint = table == Scope::Outbox && filter.endpoint.is_some();
     let common = [
-        ("state", list(&filter.states).map(Condition::States)),
+        ("state", list(&filter.states).filter(|_| !has_endpoint).map(Condition::States)),
         (if table == Scope::Outbox { "key" } else { "aggregate_id" }, filter.key.as_deref().map(Condition::Text)),
         ("last_error", filter.code.as_ref().map(|code| Condition::Prefix(format!("{code}:")))),
         ("id", list(&filter.ids).map(Condition::Ids)),
@@ -86,9 +88,14 @@ pub fn column(table: Scope, name: &str) -> String {
 /// How the rows behind a cursor compare with it, and the order of a page.
 pub fn order(direction: Direction) -> (&'static str, &'static str) {
     match direction {
-        Direction::NewestFirst => ("<", "DESC"),
+        Direction::NewestFirst | Direction::HighestSequenceFirst => ("<", "DESC"),
         Direction::OldestFirst => (">", "ASC"),
     }
+}
+
+/// Whether a page and its cursor follow `sequence` instead of `created_at`. The inbox has no such column.
+pub fn is_by_sequence(table: Scope, direction: Direction) -> bool {
+    table == Scope::Outbox && direction == Direction::HighestSequenceFirst
 }
 
 /// Whether rows of a table are finished in this state.

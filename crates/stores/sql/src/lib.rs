@@ -8,7 +8,7 @@
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`tls_bridge`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`takeover`], [`ownership`] |
 //! | Store received messages | [`admission`], [`digests`] |
-//! | List, change and delete finished rows | [`history`], [`finished`], [`edit`], [`retention`], [`cutoff`] |
+//! | List, change and delete finished rows | [`history`], [`endpoint_filter`], [`finished`], [`edit`], [`retention`], [`cutoff`] |
 //! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
 //! | Stop waiting rows | [`cancel`], [`expiry`] |
 //! | `queuebox doctor` | [`findings`], [`hazards`], [`distributed`] |
@@ -32,6 +32,7 @@ mod dialect;
 pub mod digests;
 pub mod distributed;
 pub mod edit;
+pub mod endpoint_filter;
 pub mod endpoints;
 pub mod erasure;
 pub mod errors;

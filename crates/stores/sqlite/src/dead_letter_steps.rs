@@ -9,7 +9,7 @@ use queuebox_core::{
     message::State,
     ports::{
         MessageHistory as _, Scope,
-        history::{Direction, HistoryFilter},
+        history::{Direction, EndpointFilter, HistoryFilter, Select},
         schema::{MigrateOptions, Schema as _},
     },
 };
@@ -97,4 +97,38 @@ async fn ten_times_the_dead_letters_take_ten_times_the_steps() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn the_steps_for_an_endpoint_do_not_grow_with_the_deliveries_of_others() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(SqliteConfig::new(directory.path().join("queuebox.db"))).await.unwrap();
+    store.migrate(MigrateOptions::default()).await.unwrap();
+    store.check().await.unwrap();
+    let counter = count_steps(&store).await;
+    let endpoint = EndpointFilter { ids: vec!["7".into()], columns: vec!["east/7".into()], includes_uncopied: false };
+    let mut steps = Vec::new();
+    for others in [30, 3_000] {
+        let sql = format!(
+            "CREATE INDEX IF NOT EXISTS delivery_log ON outbox (destination, sequence) WHERE parent_id IS NOT NULL;
+             DELETE FROM outbox;
+             WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < {others})
+             INSERT INTO outbox (topic, payload, state, parent_id, destination)
+             SELECT 't', '1', iif(i = 1, 'dead', 'sent'), '{}', iif(i < 2, 'east/7', 'east/8') FROM n",
+            queuebox_core::Uuid::nil()
+        );
+        sqlx::raw_sql(queuebox_sql::statement(sql)).execute(&store.inner.writer).await.unwrap();
+        counter.store(0, Ordering::Relaxed);
+        for states in [vec![State::Sent], vec![State::Dead], vec![State::Sent, State::Dead, State::Pending]] {
+            let rows = states.len().min(2);
+            let filter = HistoryFilter { states, endpoint: Some(endpoint.clone()), ..HistoryFilter::default() };
+            for direction in [Direction::NewestFirst, Direction::HighestSequenceFirst] {
+                assert_eq!(store.page(Scope::Outbox, &filter, direction, None, PAGE).await.unwrap().len(), rows);
+            }
+            let select = Select { filter, without_parents: true, after: None, limit: PAGE };
+            assert_eq!(store.select(Scope::Outbox, &select).await.unwrap().ids.len(), rows);
+        }
+        steps.push(counter.load(Ordering::Relaxed));
+    }
+    assert!(steps[0] > 30 && steps[1] < 2 * steps[0], "{steps:?}");
 }

@@ -21,7 +21,8 @@ use queuebox_core::{
 use queuebox_sql::{
     columns::placeholder,
     edit::{self, Dialect},
-    history::{Condition, conditions},
+    endpoint_filter,
+    history::{Condition, conditions, is_by_sequence},
     retention::applies,
     rows::{history_entry, history_row},
 };
@@ -122,16 +123,24 @@ impl Conditions {
             all.sql.push(sql);
             all.values.push(Value::Text(value));
         }
+        let endpoint =
+            endpoint_filter::condition::<SqliteStore>(queuebox_sql::Dialect::Sqlite, table, filter, all.values.len());
+        all.sql.extend(endpoint.template);
+        all.values.extend(endpoint.values.into_iter().map(Value::Text));
         all
     }
 
     fn behind(&mut self, table: Scope, direction: Direction, after: HistoryCursor) {
         let sign = if direction == Direction::OldestFirst { ">" } else { "<" };
-        let (created, id) = order(table);
-        self.values.push(Value::Text(ticks::text(after.created_at)));
+        let (number, id) = page_order(table, direction);
+        self.values.push(if is_by_sequence(table, direction) {
+            Value::Number(after.created_at)
+        } else {
+            Value::Text(ticks::text(after.created_at))
+        });
         self.values.push(Value::Text(after.id.to_string()));
         let last = self.values.len();
-        self.sql.push(format!("(t.{created}, t.{id}) {sign} (?{}, ?{last})", last - 1));
+        self.sql.push(format!("(t.{number}, t.{id}) {sign} (?{}, ?{last})", last - 1));
     }
 
     fn clause(&self) -> String {
@@ -154,6 +163,10 @@ fn order(table: Scope) -> (&'static str, &'static str) {
         Scope::Outbox => ("{o.created_at}", "{o.id}"),
         Scope::Inbox => ("{i.created_at}", "{i.id}"),
     }
+}
+
+fn page_order(table: Scope, direction: Direction) -> (&'static str, &'static str) {
+    if is_by_sequence(table, direction) { ("{o.sequence}", "{o.id}") } else { order(table) }
 }
 
 fn row_of(table: Scope) -> (&'static str, &'static str) {
@@ -192,13 +205,13 @@ impl MessageHistory for SqliteStore {
             conditions.behind(table, direction, after);
         }
         let (columns, from) = row_of(table);
-        let (created, id) = order(table);
+        let (number, id) = page_order(table, direction);
         let way = if direction == Direction::OldestFirst { "ASC" } else { "DESC" };
         let clause = conditions.clause();
         conditions.values.push(Value::Number(i64::from(limit)));
         let limit = conditions.values.len();
         let sql = format!(
-            "SELECT {columns} FROM {from} AS t {clause} ORDER BY t.{created} {way}, t.{id} {way} LIMIT ?{limit}"
+            "SELECT {columns} FROM {from} AS t {clause} ORDER BY t.{number} {way}, t.{id} {way} LIMIT ?{limit}"
         );
         let mut session = self.read(None).await?;
         let rows = conditions

@@ -20,7 +20,8 @@ use queuebox_core::{
 };
 use queuebox_sql::{
     edit::{self, Dialect},
-    history::{Condition, column, conditions, finished_states, order},
+    endpoint_filter,
+    history::{Condition, column, conditions, finished_states, is_by_sequence, order},
     rows::{history_entry, history_row},
 };
 use tiberius::Row;
@@ -124,7 +125,9 @@ fn filter(table: Scope, filter: &HistoryFilter) -> Result<(String, Args), Error>
         };
         sql.push_str(&format!("\n   AND {text}"));
     }
-    Ok((sql, args))
+    let endpoint =
+        endpoint_filter::condition::<SqlServerStore>(queuebox_sql::Dialect::SqlServer, table, filter, args.len());
+    Ok((sql + &endpoint.line(), endpoint.values.into_iter().fold(args, Args::text)))
 }
 
 impl SqlServerStore {
@@ -137,7 +140,9 @@ impl SqlServerStore {
         limit: u32,
     ) -> Result<Vec<HistoryRow>, Error> {
         // Ids are in the server's own order, which is that of its indexes: any other would sort all rows for each page.
-        let (row, from, created, id) = match table {
+        let is_by_sequence = is_by_sequence(table, direction);
+        let (row, from, number, id) = match table {
+            Scope::Outbox if is_by_sequence => (OUTBOX_ROW, "{outbox} o {read}", "o.{o.sequence}", "o.{o.id}"),
             Scope::Outbox => (OUTBOX_ROW, "{outbox} o {read}", "o.{o.created_at}", "o.{o.id}"),
             Scope::Inbox => (INBOX_ROW, "{inbox} i {read}", "i.{i.created_at}", "i.{i.id}"),
         };
@@ -146,13 +151,16 @@ impl SqlServerStore {
         let (mut sql, mut args) = filter(table, filters)?;
         if let Some(HistoryCursor { created_at, id: last }) = after {
             // `id` settles ties, so a page that ends inside equal times goes on behind the last row.
-            args = args.time(created_at).uuid(last);
+            args = if is_by_sequence { args.number(created_at) } else { args.time(created_at) };
+            args = args.uuid(last);
             let (at, last) = (args.len() - 1, args.len());
-            sql.push_str(&format!("\n   AND ({created} {than} ?{at} OR {created} = ?{at} AND {id} {than} ?{last})"));
+            sql.push_str(&format!(
+                "\n   AND {number} {than}= ?{at} AND ({number} {than} ?{at} OR {id} {than} ?{last})"
+            ));
         }
         let args = args.number(limit);
         let sql = format!(
-            "SELECT TOP (?{}) {row}\n  FROM {from}\n WHERE 1 = 1{sql}\n ORDER BY {created} {order}, {id} {order}",
+            "SELECT TOP (?{}) {row}\n  FROM {from}\n WHERE 1 = 1{sql}\n ORDER BY {number} {order}, {id} {order}",
             args.len()
         );
         let rows = self.db.rows(&self.templates.render(&sql), args).await?;

@@ -8,7 +8,7 @@ use queuebox_core::{
     message::{Forward, State},
     ports::{
         Fence, Scope,
-        history::{Direction, HistoryFilter},
+        history::{Direction, EndpointFilter, HistoryFilter, Select},
         outbox::{Child, Destinations, Outcome, PruneRule, Read, Routing, Scan},
         schema::Schema,
     },
@@ -138,6 +138,36 @@ async fn dead_letters(w: &W, table: Scope) {
     assert_eq!(bounded(w, "discard", w.store.discard(table, discarded)).await.unwrap(), discarded);
 }
 
+/// One endpoint has half of the delivered rows, and another one only a few old ones.
+async fn endpoints(w: &W) {
+    w.h.execute(&format!(
+        "UPDATE outbox SET parent_id = UUID(), \
+         destination = CONCAT('east/', IF(sequence BETWEEN 101 AND 100 + {STEP}, 'rare', sequence % 2)) \
+         WHERE state = 'sent'"
+    ))
+    .await;
+    w.h.server
+        .sql(&w.h.database, "CREATE INDEX delivery_log ON outbox (destination, sequence); ANALYZE TABLE outbox")
+        .await;
+    let of = |id: &str, states: &[State]| {
+        let endpoint =
+            EndpointFilter { ids: vec![id.into()], columns: vec![format!("east/{id}")], includes_uncopied: false };
+        HistoryFilter { states: states.to_vec(), endpoint: Some(endpoint), ..HistoryFilter::default() }
+    };
+    for (id, direction) in [
+        ("1", Direction::HighestSequenceFirst),
+        ("rare", Direction::HighestSequenceFirst),
+        ("rare", Direction::NewestFirst),
+    ] {
+        let filter = of(id, &[State::Sent]);
+        let page = bounded(w, "page of an endpoint", w.store.page(Scope::Outbox, &filter, direction, None, STEP));
+        assert_eq!(page.await.unwrap().len(), STEP as usize);
+    }
+    let select = Select { filter: of("rare", &[State::Sent, State::Processing]), limit: ROWS, ..Select::default() };
+    let selected = bounded(w, "selection of an endpoint", w.store.select(Scope::Outbox, &select)).await;
+    assert_eq!(selected.unwrap().ids.len(), STEP as usize);
+}
+
 async fn retention(w: &W) {
     for (table, state) in [(Scope::Outbox, State::Sent), (Scope::Inbox, State::Processed)] {
         let pruned =
@@ -162,6 +192,7 @@ async fn no_step_reads_the_table(server: MySql) {
     dead_letters(&w, Scope::Outbox).await;
     dead_letters(&w, Scope::Inbox).await;
     retention(&w).await;
+    endpoints(&w).await;
     bounded(&w, "retire", w.store.retire(&worker, LaneSet::EMPTY)).await.unwrap();
 }
 

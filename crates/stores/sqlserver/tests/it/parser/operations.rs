@@ -13,7 +13,7 @@ use queuebox_core::{
         Inbox, Lanes, MessageHistory, Outbox, Scope,
         blocker::Waiter,
         endpoints::{By, Endpoint, EndpointTable, FailingEndpoint, FailureTime, LogPage, NoticeStage, Topics},
-        history::{Direction, Edit, HistoryCursor, HistoryFilter, Place, Select},
+        history::{Direction, Edit, EndpointFilter, HistoryCursor, HistoryFilter, Place, Select},
         insert::{Insert, NewMessage},
         lanes::Registration,
         outbox::{PruneRule, Read},
@@ -86,11 +86,16 @@ async fn list_rows(store: &SqlServerStore, table: Scope) {
         created_after_us: Some(0),
         created_before_us: Some(1),
         parent_id: Some(Uuid::nil()),
+        endpoint: Some(EndpointFilter { ids: vec!["1".into()], columns: vec!["a/1".into()], includes_uncopied: true }),
         includes_locked: true,
     };
     let cursor = Some(HistoryCursor { created_at: 0, id: Uuid::nil() });
     store.page(table, &HistoryFilter::default(), Direction::NewestFirst, None, 1).await.ok();
     store.page(table, &filter, Direction::OldestFirst, cursor, 1).await.ok();
+    for includes_locked in [false, true] {
+        let any_state = HistoryFilter { states: Vec::new(), includes_locked, ..filter.clone() };
+        store.page(table, &any_state, Direction::HighestSequenceFirst, cursor, 1).await.ok();
+    }
     store.newest(table, &[State::Sent], cursor, 1).await.ok();
     let after = Some(Place { number: 0, id: Uuid::nil() });
     store.select(table, &Select { filter, without_parents: true, after, limit: 1 }).await.ok();
