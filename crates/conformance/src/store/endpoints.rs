@@ -1,8 +1,11 @@
 //! The statements about customers' endpoints that need no table of an application.
 
+use std::collections::HashSet;
+
 use queuebox_core::{
     Fault, FaultCode, Uuid,
     attempts::FailedAttempt,
+    message::State,
     ports::{
         Scope,
         endpoints::{
@@ -10,7 +13,7 @@ use queuebox_core::{
             NoticeStage::{Announced, Closed, Due, Early},
             NoticeState,
         },
-        history::Search,
+        history::{Direction, EndpointFilter, HistoryFilter, Search, Select},
     },
 };
 
@@ -73,13 +76,88 @@ pub async fn the_copies_of_an_endpoint_are_listed_in_pages<H: StoreHarness>() {
     }
 
     let (mut search, mut seen) = (Search { window: 2, limit: 2, ..Search::default() }, Vec::new());
-    for _ in 0..=ids.len() {
+    for _ in 0..=2 * ids.len() {
         let found = w.store.search(Scope::Outbox, &search).await.unwrap();
         seen.extend(found.rows.first().map(|row| row.id));
-        search.after = found.places.first().copied();
+        search.after = found.places.first().copied().or(found.next.map(|(place, _)| place));
+        if search.after.is_none() {
+            break;
+        }
     }
     assert_eq!(seen[0], ids[4], "the newest is first");
     seen.sort_unstable();
     ids.sort_unstable();
     assert_eq!(seen, ids);
+}
+
+/// Copies are found under the names of the filter. Rows that are not `sent` are found under any name, also if they are no copies.
+pub async fn pages_and_selections_find_the_rows_of_an_endpoint<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let addressed = |state, to| Insert::key("k").with("state", literal(state)).with("destination", literal(to));
+    let copy = |state, to| addressed(state, to).with("parent_id", literal(&Uuid::new_v4().to_string()));
+    let own = [
+        copy("sent", "east/[7]"),
+        copy("sent", "west/[7]"),
+        copy("dead", "removed/[7]"),
+        addressed("dead", "east/[7]"),
+        copy("processing", "east/[7]"),
+        addressed("pending", "east/[7]"),
+    ];
+    let own = w.insert_all(own).await;
+    let others = [copy("sent", "east/7"), copy("dead", "east/7"), copy("pending", "east/[7]7"), Insert::key("k")];
+    let uncopied = w.insert_all(others).await[3];
+    let endpoint = EndpointFilter {
+        ids: vec!["[7]".into(), "other spelling".into()],
+        columns: vec!["east/[7]".into(), "west/[7]".into()],
+        includes_uncopied: false,
+    };
+    let with_uncopied = EndpointFilter { includes_uncopied: true, ..endpoint.clone() };
+    let without_names = EndpointFilter { columns: Vec::new(), ..endpoint.clone() };
+    for (states, endpoint, expected) in [
+        (vec![], &endpoint, own.clone()),
+        (vec![State::Sent], &endpoint, own[..2].to_vec()),
+        (vec![State::Sent], &without_names, own[..2].to_vec()),
+        (vec![State::Dead], &endpoint, own[2..4].to_vec()),
+        (vec![State::Pending, State::Dead], &with_uncopied, vec![own[2], own[3], own[5], uncopied]),
+    ] {
+        let filter =
+            HistoryFilter { states, key: Some("k".into()), endpoint: Some(endpoint.clone()), ..Default::default() };
+        let (mut after, mut listed) = (None, Vec::new());
+        loop {
+            let page = w.store.page(Scope::Outbox, &filter, Direction::HighestSequenceFirst, after, 2).await.unwrap();
+            let Some(last) = page.last() else { break };
+            after = Some(last.place_by_sequence());
+            listed.extend(page.iter().map(|row| row.id));
+        }
+        listed.reverse();
+        assert_eq!(listed, expected, "{filter:?}");
+        let by_time = w.store.page(Scope::Outbox, &filter, Direction::NewestFirst, None, 9).await.unwrap();
+        assert_eq!(by_time.len(), expected.len(), "{filter:?}");
+        let select = Select { filter, without_parents: true, after: None, limit: 9 };
+        assert_eq!(w.store.select(Scope::Outbox, &select).await.unwrap().ids, expected, "{select:?}");
+    }
+}
+
+/// Copies have random ids, and are listed with the age of their message all the same. A page may end among them.
+pub async fn a_search_finds_the_newest_copies_first<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let mut messages = Vec::new();
+    for age in (1..=4).rev() {
+        let original = Insert { id: Uuid::now_v7(), ..Insert::default() };
+        let id = w.insert(original.with("created_at", w.h.now_plus(-age * 60_000_000))).await;
+        w.expand(&fence, id, &["east/a", "east/b"]).await;
+        messages.extend([id; 3]);
+    }
+    messages.reverse();
+    let (mut search, mut rows) = (Search { window: 2, limit: 2, ..Search::default() }, Vec::new());
+    loop {
+        let found = w.store.search(Scope::Outbox, &search).await.unwrap();
+        assert!(!found.is_unordered || rows.len() + found.rows.len() == messages.len());
+        rows.extend(found.rows);
+        let Some((place, _)) = found.next else { break };
+        search.after = Some(place);
+    }
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| row.parent_id.unwrap_or(row.id))), messages);
+    assert_eq!(HashSet::<Uuid>::from_iter(rows.iter().map(|row| row.id)).len(), rows.len());
 }

@@ -167,6 +167,8 @@ macro_rules! store_tests {
         $crate::store_tests!(@module endpoints, $harness;
             the_notices_of_an_endpoint_change_only_from_the_expected_stage
             the_copies_of_an_endpoint_are_listed_in_pages
+            pages_and_selections_find_the_rows_of_an_endpoint
+            a_search_finds_the_newest_copies_first
         );
         $crate::store_tests!(@module schema, $harness;
             migrate_twice

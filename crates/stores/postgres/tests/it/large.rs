@@ -5,9 +5,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use queuebox_conformance::{
     dialect::Dialect,
-    store::{Capabilities, OpenTransaction, Setup, StoreHarness, endpoints, history},
+    store::{Capabilities, Insert, OpenTransaction, Setup, StoreHarness, World, endpoints, history},
 };
-use queuebox_core::ports::Store;
+use queuebox_core::{
+    Uuid,
+    ports::{Scope, Store, history::Search},
+};
 
 use crate::harness::PostgresHarness;
 
@@ -60,4 +63,25 @@ impl StoreHarness for LargeOutbox {
 async fn search_of_a_large_outbox_finds_the_same() {
     history::search_finds_what_people_know::<LargeOutbox>().await;
     endpoints::the_copies_of_an_endpoint_are_listed_in_pages::<LargeOutbox>().await;
+}
+
+#[tokio::test]
+async fn search_of_a_large_outbox_finds_the_newest_copies_first() {
+    endpoints::a_search_finds_the_newest_copies_first::<LargeOutbox>().await;
+}
+
+#[tokio::test]
+async fn search_of_a_large_outbox_says_if_messages_have_random_ids() {
+    let random = Uuid::from_u128(u128::MAX / 2);
+    let original = Insert { id: random, ..Insert::default() };
+    let copy = Insert::default().with("parent_id", format!("'{random}'"));
+    for row in [original, copy] {
+        let w = World::<LargeOutbox>::start().await;
+        let search = Search { window: 10, limit: 10, ..Search::default() };
+        w.insert(Insert { id: Uuid::now_v7(), ..Insert::default() }).await;
+        assert!(!w.store.search(Scope::Outbox, &search).await.unwrap().is_unordered);
+        w.insert(row).await;
+        let found = w.store.search(Scope::Outbox, &search).await.unwrap();
+        assert!(found.is_unordered && found.rows.len() == 2, "{found:?}");
+    }
 }
