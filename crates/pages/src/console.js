@@ -106,7 +106,7 @@ const OUTCOMES = {
   sent: ["good", "Delivered"],
   failed: ["warning", "Failed"],
   dead: ["bad", "Dead letter"],
-  expanded: ["quiet", "Split"],
+  expanded: ["quiet", "Routed"],
   expired: ["quiet", "Expired"],
   dropped: ["quiet", "Dropped"],
 };

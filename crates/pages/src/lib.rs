@@ -75,6 +75,18 @@ pub fn badge(tone: Tone, word: &str) -> Markup {
     html! { span class={ "badge " (class) } { (word) } }
 }
 
+/// A sentence that is also printed in terminals, where backticks mark its commands and names.
+pub fn prose(text: &str) -> Markup {
+    let has_pairs = text.matches('`').count().is_multiple_of(2);
+    html! {
+        @if has_pairs {
+            @for (place, part) in text.split('`').enumerate() {
+                @if place.is_multiple_of(2) { (part) } @else { code { (part) } }
+            }
+        } @else { (text) }
+    }
+}
+
 /// `12,345`.
 pub fn number(number: u64) -> String {
     let digits = number.to_string();
@@ -139,6 +151,12 @@ mod tests {
     #[test]
     fn numbers_are_readable() {
         assert_eq!([0, 999, 1_000, 1_234_567].map(number), ["0", "999", "1,000", "1,234,567"]);
+    }
+
+    #[test]
+    fn pairs_of_backticks_become_code_and_the_rest_stays_text() {
+        assert_eq!(prose("run `a <b>`, <i>").into_string(), "run <code>a &lt;b&gt;</code>, &lt;i&gt;");
+        assert_eq!(prose("a `b` c`").into_string(), "a `b` c`");
     }
 
     #[test]

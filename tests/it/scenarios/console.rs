@@ -74,6 +74,25 @@ async fn dead_letters_are_repaired_by_reason_on_mysql() {
 }
 
 #[tokio::test]
+async fn a_key_next_to_a_long_error_stays_on_one_line_on_sqlite() {
+    let world = local(Kind::Sqlite).await;
+    world.migrate().await;
+    let error = quoted(&format!("attempts: HTTP 500: {}", "something went wrong ".repeat(20)));
+    let dead = OutboxRow::new("order.created", 1).key("order-4").set("state", "'dead'").set("last_error", &error);
+    world.db.insert(dead).await;
+    let worker = world.start().await;
+    let mut browser = Browser::start().await;
+    browser.look(1_280, 800, false).await;
+    browser.open(&worker.management_url("/console/messages")).await;
+    browser.sees("order-4").await;
+    let lines = "(() => { const text = document.createRange(); \
+                 text.selectNodeContents(document.querySelector('[data-label=Key] code')); \
+                 return text.getClientRects().length; })()";
+    assert_eq!(browser.wait("the lines of the key", lines).await, 1);
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn console_shows_what_happens_and_why_it_does_not_on_mysql() {
     let world = local(Kind::Mysql).await;
     let worker = world.start().await;
