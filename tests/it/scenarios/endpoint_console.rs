@@ -105,3 +105,44 @@ on_every_database!(
     pages_and_commands_name_endpoints_without_their_secrets
 );
 on_sqlserver!(pages_and_commands_name_endpoints_without_their_secrets);
+
+/// How many rows of the outbox PostgreSQL has read. A session reports its numbers at the latest when it ends.
+async fn rows_read_by_ended_sessions(world: &World) -> i64 {
+    let others = "pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'queuebox%'";
+    wait_count(world, others, 0).await;
+    world.db.count("SELECT seq_tup_read + idx_tup_fetch AS n FROM pg_stat_user_tables WHERE relname = 'outbox'").await
+}
+
+/// The endpoint 41 got only the first message, and 42 the 52,000 after it. That is too many rows for the console to sort.
+#[tokio::test]
+async fn a_large_outbox_shows_its_newest_deliveries_and_the_oldest_of_an_endpoint_on_postgres() {
+    let world = with_two_tenants(Kind::Postgres, 200).await;
+    let fill = "
+        WITH message AS (
+            INSERT INTO outbox (id, topic, payload, state, last_error, created_at)
+            SELECT (lpad(to_hex(1767225600000 + n), 12, '0') || '70008000000000000000')::uuid, 'step.' || n, '1', 'sent',
+                   'expanded: ', to_timestamp(1767225600 + n / 1000.0)
+              FROM generate_series(0, 52000) n RETURNING *)
+        INSERT INTO outbox (id, parent_id, topic, payload, state, created_at, sequence, destination)
+        SELECT gen_random_uuid(), id, topic, payload, state, created_at, sequence,
+               CASE topic WHEN 'step.0' THEN 'customers/41' ELSE 'customers/42' END FROM message";
+    world.db.execute(fill).await;
+    world.db.execute("ANALYZE outbox").await;
+
+    let before = rows_read_by_ended_sessions(&world).await;
+    let listed = world.printed(&["dead-letters", "list", "--state", "sent", "--endpoint", "41"]).await;
+    assert!(listed.contains("step.0"), "{listed}");
+    let rows_read = rows_read_by_ended_sessions(&world).await - before;
+    assert!((1..1_000).contains(&rows_read), "{rows_read} rows");
+
+    let worker = world.start().await;
+    for path in ["", "?state=done", "?endpoint=42"] {
+        let page = worker.get(&format!("/console/messages{path}")).await.body;
+        let steps = page.split(">step.").skip(1).map(|rest| rest[..5].parse::<i64>().unwrap());
+        assert_eq!(Vec::from_iter(steps), Vec::from_iter((51_951..=52_000).rev()), "{path}");
+        assert_eq!(page.matches(">Delivered<").count(), 50, "{path}");
+    }
+    let page = worker.get("/console/messages?endpoint=41").await.body;
+    assert!(page.contains(">step.0<") && page.contains("All <small>1<"), "{page}");
+    world.finish().await;
+}

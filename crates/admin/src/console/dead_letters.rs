@@ -15,7 +15,7 @@ use super::{
     Console,
     access::Visitor,
     endpoints::Names,
-    format::{count, number, short, when},
+    format::{clock, count, number, short, when},
     page::{Page, Problem, Section, reason, table_name},
 };
 use crate::replay::{self, GROUPS_MAX, Group, Groups, Request};
@@ -71,7 +71,8 @@ pub(super) async fn show(
         }
     };
     let page = Page::new("Dead letters", Section::DeadLetters, content);
-    Ok(Page { is_live: !asked.all, ..page }.show(&console, &visitor))
+    let dead_letters = (!outbox.has_more && !inbox.has_more).then_some(outbox.rows + inbox.rows);
+    Ok(Page { is_live: !asked.all, dead_letters, ..page }.show(&console, &visitor))
 }
 
 fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
@@ -79,7 +80,7 @@ fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
     html! {
         @if !found.groups.is_empty() {
             section.letters {
-                @if !failed.is_empty() { h2 { @if table == Scope::Outbox { "Not delivered" } @else { "Received, not usable" } } }
+                @if !failed.is_empty() { h2 { @if table == Scope::Outbox { "Not delivered" } @else { "Received, not usable" } " " (sum(&failed, found)) } }
                 @if found.has_more {
                     p {
                         "These are the newest " (number(found.rows)) ". Older ones may have other reasons and destinations. "
@@ -89,7 +90,7 @@ fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
                 @if !found.totals.is_empty() { (totals(table, found)) }
                 @for group in &failed { (card(table, group, names)) }
                 @if !stopped.is_empty() {
-                    h2 { @if table == Scope::Outbox { "Cancelled or expired" } @else { "Received and cancelled, or doubtful repeats" } }
+                    h2 { @if table == Scope::Outbox { "Cancelled or expired" } @else { "Received and cancelled, or doubtful repeats" } " " (sum(&stopped, found)) }
                     p.muted { "These were stopped, and have not failed. They are sent again only if you choose their group." }
                     @for group in &stopped { (card(table, group, names)) }
                 }
@@ -99,6 +100,12 @@ fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
             }
         }
     }
+}
+
+/// The number of dead letters under one heading. The numbers of all headings add up to that in the menu.
+fn sum(groups: &[&Group], found: &Groups) -> Markup {
+    let is_cut = found.has_more || found.others() > 0;
+    html! { small { (number(groups.iter().map(|group| group.rows).sum())) @if is_cut { "+" } } }
 }
 
 /// The address of a page for all dead letters of a destination or source, or for those of one group.
@@ -119,7 +126,7 @@ fn totals(table: Scope, found: &Groups) -> Markup {
         ul.totals {
             @for (to, rows) in found.totals.iter().take(GROUPS_MAX) {
                 li {
-                    strong { (short(to, 80)) }
+                    strong { @if to == replay::NO_DESTINATION { "No destination" } @else { (short(to, 80)) } }
                     span.count { (number(*rows)) @if found.has_more { "+" } }
                     span.actions {
                         a.button.small href=(link("replay", table, Some(to), None)) { "Send all again…" }
@@ -150,7 +157,7 @@ fn card(table: Scope, group: &Group, names: &Names) -> Markup {
             }
             p.muted {
                 @if group.keys > 0 { (count(group.keys, "key")) ", " }
-                @if group.rows == 1 { "created " (when(group.newest_us)) } @else { "created " (when(group.oldest_us)) " to " (when(group.newest_us)) }
+                @if clock(group.oldest_us) == clock(group.newest_us) { "created " (when(group.newest_us)) } @else { "created " (when(group.oldest_us)) " to " (when(group.newest_us)) }
             }
             div.actions {
                 a.button href=(link("replay")) { "Send again…" }

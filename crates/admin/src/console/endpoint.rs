@@ -1,6 +1,11 @@
 //! One customer's endpoint: whose it is, whether it works, and what was sent to it.
 
-use std::{cmp::Reverse, collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use axum::{
     Extension, Form,
@@ -29,7 +34,7 @@ use super::{
     format::{clock, count, number, short, when},
     guard::check_form,
     list,
-    page::{Page, Problem, Section},
+    page::{Page, Problem, Section, prose},
     repair::rows_of,
 };
 use crate::endpoints::{self, Summary};
@@ -88,14 +93,23 @@ struct Log {
     last: Option<Attempt>,
 }
 
-async fn read_log(console: &Console, destination: &str, before: Option<i64>) -> Result<Log, Problem> {
-    let (tables, page) =
-        (console.parts.history.endpoints()?, LogPage { destination, before, only_tried: false, limit: SHOWN });
-    let attempts: HashMap<_, _> = tables.deliveries(page).await?.into_iter().collect();
-    let tried = tables.deliveries(LogPage { before: None, only_tried: true, ..page }).await?;
+/// Reads the log under the name of the Destination and under its former names.
+async fn read_log(console: &Console, endpoint: &Summary, before: Option<i64>) -> Result<Log, Problem> {
+    let renamed = console.parts.relay.routes.iter().flat_map(|route| &route.former_names);
+    let former = renamed.filter(|(_, current)| **current == endpoint.destination).map(|(former, _)| former);
+    let names: BTreeSet<&String> = former.chain([&endpoint.destination]).collect();
+    let tables = console.parts.history.endpoints()?;
+    let (mut attempts, mut tried) = (HashMap::new(), Vec::new());
+    for name in names {
+        let destination = &Recipient::new(name, Some(&endpoint.id)).column();
+        let page = LogPage { destination, before, only_tried: false, limit: SHOWN };
+        attempts.extend(tables.deliveries(page).await?);
+        tried.extend(tables.deliveries(LogPage { before: None, only_tried: true, ..page }).await?);
+    }
     let ids: Vec<Uuid> = attempts.keys().copied().collect();
     let mut rows = rows_of(console, Scope::Outbox, &ids).await?;
     rows.sort_by_key(|row| Reverse(row.sequence));
+    rows.truncate(SHOWN);
     Ok(Log { rows, attempts, last: tried.iter().flat_map(|(_, log)| Attempt::all_of(log)).max_by_key(|it| it.at_us) })
 }
 
@@ -116,13 +130,13 @@ pub(super) async fn show(
         };
     let endpoint = found.clone().unwrap_or_else(|_| Summary::without_row(&destination.name, &asked.id));
     let began = Instant::now();
-    let log = timeout(LOG_PATIENCE, read_log(&console, &endpoint.column(), asked.before)).await.ok().transpose()?;
+    let log = timeout(LOG_PATIENCE, read_log(&console, &endpoint, asked.before)).await.ok().transpose()?;
     let (is_slow, title) = (began.elapsed() > SLOW, format!("Endpoint {}", short(&endpoint.id, 60)));
     let (_, causes) = crate::causes::now(&console.parts, &console.database).await;
     let content = html! {
         header.title { h1 { (title) } (state_badge(&endpoint)) span.muted { (since(&endpoint)) } }
         @if let Err(why) = &found { p { (why) } }
-        @if let Some(cause) = super::message::holding(&causes, &[&destination.name]) { p.error { "Its messages wait: " (cause.message()) "." } }
+        @if let Some(cause) = super::message::holding(&causes, &[&destination.name]) { p.error { "Its messages wait: " (prose(&cause.message())) "." } }
         (facts(&endpoint, log.as_ref().and_then(|log| log.last.as_ref())))
         @if endpoint.disabled_for().is_some() {
             p { "It gets no requests. Let your application set its " code { "disabled_at" } " to " code { "NULL" } ", then send what it missed." }
@@ -130,7 +144,7 @@ pub(super) async fn show(
         @if let Some(due) = asked.due { p role="status" { (count(due, "message")) " made due." } }
         section {
             h2 { "Deliveries" }
-            @if let Some(log) = &log { (deliveries(&endpoint, log)) }
+            @if let Some(log) = &log { (deliveries(&endpoint, log, asked.before.is_some())) }
             @if is_slow { p.muted.note { "The database is slow to find them. Create the index of the delivery log, which " code { "queuebox generate endpoints" } " prints." } }
         }
     };
@@ -177,7 +191,7 @@ fn actions(visitor: &Visitor, endpoint: &Summary) -> Markup {
     }
 }
 
-fn deliveries(endpoint: &Summary, log: &Log) -> Markup {
+fn deliveries(endpoint: &Summary, log: &Log, is_later_page: bool) -> Markup {
     let rows: Vec<_> = log.rows.iter().map(|row| (Scope::Outbox, row)).collect();
     let details = |row: &HistoryRow| {
         let attempts = Attempt::all_of(log.attempts.get(&row.id).map_or("", String::as_str));
@@ -193,9 +207,9 @@ fn deliveries(endpoint: &Summary, log: &Log) -> Markup {
         }
     };
     html! {
-        @if rows.is_empty() { div.empty { p { "There are none." } p.muted { "Retention may have deleted them." } } }
+        @if rows.is_empty() { div.empty { p { @if is_later_page { "There are no older ones." } @else { "There are none." } } p.muted { "Retention may have deleted them." } } }
         @else { (list::table(&rows, true, details)) }
-        @if let Some(sequence) = log.rows.last().filter(|_| log.attempts.len() == SHOWN).and_then(|row| row.sequence) {
+        @if let Some(sequence) = log.rows.last().filter(|_| log.rows.len() == SHOWN).and_then(|row| row.sequence) {
             p.note { a href={ (path(&endpoint.destination, &endpoint.id)) "&before=" (sequence) } { "Look further back" } }
         }
     }

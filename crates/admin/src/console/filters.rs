@@ -6,7 +6,7 @@ use queuebox_core::{
     message::State,
     ports::{
         Scope,
-        history::{HistoryFilter, HistoryRow},
+        history::{EndpointFilter, HistoryFilter, HistoryRow},
     },
 };
 
@@ -21,6 +21,11 @@ use crate::{
 };
 
 pub(super) const NAMES: [&str; 6] = ["topic", "key", "destination", "endpoint", "createdAfter", "createdBefore"];
+
+/// Rows of each table that one search looks at.
+pub(super) const WINDOW: u32 = 10_000;
+/// The rows of an endpoint lie all over the table, so each costs more to read.
+const ENDPOINT_WINDOW: u32 = 1_000;
 
 pub(super) struct Filters<'a> {
     filter: Filter,
@@ -45,6 +50,15 @@ impl<'a> Filters<'a> {
 
     pub fn is_given(&self) -> bool {
         self.filter.is_given()
+    }
+
+    pub fn endpoint(&self) -> Option<EndpointFilter> {
+        self.matcher().endpoint()
+    }
+
+    /// The number of rows that one page applies the filters to.
+    pub fn window(&self) -> u32 {
+        if self.filter.endpoint.is_some() { ENDPOINT_WINDOW } else { WINDOW }
     }
 
     /// Received messages have no destination.

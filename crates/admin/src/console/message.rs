@@ -1,6 +1,6 @@
 //! One message: where it came from, where it goes, and what happens next.
 
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use axum::{
     Extension,
@@ -11,7 +11,7 @@ use maud::{Markup, html};
 use queuebox_api::{checked::Route, status::CauseKind};
 use queuebox_core::{
     Uuid,
-    message::{Format, State as MessageState},
+    message::{Consumption, Format, State as MessageState},
     ports::{
         Scope,
         history::{HistoryRow, Search},
@@ -24,7 +24,7 @@ use super::{
     access::Visitor,
     endpoints::Names,
     format::{clock, short, when},
-    page::{Page, Problem, Section, message_path, name, reason, state_badge, table_name},
+    page::{Page, Problem, Section, message_path, name, prose, reason, state_badge, table_name},
 };
 use crate::{
     causes::{self, Cause},
@@ -41,6 +41,8 @@ struct Journey {
     received: Option<Entry>,
     /// The outbox row that the application or the forward wrote; a parent with its children.
     sent: Vec<Entry>,
+    /// The message was forwarded, and its outbox row may be among those that were not read.
+    is_cut: bool,
 }
 
 /// `GET /console/messages/{table}/{id}`.
@@ -92,6 +94,14 @@ pub(super) async fn show(
                 @if let Some(received) = &journey.received { (received_step(received, row.id)) }
                 @for sent in &journey.sent { (outbox_steps(&console, sent, row.id, &causes, &names)) }
             }
+            @if journey.is_cut {
+                p.muted.note {
+                    "Its way through the outbox is not shown, because this page reads only a part of that table."
+                    @if let Some(key) = row.key.as_deref().filter(|key| !key.is_empty()) {
+                        " " a href={ "/console/messages?by=key&q=" (super::encoded(key)) } { "Search all messages for its key" }
+                    }
+                }
+            }
         }
         @for sent in journey.sent.iter().filter(|sent| sent.entry.row.id != id) { (super::attempts::section(&console, "Failed attempts in the outbox", sent)) }
         (super::attempts::section(&console, "Failed attempts", &entry))
@@ -105,18 +115,7 @@ pub(super) async fn show(
 async fn follow(console: &Console, table: Scope, entry: &Entry) -> Result<Journey, Problem> {
     let history = console.parts.history.as_ref();
     if table == Scope::Inbox {
-        let search =
-            Search { text: entry.entry.row.id.to_string(), window: FORWARDED_WINDOW, limit: 10, ..Search::default() };
-        let mut sent = Vec::new();
-        if entry.entry.row.state == MessageState::Processed {
-            for row in history.search(Scope::Outbox, &search).await?.rows {
-                let found = replay::show(history, Scope::Outbox, row.id).await?;
-                sent.extend(found.filter(|found| {
-                    found.entry.row.parent_id.is_none() && inbox_id(found) == Some(entry.entry.row.id)
-                }));
-            }
-        }
-        return Ok(Journey { received: Some(entry.clone()), sent });
+        return follow_received(console, entry).await;
     }
     let parent = match entry.entry.row.parent_id {
         Some(parent) => replay::show(history, Scope::Outbox, parent).await?,
@@ -127,7 +126,28 @@ async fn follow(console: &Console, table: Scope, entry: &Entry) -> Result<Journe
         Some(id) => replay::show(history, Scope::Inbox, id).await?,
         None => None,
     };
-    Ok(Journey { received, sent: vec![sent] })
+    Ok(Journey { received, sent: vec![sent], is_cut: false })
+}
+
+/// Looks for the id of a received message among the newest rows of the outbox, which have it in a header.
+async fn follow_received(console: &Console, entry: &Entry) -> Result<Journey, Problem> {
+    let (history, row) = (console.parts.history.as_ref(), &entry.entry.row);
+    let mut journey = Journey { received: Some(entry.clone()), sent: Vec::new(), is_cut: false };
+    if row.state != MessageState::Processed {
+        return Ok(journey);
+    }
+    let search = Search { text: row.id.to_string(), window: FORWARDED_WINDOW, limit: 10, ..Search::default() };
+    let found = history.search(Scope::Outbox, &search).await?;
+    // The copies have that header too, and may be so many that their original is not among the results.
+    let mut originals: Vec<Uuid> = found.rows.iter().map(|it| it.parent_id.unwrap_or(it.id)).collect();
+    let mut seen = HashSet::new();
+    originals.retain(|id| seen.insert(*id));
+    for id in originals {
+        let original = replay::show(history, Scope::Outbox, id).await?;
+        journey.sent.extend(original.filter(|it| it.entry.row.parent_id.is_none() && inbox_id(it) == Some(row.id)));
+    }
+    journey.is_cut = journey.sent.is_empty() && found.next.is_some() && row.consumption == Some(Consumption::Push);
+    Ok(journey)
 }
 
 /// The inbox row that an outbox row was made of.
@@ -208,7 +228,7 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause], 
                 MessageState::Pending | MessageState::Processing => {
                     @if row.attempt > 0 { p.muted { (row.attempt) " of " (attempts_max) " attempts failed." } }
                     @if !is_due { p { @if row.attempt == 0 && row.crashes == 0 { "Scheduled. It is sent " } @else { "Next attempt " } (when(row.scheduled_at_us)) "." } }
-                    @else if let Some(cause) = holding(causes, &destinations) { p { "It waits: " (cause.message()) "." } }
+                    @else if let Some(cause) = holding(causes, &destinations) { p { "It waits: " (prose(&cause.message())) "." } }
                     @else { p.muted { "Due now." @if keeps_order { " Earlier messages of its key go first." } } }
                 },
                 _ if replay::is_stopped(row, &console.parts.relay.routes) => p.muted { "Stopped" @if let Some(at) = row.finished_at_us { " " (when(at)) } "." },

@@ -12,30 +12,31 @@ use queuebox_core::{
     Uuid,
     ports::{
         Scope,
-        history::{Direction, HistoryCursor, HistoryFilter, HistoryRow, Search, SearchResult},
+        history::{HistoryRow, Search, SearchResult},
     },
 };
+use tokio::time::timeout;
 
 use super::{
     Console, Pairs,
     access::Visitor,
     endpoints,
-    filters::{self, Filters},
+    filters::{self, Filters, WINDOW},
     format::{clock, short},
-    key_order, list,
+    list, lookup,
     page::{Page, Problem, Section, message_path, table_name},
     repair::value,
     tabs::{self, TABS, Tab},
 };
 use crate::replay::{Cursor, unknown_field};
 
-/// Messages of each table that one search looks at.
-const WINDOW: u32 = 10_000;
 /// Messages of each table that a page shows.
 const SHOWN: u32 = 50;
 
 /// How long a page waits for the messages of a key. No index has the keys of delivered messages.
 const KEY_PATIENCE: Duration = Duration::from_secs(10);
+/// How long it waits for them if it has found the text among the newest messages, and so has something to show.
+const SHORT_KEY_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Instead of a cursor: there is nothing more.
 const END: &str = "end";
@@ -45,6 +46,14 @@ const END: &str = "end";
 ///   database look for those in all messages.
 /// - `outbox` and `inbox` say where each table is gone on with.
 const PARAMETERS: [&str; 5] = ["q", "by", "state", "outbox", "inbox"];
+
+/// Where a page looks for its rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Newest,
+    Key,
+    AllMessages,
+}
 
 /// What is asked for.
 struct Asked<'a> {
@@ -80,27 +89,60 @@ impl<'a> Asked<'a> {
         format!("/console/messages?{}", super::query(&pairs))
     }
 
-    /// Where a table is gone on with; `None` = it has been looked through.
-    fn place(&self, table: Scope) -> Result<Option<Option<HistoryCursor>>, Problem> {
-        let expired = || Problem::invalid("This page has expired.");
-        Ok(match self.get(table_name(table)) {
-            _ if !self.filters.may_match(table) => None,
-            "" => Some(None),
-            END => None,
-            cursor => Some(Some(Cursor::parse(table, cursor).ok_or_else(expired)?.place())),
-        })
+    fn is_first_page(&self) -> bool {
+        self.get("outbox").is_empty() && self.get("inbox").is_empty()
+    }
+
+    fn way(&self) -> Way {
+        match self.get("by") {
+            "key" => Way::Key,
+            "filters" if self.get("q").is_empty() => Way::AllMessages,
+            _ => Way::Newest,
+        }
     }
 
     /// How many rows the database returns. It knows neither the filters nor most tabs.
-    fn limit(&self) -> u32 {
-        if self.filters.is_given() || !matches!(self.tab, Tab::All | Tab::Done) { WINDOW } else { SHOWN }
+    fn limit(&self, way: Way) -> u32 {
+        match way {
+            Way::Key => SHOWN,
+            _ if self.filters.is_given() => self.filters.window(),
+            // Up to half of these are originals, which a list leaves out.
+            _ if matches!(self.tab, Tab::All | Tab::Done) => 2 * SHOWN,
+            _ => WINDOW,
+        }
     }
 
-    /// The first rows of a result that are in the tab and match the filters.
+    /// The first rows of a result that are in the tab and match the filters. In a list, copies stand for their original.
     fn narrow(&self, found: SearchResult) -> SearchResult {
-        let rows =
-            found.places.into_iter().zip(found.rows).filter(|(_, row)| self.tab.has(row) && self.filters.matches(row));
-        SearchResult::of(&Search { limit: SHOWN, ..Search::default() }, rows.collect(), found.next)
+        let is_search = !self.get("q").is_empty();
+        let is_shown =
+            |row: &HistoryRow| self.tab.has(row) && self.filters.matches(row) && (is_search || !row.is_copied());
+        let rows = found.places.into_iter().zip(found.rows).filter(|(_, row)| is_shown(row));
+        let first = SearchResult::of(&Search { limit: SHOWN, ..Search::default() }, rows.collect(), found.next);
+        SearchResult { is_unordered: found.is_unordered, ..first }
+    }
+}
+
+/// What was found in both tables.
+struct Found {
+    outbox: SearchResult,
+    inbox: SearchResult,
+}
+
+impl Found {
+    fn is_empty(&self) -> bool {
+        self.outbox.rows.is_empty() && self.inbox.rows.is_empty()
+    }
+
+    /// The rows of both tables in one list by their times, which keeps the order of each table.
+    fn merged(&self) -> Vec<(Scope, &HistoryRow)> {
+        let (mut inbox, mut rows) = (self.inbox.rows.iter().map(|row| (Scope::Inbox, row)).peekable(), Vec::new());
+        for row in &self.outbox.rows {
+            rows.extend(std::iter::from_fn(|| inbox.next_if(|(_, other)| other.created_at_us > row.created_at_us)));
+            rows.push((Scope::Outbox, row));
+        }
+        rows.extend(inbox);
+        rows
     }
 }
 
@@ -115,31 +157,26 @@ pub(super) async fn show(
     if let Some(path) = by_id(&console, &text).await? {
         return Ok(Redirect::to(&path).into_response());
     }
-    let is_new_search = !text.is_empty() && ["by", "outbox", "inbox"].iter().all(|name| asked.get(name).is_empty());
+    let is_new_search = !text.is_empty() && asked.get("by").is_empty() && asked.is_first_page();
     let (endpoints, has_endpoints) =
         if is_new_search { endpoints::found(&console, &text).await } else { (html! {}, false) };
-    let (mut found, mut is_key_unknown) = (None, false);
+    let mut found = find(&console, &asked, asked.way()).await?;
+    let mut is_key_unknown = false;
     // The way to an endpoint must not wait for a search of the whole table.
-    if asked.get("by") == "key" || (is_new_search && !has_endpoints) {
-        let both =
-            async { tokio::try_join!(by_key(&console, &asked, Scope::Outbox), by_key(&console, &asked, Scope::Inbox)) };
-        if !is_new_search {
-            found = Some(both.await?);
-        } else {
-            // A text can still be found where a table is too large to be read.
-            found = tokio::time::timeout(KEY_PATIENCE, both).await.ok().and_then(Result::ok);
-            is_key_unknown = found.is_none();
-            found.take_if(|(outbox, inbox)| outbox.rows.is_empty() && inbox.rows.is_empty());
+    if is_new_search && !has_endpoints {
+        let patience = if found.is_empty() { KEY_PATIENCE } else { SHORT_KEY_PATIENCE };
+        let in_time = |table| timeout(patience, find_in(&console, &asked, Way::Key, table));
+        let (outbox, inbox) = tokio::join!(in_time(Scope::Outbox), in_time(Scope::Inbox));
+        let (outbox, inbox) = (outbox.ok().and_then(Result::ok), inbox.ok().and_then(Result::ok));
+        is_key_unknown = outbox.is_none() || inbox.is_none();
+        let of_key = Found { outbox: outbox.unwrap_or_default(), inbox: inbox.unwrap_or_default() };
+        if !of_key.is_empty() {
+            found = of_key;
+            asked.pairs.push(("by".to_owned(), "key".to_owned()));
         }
     }
-    let is_by_key = found.is_some();
-    if is_by_key && is_new_search {
-        asked.pairs.push(("by".to_owned(), "key".to_owned()));
-    }
-    let (outbox, inbox) = match found {
-        Some(found) => found,
-        None => tokio::try_join!(find(&console, &asked, Scope::Outbox), find(&console, &asked, Scope::Inbox))?,
-    };
+    let found = Found { outbox: asked.narrow(found.outbox), inbox: asked.narrow(found.inbox) };
+    let is_by_key = asked.way() == Way::Key;
     // A count of the newest rows would not fit to what a search has found.
     let is_list = text.is_empty() && asked.get("by").is_empty();
     let counts = if is_list { tabs::counts(&console, &asked.filters).await? } else { Default::default() };
@@ -150,7 +187,7 @@ pub(super) async fn show(
         }
         (endpoints)
         nav.tabs aria-label="State" {
-            @for ((tab, word, title), count) in TABS.iter().zip(&counts) {
+            @for ((tab, word, title), count) in TABS.iter().zip(&counts.tabs) {
                 a href=(asked.link(&[("state", word)])) aria-current=[(asked.tab == *tab).then_some("true")] { (title) " " small { (count) } }
             }
         }
@@ -159,64 +196,44 @@ pub(super) async fn show(
         @if matches!(asked.tab, Tab::Waiting | Tab::Scheduled | Tab::Retrying) { p { a.button href="/console/cancel" { "Cancel waiting messages…" } } }
         @if is_by_key { p.muted { a href=(asked.link(&[("by", "text")])) { "Look for it as a text instead" } } }
         @if has_endpoints { p.muted { a href=(asked.link(&[("by", "key")])) { "Look for it as a key instead" } } }
-        @if is_key_unknown { p.muted { "The database did not look through all messages for this key in time. These are only the newest." } }
-        (results(&console, &asked, &asked.narrow(outbox), &asked.narrow(inbox)).await)
+        @if is_key_unknown {
+            p.muted {
+                "Not all messages were searched, because reading a whole table takes longer. "
+                a href=(asked.link(&[("by", "key")])) { "Search all messages for this key" }
+            }
+        }
+        (results(&console, &asked, &found).await)
     };
-    let page = Page { search: &text, ..Page::new("Messages", Section::Messages, content) };
+    let page =
+        Page { search: &text, dead_letters: counts.dead_letters, ..Page::new("Messages", Section::Messages, content) };
     Ok(page.show(&console, &visitor).into_response())
 }
 
-/// The messages with exactly this key, aggregate id or idempotency key, however old they are.
-async fn by_key(console: &Console, asked: &Asked<'_>, table: Scope) -> Result<SearchResult, Problem> {
-    let states = asked.tab.states(table);
-    let Some(after) = asked.place(table)? else { return Ok(SearchResult::default()) };
-    let (key, all) = (Some(asked.get("q").to_owned()), HistoryFilter { states, ..HistoryFilter::default() });
-    let mut filters = vec![HistoryFilter { key: key.clone(), ..all.clone() }];
-    if table == Scope::Inbox {
-        // The index of idempotency keys begins with the source.
-        let sources = console.parts.relay.sources.iter().map(|source| source.name.clone()).collect();
-        filters.push(HistoryFilter { idempotency_key: key, sources, ..all });
-    } else if let Ok(parent) = Uuid::parse_str(asked.get("q")) {
-        // Copies can outlive the row whose id the application knows.
-        filters.push(HistoryFilter { parent_id: Some(parent), ..all });
-    }
-    let (history, mut rows) = (console.parts.history.as_ref(), Vec::<HistoryRow>::new());
-    for filter in filters {
-        let mut page = match table {
-            Scope::Outbox => key_order::last_rows(history, filter, after.map(|place| place.id), SHOWN + 1).await?,
-            Scope::Inbox => history.page(table, &filter, Direction::NewestFirst, after, SHOWN + 1).await?,
-        };
-        page.retain(|row| rows.iter().all(|known| known.id != row.id));
-        rows.extend(page);
-    }
-    if table == Scope::Inbox {
-        rows.sort_by_key(|row| std::cmp::Reverse(row.cursor.created_at));
-    }
-    let rows = rows.into_iter().map(|row| (row.cursor, row)).collect();
-    Ok(SearchResult::of(&Search { limit: SHOWN, ..Search::default() }, rows, None))
+async fn find(console: &Console, asked: &Asked<'_>, way: Way) -> Result<Found, Problem> {
+    let (outbox, inbox) =
+        tokio::try_join!(find_in(console, asked, way, Scope::Outbox), find_in(console, asked, way, Scope::Inbox))?;
+    Ok(Found { outbox, inbox })
 }
 
-async fn find(console: &Console, asked: &Asked<'_>, table: Scope) -> Result<SearchResult, Problem> {
-    let states = asked.tab.states(table);
-    let Some(after) = asked.place(table)? else { return Ok(SearchResult::default()) };
-    if asked.get("by") == "filters" && asked.get("q").is_empty() {
-        let rows = console
-            .parts
-            .history
-            .page(table, &asked.filters.in_database(states), Direction::NewestFirst, after, WINDOW + 1)
-            .await?;
-        let rows = rows.into_iter().map(|row| (row.cursor, row)).collect();
-        return Ok(SearchResult::of(&Search { limit: WINDOW, ..Search::default() }, rows, None));
-    }
+async fn find_in(console: &Console, asked: &Asked<'_>, way: Way, table: Scope) -> Result<SearchResult, Problem> {
+    let after = match asked.get(table_name(table)) {
+        place if place == END || !asked.filters.may_match(table) => return Ok(SearchResult::default()),
+        "" => None,
+        cursor => Some(Cursor::parse(table, cursor).ok_or_else(|| Problem::invalid("This page has expired."))?.place()),
+    };
     let search = Search {
         text: asked.get("q").to_owned(),
         in_payloads: console.shows_payloads(),
-        states,
+        states: asked.tab.states(table),
         after,
         window: WINDOW,
-        limit: asked.limit(),
+        limit: asked.limit(way),
     };
-    Ok(console.parts.history.search(table, &search).await?)
+    Ok(match way {
+        Way::Newest => lookup::newest(console, table, &asked.filters, &search).await?,
+        Way::Key => lookup::of_key(console, table, &search).await?,
+        Way::AllMessages => lookup::among_all(console, table, &asked.filters, &search).await?,
+    })
 }
 
 /// The page of the message with this id.
@@ -235,22 +252,33 @@ fn next(table: Scope, found: &SearchResult) -> String {
     found.next.map_or_else(|| END.to_owned(), |(place, _)| Cursor::new(table, place).to_string())
 }
 
-async fn results(console: &Console, asked: &Asked<'_>, outbox: &SearchResult, inbox: &SearchResult) -> Markup {
-    let rows = key_order::merge(&outbox.rows, &inbox.rows);
-    let next = [next(Scope::Outbox, outbox), next(Scope::Inbox, inbox)];
+async fn results(console: &Console, asked: &Asked<'_>, found: &Found) -> Markup {
+    let rows = found.merged();
+    let next = [next(Scope::Outbox, &found.outbox), next(Scope::Inbox, &found.inbox)];
     // Up to here both tables have been looked at.
-    let searched_to = [outbox, inbox].iter().filter_map(|found| Some(found.next?.1)).max();
+    let searched_to = [&found.outbox, &found.inbox].iter().filter_map(|found| Some(found.next?.1)).max();
+    let is_list = asked.get("q").is_empty() && asked.get("by").is_empty();
+    // Behind a large backlog, the newest rows have no delivered ones among them.
+    let may_find_more = asked.filters.narrows_in_database() || (asked.tab == Tab::Done && rows.is_empty());
+    let all = asked.link(&[("by", "filters")]);
     html! {
+        @if found.outbox.is_unordered {
+            p.muted {
+                "These may not be the newest messages, because this large outbox has ids that don't begin with the time."
+                @if is_list { " " a href=(all) { "Sort all messages by time" } ", which reads the whole table." }
+            }
+        }
         @if rows.is_empty() { (nothing(console, asked, searched_to.is_some())) }
         @else {
             (list::with_ways(console, &rows, true).await)
         }
         @if let Some(searched_to) = searched_to {
             p.muted.note {
-                "Back to " (clock(searched_to)) " UTC. "
+                @if !found.outbox.is_unordered { "Read back to " (clock(searched_to)) " UTC. " }
                 a href=(asked.link(&[("outbox", &next[0]), ("inbox", &next[1])])) { "Look further back" }
-                @if asked.filters.narrows_in_database() && asked.get("q").is_empty() && asked.get("by").is_empty() {
-                    ", or " a href=(asked.link(&[("by", "filters")])) { "search all messages" } ", which may read the whole table."
+                @if is_list && may_find_more {
+                    ", or " a href=(all) { "search all messages" }
+                    @if asked.filters.endpoint().is_some() { " of this endpoint." } @else { ", which may read the whole table." }
                 }
             }
         }
@@ -260,12 +288,16 @@ async fn results(console: &Console, asked: &Asked<'_>, outbox: &SearchResult, in
 fn nothing(console: &Console, asked: &Asked<'_>, has_more: bool) -> Markup {
     html! {
         div.empty {
-            @if asked.pairs.is_empty() {
+            @if asked.pairs.is_empty() && !has_more {
                 p { "There are no messages yet." }
                 p.muted { "Your application inserts one into the table " code { "outbox" } " together with its own data:" }
                 pre { "INSERT INTO outbox (topic, key, payload)\nVALUES ('order.created', 'customer-7', '{\"order\": 7}');" }
             } @else {
-                p { "No such message" @if has_more { " so far" } "." }
+                p {
+                    @if has_more { "Nothing matches among the messages that this page has read. It has not read all of them." }
+                    @else if asked.is_first_page() { "No such message." }
+                    @else { "No further message matches." }
+                }
                 @if !asked.get("q").is_empty() {
                     p.muted {
                         "You can look for the start of an id, and for any part of a key, topic, error, trace id or header"

@@ -14,6 +14,7 @@
 //! Invariants:
 //! - Every rule is that of the admin API and the command line: pages only show what `causes`, `replay` and `tail` say.
 //! - A page costs the same whatever the size of the tables, unless the user asks for a key or for all messages.
+//! - A page that has not read all rows says so, and never says that there are none.
 //! - Pages read without JavaScript; nothing is loaded from elsewhere, and no text of a message is ever markup.
 
 mod access;
@@ -30,10 +31,10 @@ mod format;
 mod groups;
 mod guard;
 mod handlers;
-mod key_order;
 mod list;
 mod live;
 mod login;
+mod lookup;
 mod message;
 mod messages;
 mod overview;

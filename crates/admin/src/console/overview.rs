@@ -10,7 +10,10 @@ use queuebox_api::{
 };
 use queuebox_core::{
     message::State,
-    ports::{Scope, history::Search},
+    ports::{
+        Scope,
+        history::{Search, SearchResult},
+    },
     redact::redact,
 };
 use queuebox_engine::worker::WorkerState;
@@ -19,7 +22,7 @@ use super::{
     Console,
     access::Visitor,
     format::{count, counted, duration, number},
-    page::{Page, Section, Tone, badge},
+    page::{Page, Section, Tone, badge, prose},
     rates::{Published, SLOTS, last_minute},
 };
 use crate::{
@@ -44,9 +47,9 @@ pub(super) async fn show(
     });
     let failing_endpoints = super::endpoints::section(&console).await;
     let content = html! {
-        (verdict(&console, &state, &causes))
-        (figures(&console, &state))
-        (destinations(&console, &visitor, &state, &causes, &waiting))
+        (verdict(&console, &state, &causes, waiting.as_ref()))
+        (figures(&console, &state, waiting.as_ref()))
+        (destinations(&console, &visitor, &state, &causes, waiting.as_ref()))
         (failing_endpoints)
         (super::groups::section(&groups))
         (sources(&console, &state, &causes))
@@ -58,7 +61,7 @@ pub(super) async fn show(
     Page::new("Overview", Section::Overview, content).live().show(&console, &visitor)
 }
 
-fn verdict(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
+fn verdict(console: &Console, state: &WorkerState, causes: &[Cause], waiting: Option<&Waiting>) -> Markup {
     // Dead letters are counts: they need somebody, and hold nothing up.
     let (holding, counted): (Vec<&Cause>, Vec<&Cause>) = causes.iter().partition(|cause| cause.is_timed);
     let is_down = holding.iter().any(|cause| !cause.components.is_empty());
@@ -73,6 +76,8 @@ fn verdict(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
             (if is_down { "bad" } else { "warning" }, format!("{several} things keep messages from moving"))
         }
     };
+    let for_failing =
+        state.backlog.held.for_failing_endpoints.min(waiting.and_then(Waiting::total).unwrap_or(u64::MAX));
     let database = &console.parts.relay.database.server;
     let address = causes::address(database).map(|address| format!(" {address}")).unwrap_or_default();
     html! {
@@ -87,8 +92,8 @@ fn verdict(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
                 p { a href={ "/console/messages/outbox/" (held.dead_letter) } { "See the dead letter that blocks " (held.key) } }
             }
             @for cause in counted.iter().filter(|cause| cause.kind != CauseKind::DeadLetters) {
-                @if cause.kind == CauseKind::EndpointsFailing { p { "Customers' endpoints that fail have " (count(state.backlog.held.for_failing_endpoints, "waiting message")) ". The others go on." } }
-                @else { p { (cause.message()) "." } }
+                @if cause.kind == CauseKind::EndpointsFailing { p { "Customers' endpoints that fail have " (count(for_failing, "waiting message")) ". The others go on." } }
+                @else { p { (prose(&cause.message())) "." } }
             }
             @if counted.iter().any(|cause| cause.kind == CauseKind::DeadLetters) { p { a href="/console/dead-letters" { "See why messages are dead letters, and send them again" } } }
         }
@@ -99,11 +104,11 @@ fn sentence(cause: &Cause) -> Markup {
     html! {
         strong { (cause.what) }
         @if let Some(lasted) = cause.lasted() { " for " (causes::words(lasted)) }
-        span.why { (cause.why) }
+        span.why { (prose(&cause.why)) }
     }
 }
 
-fn figures(console: &Console, state: &WorkerState) -> Markup {
+fn figures(console: &Console, state: &WorkerState, waiting: Option<&Waiting>) -> Markup {
     let backlog = &state.backlog;
     let inbox_dead: u64 = backlog.inbox.iter().map(|source| source.dead).sum();
     let minute = console
@@ -117,41 +122,60 @@ fn figures(console: &Console, state: &WorkerState) -> Markup {
         failed: sum.failed + one.failed,
     });
     let oldest = Duration::from_micros(u64::try_from(backlog.outbox.oldest_due_age_us).unwrap_or_default()).as_secs();
-    let figure = |rows: u64| if backlog.counted_at.is_some() { counted(rows) } else { "–".to_owned() };
     html! {
         dl.figures {
-            div { dt { "Waiting" } dd { (figure(backlog.outbox.pending)) } }
+            div { dt { "Waiting" } dd { (waiting.and_then(Waiting::total).map_or_else(|| figure(state, backlog.outbox.pending), number)) } }
             div { dt { "Oldest due for" } dd { @if backlog.outbox.oldest_due_age_us > 0 { (duration(oldest)) } @else { "–" } } }
             div { dt { "Delivered, last minute" } dd { (number(minute.delivered)) @if minute.failed > 0 { small.bad { (number(minute.failed)) " failed" } } } }
-            div { dt { a href="/console/dead-letters" { "Dead letters" } } dd.bad[backlog.has_failures()] { (figure(backlog.outbox.dead + inbox_dead)) } }
+            div { dt { a href="/console/dead-letters" { "Dead letters" } } dd.bad[backlog.has_failures()] { (figure(state, backlog.outbox.dead + inbox_dead)) } }
         }
     }
 }
 
+/// One of the worker's counts, or a dash until it has counted.
+fn figure(state: &WorkerState, rows: u64) -> String {
+    if state.backlog.counted_at.is_some() { counted(rows) } else { "–".to_owned() }
+}
+
 /// Messages that wait for each destination, counted among the newest. `is_cut`: there are more of them.
-#[derive(Default)]
 struct Waiting {
     of: BTreeMap<String, u64>,
+    rows: u64,
     is_cut: bool,
 }
 
-async fn waiting(console: &Console, state: &WorkerState) -> Waiting {
-    let search = Search { states: vec![State::Pending], window: WAITING_MAX, limit: WAITING_MAX, ..Search::default() };
-    let mut waiting = Waiting::default();
-    // A database that does not answer is named above.
+impl Waiting {
+    /// The number of all waiting messages, if all were counted. It is newer than the worker's last count.
+    fn total(&self) -> Option<u64> {
+        (!self.is_cut).then_some(self.rows)
+    }
+
+    /// The count for a destination, unless nothing is known of it.
+    fn shown_for(&self, destination: &str) -> Option<String> {
+        match (self.of.get(destination), self.is_cut) {
+            (None, true) => None,
+            (Some(rows), true) => Some(format!("{}+", number(*rows))),
+            (rows, false) => Some(number(rows.copied().unwrap_or_default())),
+        }
+    }
+}
+
+/// `None` if the messages were not counted. A database that does not answer is named among the causes.
+async fn waiting(console: &Console, state: &WorkerState) -> Option<Waiting> {
     let found = if state.backlog.outbox.pending == 0 {
-        None
+        state.backlog.counted_at.map(|_| SearchResult::default())?
     } else {
-        console.parts.history.search(Scope::Outbox, &search).await.ok()
+        let states = vec![State::Pending, State::Processing];
+        let search = Search { states, window: WAITING_MAX, limit: WAITING_MAX, ..Search::default() };
+        console.parts.history.search(Scope::Outbox, &search).await.ok()?
     };
-    let Some(found) = found else { return waiting };
-    waiting.is_cut = found.next.is_some();
+    let mut waiting = Waiting { of: BTreeMap::new(), rows: found.rows.len() as u64, is_cut: found.next.is_some() };
     for row in &found.rows {
         for name in destinations_of(row, &console.parts.relay.routes) {
             *waiting.of.entry(name.to_owned()).or_default() += 1;
         }
     }
-    waiting
+    Some(waiting)
 }
 
 fn destinations(
@@ -159,7 +183,7 @@ fn destinations(
     visitor: &Visitor,
     state: &WorkerState,
     causes: &[Cause],
-    waiting: &Waiting,
+    waiting: Option<&Waiting>,
 ) -> Markup {
     let line = |destination: &checked::Destination| {
         let seen = state.dispatcher.destinations.iter().find(|seen| seen.name == destination.name);
@@ -187,12 +211,11 @@ fn destinations(
         ];
         let is_named = causes.iter().any(|cause| cause.is(&kinds, &destination.name));
         let reason = seen.filter(|_| !is_named).and_then(causes::failures).map(|why| redact(&why)).or(slowdown);
-        let waits = waiting.of.get(&destination.name).copied().unwrap_or_default();
         html! {
             tr {
                 th scope="row" { (destination.name) span.kind { (destination.connector.kind()) } }
                 td { (badge(tone, word)) }
-                td.number data-label="Waiting" { @if waiting.is_cut && waits == 0 { "–" } @else { (number(waits)) @if waiting.is_cut { "+" } } }
+                td.number data-label="Waiting" { (waiting.and_then(|it| it.shown_for(&destination.name)).as_deref().unwrap_or("–")) }
                 td.number data-label="Last minute" { (number(minute.delivered)) }
                 td.chart { (chart(&slots)) }
                 td.change { (super::pause::button(visitor, destination, seen)) }
@@ -210,7 +233,7 @@ fn destinations(
                     thead { tr { th scope="col" { "Name" } th scope="col" { "State" } th.number scope="col" { "Waiting" } th.number scope="col" { "Last minute" } th scope="col" { "Last 10 minutes" } th { } } }
                     tbody { @for destination in &console.parts.relay.destinations { (line(destination)) } }
                 }
-                @if waiting.is_cut {
+                @if waiting.is_some_and(|it| it.is_cut) {
                     p.muted.note { "More than " (number(WAITING_MAX.into())) " messages wait. Only the newest of them are counted by destination." }
                 }
             }
@@ -237,8 +260,8 @@ fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
                 td { (badge(tone, word)) }
                 td.number data-label="Last arrival" { @if let Some(seconds) = source.last_arrival_seconds_ago { (duration(seconds)) " ago" } @else { "–" } }
                 td.number data-label="At the broker" { @if let Some(lag) = source.lag { (number(lag)) } @else { "–" } }
-                td.number data-label="Waiting" { (counted(pending)) }
-                td.number data-label="Dead letters" { (counted(dead)) }
+                td.number data-label="Waiting" { (figure(state, pending)) }
+                td.number data-label="Dead letters" { (figure(state, dead)) }
             }
             @if !outcomes.is_empty() { tr.reason { td colspan="6" { "Since this worker started: " (outcomes) } } }
         }

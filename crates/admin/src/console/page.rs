@@ -15,11 +15,11 @@ use queuebox_core::{
 use super::{
     Console,
     access::Visitor,
-    format::{counted, short},
+    format::{counted, number, short},
 };
 use crate::replay::RequestError;
 
-pub(super) use queuebox_pages::{HOME, Tone, badge, document};
+pub(super) use queuebox_pages::{HOME, Tone, badge, document, prose};
 
 /// The entries of the menu.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,12 +38,14 @@ pub(super) struct Page<'a> {
     pub is_live: bool,
     /// What the search field holds.
     pub search: &'a str,
+    /// The number of all dead letters, if the page has counted them. The menu then shows it instead of the worker's last count.
+    pub dead_letters: Option<u64>,
     pub content: Markup,
 }
 
 impl Page<'_> {
     pub fn new(title: &str, section: Section, content: Markup) -> Page<'_> {
-        Page { title, section, is_live: false, search: "", content }
+        Page { title, section, is_live: false, search: "", dead_letters: None, content }
     }
 
     pub fn live(self) -> Self {
@@ -52,7 +54,9 @@ impl Page<'_> {
 
     pub fn show(self, console: &Console, visitor: &Visitor) -> Html<String> {
         let backlog = (console.parts.state)().backlog;
-        let dead = backlog.outbox.dead + backlog.inbox.iter().map(|source| source.dead).sum::<u64>();
+        let last_counted = backlog.outbox.dead + backlog.inbox.iter().map(|source| source.dead).sum::<u64>();
+        let dead = self.dead_letters.map_or_else(|| counted(last_counted), number);
+        let has_dead = self.dead_letters.unwrap_or(last_counted) > 0;
         let entry = |section, path: &str, name: &str| {
             html! { a href=(path) aria-current=[(self.section == section).then_some("page")] { (name) } }
         };
@@ -64,7 +68,7 @@ impl Page<'_> {
                     (entry(Section::Messages, "/console/messages", "Messages"))
                     a href="/console/dead-letters" aria-current=[(self.section == Section::DeadLetters).then_some("page")] {
                         "Dead letters"
-                        @if dead > 0 { " " span.count.stopped[!backlog.has_failures()] { (counted(dead)) } }
+                        @if has_dead { " " span.count.stopped[last_counted > 0 && !backlog.has_failures()] { (dead) } }
                     }
                     (entry(Section::Live, "/console/live", "Live"))
                 }
@@ -185,6 +189,8 @@ pub(super) fn reason(error: &str) -> Markup {
     let code = error.split_once(": ").filter(|(code, _)| DeadCode::ALL.iter().any(|known| known.as_str() == *code));
     html! {
         @match code {
+            // Only QueueBox writes these. Other errors may quote a response, which is shown as it came.
+            Some((code @ ("no_route" | "cancelled"), text)) => { (prose(&short(text, 400))) " " code.kind { (code) } },
             Some((code, text)) => { (short(text, 400)) " " code.kind { (code) } },
             None => (short(&error, 400)),
         }

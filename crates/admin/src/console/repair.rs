@@ -24,7 +24,7 @@ use super::{
     format::{count, number},
     guard::check_form,
     list::messages,
-    page::{Page, Problem, Section, message_path},
+    page::{Page, Problem, Section, message_path, prose},
 };
 use crate::{
     admin, causes,
@@ -172,7 +172,7 @@ async fn consequences(console: &Console, asked: &Asked, found: &DryRun) -> Marku
                 li { "They are deleted, and cannot be brought back." }
                 @if asked.table == Scope::Inbox { li { "A sender that repeats one of them is not recognized any more." } }
             } @else {
-                @if let Some(cause) = cause { li.warning { "The cause is still there. " (cause.message()) "." } }
+                @if let Some(cause) = cause { li.warning { "The cause is still there. " (prose(&cause.message())) "." } }
                 li { "Each starts again with all of its attempts, under the same id." }
                 @if asked.table == Scope::Inbox { li { "A refused webhook passes its Source again instead, and gets a new id." } }
                 @if found.keys > 0 { li { "They have " (count(found.keys, "key")) ". Later messages of " @if found.keys == 1 { "this key" } @else { "these keys" } " may have been delivered already; these arrive after them." } }

@@ -8,10 +8,11 @@ use queuebox_core::{
     },
 };
 
-use super::{Console, edit::is_scheduled, filters::Filters, format::number, page::Problem};
+use super::{Console, edit::is_scheduled, filters::Filters, format::number, lookup, page::Problem};
 use crate::replay::is_retrying;
 
-/// Of each table, this many of the newest waiting, dead and finished rows are counted.
+/// Of each table, this many of the newest waiting and finished rows are counted. For dead letters and with filters, the
+/// counts cover as many rows as the list.
 const COUNTED: u32 = 1_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +33,7 @@ pub(super) const TABS: [(Tab, &str, &str); 8] = [
     (Tab::Waiting, "waiting", "Waiting"),
     (Tab::Scheduled, "scheduled", "Scheduled"),
     (Tab::Retrying, "retrying", "Retrying"),
-    (Tab::Dead, "dead", "Dead letters"),
+    (Tab::Dead, "dead", "Failed"),
     (Tab::Cancelled, "cancelled", "Cancelled"),
     (Tab::Expired, "expired", "Expired"),
     (Tab::Done, "done", "Done"),
@@ -67,26 +68,41 @@ impl Tab {
     }
 }
 
-/// The count of each of [`TABS`], with a `+` if there may be more. It is empty if nothing is known.
-pub(super) async fn counts(console: &Console, filters: &Filters<'_>) -> Result<[String; TABS.len()], Problem> {
+/// The numbers on the tabs.
+#[derive(Default)]
+pub(super) struct Counts {
+    /// The count of each of [`TABS`], with a `+` if there may be more. It is empty if nothing is known.
+    pub tabs: [String; TABS.len()],
+    /// The number of all dead letters in both tables, if all were counted.
+    pub dead_letters: Option<u64>,
+}
+
+/// Counts the rows that the tabs list, where copies stand for their original.
+pub(super) async fn counts(console: &Console, filters: &Filters<'_>) -> Result<Counts, Problem> {
     let mut counts = [(0, false); TABS.len()];
+    let mut dead_letters = (!filters.is_given()).then_some(0);
     for table in [Scope::Outbox, Scope::Inbox] {
         if !filters.may_match(table) {
             continue;
         }
         for kind in [Tab::Waiting, Tab::Dead, Tab::Done] {
-            let search = Search { states: kind.states(table), window: COUNTED, limit: COUNTED, ..Search::default() };
-            let mut found = console.parts.history.search(table, &search).await?;
-            found.rows.retain(|row| filters.matches(row));
+            let window = if filters.is_given() || kind == Tab::Dead { filters.window() } else { COUNTED };
+            let search = Search { states: kind.states(table), window, limit: window, ..Search::default() };
+            let mut found = lookup::newest(console, table, filters, &search).await?;
+            found.rows.retain(|row| filters.matches(row) && !row.is_copied());
             for ((tab, ..), (rows, is_cut)) in TABS.iter().zip(&mut counts) {
                 *rows += found.rows.iter().filter(|row| tab.has(row)).count() as u64;
                 *is_cut |= found.next.is_some() && (*tab == Tab::All || tab.states(table) == search.states);
             }
+            if kind == Tab::Dead {
+                dead_letters = dead_letters.filter(|_| found.next.is_none()).map(|sum| sum + found.rows.len() as u64);
+            }
         }
     }
-    Ok(counts.map(|count| match count {
+    let tabs = counts.map(|count| match count {
         (rows, false) => number(rows),
         (0, true) => String::new(),
         (rows, true) => format!("{}+", number(rows)),
-    }))
+    });
+    Ok(Counts { tabs, dead_letters })
 }

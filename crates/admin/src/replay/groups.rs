@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::{
     Request, RequestError,
-    matching::{Matcher, destinations},
+    matching::{Matcher, NO_DESTINATION, destinations},
     reason::{fingerprint, reason},
     routing::{Rerouting, is_stopped},
 };
@@ -159,8 +159,8 @@ impl Counts {
     /// Rows come newest first.
     fn add(&mut self, to: Option<String>, row: &HistoryRow, is_stopped: bool) {
         self.rows += 1;
-        if let Some(to) = to.as_ref().filter(|_| !is_stopped) {
-            *self.totals.entry(to.clone()).or_default() += 1;
+        if !is_stopped {
+            *self.totals.entry(to.as_deref().unwrap_or(NO_DESTINATION).to_owned()).or_default() += 1;
         }
         let example = redact(row.last_error.as_deref().unwrap_or_default());
         let alike = (to, reason(&example));

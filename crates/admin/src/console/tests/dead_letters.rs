@@ -14,7 +14,7 @@ fn word(number: u32) -> String {
     number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'k')).collect()
 }
 
-async fn post(world: &World, path: &str, body: Value) -> (StatusCode, Value) {
+pub(super) async fn post(world: &World, path: &str, body: Value) -> (StatusCode, Value) {
     let (status, _, body) = send(world, Request::post(path), &body.to_string()).await;
     (status, serde_json::from_str(&body).unwrap())
 }

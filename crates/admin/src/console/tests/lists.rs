@@ -1,8 +1,12 @@
 //! The list of messages: its tabs, its filters, and actions on ticked rows.
 
-use queuebox_core::ports::history::HistoryRow;
+use queuebox_core::{message::EXPANDED, ports::history::HistoryRow};
+use serde_json::json;
 
-use super::{dead_letters::link, *};
+use super::{
+    dead_letters::{link, post},
+    *,
+};
 
 fn dead(number: u32, error: &str) -> HistoryRow {
     HistoryRow { last_error: Some(error.to_owned()), ..outbox_row(number, State::Dead, "a") }
@@ -22,7 +26,7 @@ async fn stopped_messages_have_their_own_tabs_and_do_not_look_like_failures() {
     }
     let page = get(&world, "/console/messages?state=expired").await.2;
     assert_eq!(lines(&page), 2);
-    for tab in ["All <small>3<", "Dead letters <small>0<", "Cancelled <small>1<", "Expired <small>2<"] {
+    for tab in ["All <small>3<", "Failed <small>0<", "Cancelled <small>1<", "Expired <small>2<"] {
         assert!(page.contains(tab), "{tab}: {page}");
     }
 }
@@ -68,4 +72,134 @@ async fn an_action_changes_only_the_ticked_rows_that_allow_it() {
         assert_eq!(post(&format!("token={}&{fields}", own.split_once('=').unwrap().1)).await, StatusCode::SEE_OTHER);
     }
     assert_eq!(world.memory.states(), [State::Dead, State::Sent]);
+}
+
+/// A copy of the message `parent`. Its number is its id and its time.
+fn copy(number: u32, parent: u32, state: State, destination: &str) -> HistoryRow {
+    HistoryRow {
+        parent_id: Some(id(parent)),
+        destination: Some(destination.to_owned()),
+        ..outbox_row(number, state, "a")
+    }
+}
+
+/// `customers` has endpoints, and was called `clients`.
+fn with_endpoints() -> World {
+    let customers = "{formerNames: [clients], http: {endpointsFrom: {table: hooks, tenant: '{{ key }}'}}}";
+    let manifests = crate::tests::MANIFESTS.replace(r#"{http: {url: "https://receiver.example/in"}}"#, customers);
+    let manifests = manifests.replace("[hook]", "[customers]").replace("{name: hook}", "{name: customers}");
+    let mut world = World::with(&manifests, crate::tests::working);
+    world.parts.console = ConsoleAccess::Open;
+    world
+}
+
+#[tokio::test]
+async fn filters_and_previews_for_an_endpoint_read_no_rows_of_others() {
+    let world = with_endpoints();
+    let addressed = |n, state| HistoryRow { parent_id: None, ..copy(n, 0, state, "customers/7") };
+    world.add([
+        copy(1, 0, State::Sent, "customers/7"),
+        copy(2, 0, State::Sent, "clients/7"),
+        copy(3, 0, State::Dead, "customers/7"),
+        copy(4, 0, State::Dead, "removed/7"),
+        addressed(5, State::Dead),
+        addressed(6, State::Pending),
+        outbox_row(7, State::Pending, "a"),
+    ]);
+    let states = [State::Sent, State::Dead, State::Pending];
+    world.add((10..12_010).map(|n| copy(n, 0, states[n as usize % 3], "customers/77")));
+
+    let page = get(&world, "/console/messages?endpoint=7").await.2;
+    assert!(lines(&page) == 6 && !page.contains("Look further back"), "{page}");
+    for tab in ["All <small>6<", "Failed <small>3<", "Done <small>2<"] {
+        assert!(page.contains(tab), "{tab}: {page}");
+    }
+    let preview = get(&world, "/console/dead-letters/replay?destination=customers&endpoint=7").await.2;
+    assert!(preview.contains("Send 2 messages again?"), "{preview}");
+    assert_eq!(world.get("/admin/outbox?endpoint=7&state=sent").await.1["items"].as_array().unwrap().len(), 2);
+    assert_eq!(world.get("/admin/outbox/groups?endpoint=7").await.1["messages"], 3);
+    assert_eq!(get(&world, "/admin/outbox/export?endpoint=7").await.2.lines().count(), 3);
+    let cancelled = post(&world, "/admin/outbox/cancel", json!({ "endpoint": "7", "dryRun": true })).await.1;
+    assert_eq!(cancelled["matched"], 1);
+    assert_eq!(cancelled["notStopped"], json!({ "deadLetters": 3, "withoutCopies": 1 }));
+    let rows_read = world.memory.rows_read.load(Ordering::SeqCst);
+    assert!(rows_read < 50, "{rows_read} rows");
+}
+
+#[tokio::test]
+async fn the_pages_of_an_endpoint_have_each_row_once_and_say_what_they_have_not_read() {
+    let world = with_endpoints();
+    let kinds = [(State::Sent, "customers/7"), (State::Sent, "clients/7"), (State::Dead, "customers/7")];
+    let row = |n: u32| {
+        let (state, destination) = kinds[n as usize % 3];
+        HistoryRow { key: Some(format!("k{n}")), ..copy(n, 0, state, destination) }
+    };
+    world.add((1..=1_100).map(row));
+    let mut page = get(&world, "/console/messages?endpoint=7").await.2;
+    let mut listed = Vec::new();
+    loop {
+        listed
+            .extend(page.split("<code>k").skip(1).map(|rest| rest.split('<').next().unwrap().parse::<u32>().unwrap()));
+        if !page.contains("Look further back") {
+            break;
+        }
+        page = get(&world, &link(&page, "Look further back")).await.2;
+    }
+    assert_eq!(listed, Vec::from_iter((1..=1_100).rev()));
+
+    let page = get(&world, "/console/messages?endpoint=7&key=k1").await.2;
+    assert!(page.contains("It has not read all of them") && !page.contains("No such message"), "{page}");
+    assert_eq!(lines(&get(&world, &link(&page, "search all messages")).await.2), 1);
+}
+
+#[tokio::test]
+async fn copies_stand_for_their_original_in_lists_and_counts() {
+    let world = open();
+    let original = HistoryRow { last_error: Some(EXPANDED.to_owned()), ..outbox_row(1, State::Sent, "a") };
+    world.add([original, copy(2, 1, State::Sent, "hook"), copy(3, 1, State::Dead, "events")]);
+    let page = get(&world, "/console/messages").await.2;
+    assert!(lines(&page) == 2 && page.contains("All <small>2<") && page.contains("Done <small>1<"), "{page}");
+    assert!(get(&world, "/console/messages?q=expanded").await.2.contains("Routed"));
+}
+
+#[tokio::test]
+async fn the_counts_of_one_page_agree_while_the_last_count_of_the_worker_is_old() {
+    let mut world = World::with(crate::tests::MANIFESTS, || {
+        let mut state = crate::tests::working();
+        state.backlog.outbox.dead = 17;
+        state.backlog.outbox.pending = 19;
+        state.backlog.counted_at = Some(tokio::time::Instant::now());
+        state
+    });
+    world.parts.console = ConsoleAccess::Open;
+    world.add([dead(1, "attempts: no"), dead(2, "attempts: no"), dead(3, "cancelled: by a route with `drop: true`")]);
+    world.add([outbox_row(4, State::Pending, "a"), outbox_row(5, State::Processing, "a")]);
+    let in_menu = r#"Dead letters <span class="count">3<"#;
+    for (path, texts) in [
+        ("/console/messages", [in_menu, "Failed <small>2<", "Cancelled <small>1<"]),
+        ("/console/dead-letters", [in_menu, "Not delivered <small>2<", "Cancelled or expired <small>1<"]),
+        ("/console", ["<dt>Waiting</dt><dd>2<", r#"data-label="Waiting">2<"#, r#"data-label="Waiting">0<"#]),
+    ] {
+        let page = get(&world, path).await.2;
+        assert!(texts.iter().all(|text| page.contains(text)) && !page.contains('`'), "{path}: {page}");
+    }
+}
+
+#[tokio::test]
+async fn the_totals_of_dead_letters_include_those_without_a_destination() {
+    let world = open();
+    world.add([dead(1, "attempts: no"), HistoryRow { topic: None, ..dead(2, "no_route: none") }]);
+    let page = get(&world, "/console/dead-letters").await.2;
+    assert!(page.contains(r#"<strong>No destination</strong><span class="count">1<"#), "{page}");
+    assert!(get(&world, &link(&page, "Send all again…")).await.2.contains("Send 1 message again?"));
+}
+
+#[tokio::test]
+async fn a_received_message_says_that_its_outbox_row_was_not_looked_for_everywhere() {
+    let world = open();
+    world.memory.add(Scope::Inbox, inbox_row(1, State::Processed, "stripe", ""));
+    let path = format!("/console/messages/inbox/{}", id(1));
+    assert!(!get(&world, &path).await.2.contains("is not shown"));
+    world.add((2..600).map(|n| outbox_row(n, State::Sent, "a")));
+    assert!(get(&world, &path).await.2.contains("Its way through the outbox is not shown"));
 }
