@@ -331,7 +331,10 @@ async fn print_list(find: &Find) -> anyhow::Result<()> {
         }
     }
     if page.items.is_empty() {
-        outln!("No messages found.");
+        match page.next {
+            Some(next) => outln!("Nothing matches among the messages read so far. More: --cursor {next}"),
+            None => outln!("No messages found."),
+        }
         if find.states.states.is_empty() && request.filter.is_given() {
             eprintln!("Only dead letters were searched. Use --state for other messages.");
         }
@@ -356,7 +359,7 @@ async fn print_list(find: &Find) -> anyhow::Result<()> {
         table.add_row(cells.into_iter().chain(endpoint));
     }
     outln!("{table}");
-    if let Some(next) = serde_json::to_value(&page)?.get("next").and_then(Value::as_str) {
+    if let Some(next) = page.next {
         outln!("More: --cursor {next}");
     }
     Ok(())

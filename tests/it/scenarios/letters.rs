@@ -55,6 +55,21 @@ async fn at_rest(kind: Kind) -> World {
     world
 }
 
+/// One request reads 20,000 rows, and the database cannot apply a pattern.
+#[tokio::test]
+async fn a_list_without_a_match_names_its_cursor_if_rows_are_left_on_sqlite() {
+    let world = at_rest(Kind::Sqlite).await;
+    world.db.insert(finished("order.paid", 1, "dead").set("created_at", &world.db.in_seconds(-60))).await;
+    let others = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 20000) \
+                  INSERT INTO outbox (topic, payload, state) SELECT 'other', '1', 'dead' FROM n";
+    world.db.execute(others).await;
+    let first = world.printed(&["dead-letters", "list", "--topic", "order.*"]).await;
+    let (_, cursor) = first.trim_end().split_once("More: --cursor ").unwrap_or_else(|| panic!("{first}"));
+    let second = world.printed(&["dead-letters", "list", "--topic", "order.*", "--cursor", cursor]).await;
+    assert!(second.contains("order.paid"), "{second}");
+    world.finish().await;
+}
+
 async fn replay_without_filter_is_400(kind: Kind) {
     let world = at_rest(kind).await;
     world.db.insert(finished("order", 1, "dead")).await;
