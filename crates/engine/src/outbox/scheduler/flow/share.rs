@@ -62,14 +62,23 @@ impl Flow {
             in_flight: self.in_flight(),
             keys,
             has_busy_key,
-            wanted_in_flight: match self.grouping {
-                Grouping::None => keys,
-                Grouping::Shared => keys + reserved_permits(keys + reserved_permits(keys)),
-                Grouping::Separate => keys * SHARES,
-            },
+            wanted_in_flight: self.wanted_in_flight(keys, now),
             started: self.started,
             missing_tokens: self.rate.as_ref().map_or(0.0, |rate| rate.missing(now.into())),
             waited_for_token_at: self.history.waited_for_token_at(),
         }
+    }
+
+    fn wanted_in_flight(&self, keys: usize, now: Instant) -> usize {
+        let wanted = match self.grouping {
+            Grouping::None => keys,
+            Grouping::Shared => keys + reserved_permits(keys + reserved_permits(keys)),
+            // The time-outs of one endpoint say nothing about the receivers of other workers.
+            Grouping::Separate => return keys * SHARES,
+        };
+        // The receiver may still work on requests that have timed out. A worker that got their permits would lengthen
+        // its queue, so this one keeps its share for another time-out.
+        let has_timed_out = self.history.timed_out_at.is_some_and(|at| now - at < self.config.timeout);
+        if has_timed_out { wanted.max(self.ceiling_by_lanes()) } else { wanted }
     }
 }
