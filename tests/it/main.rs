@@ -25,6 +25,8 @@ mod earlier_commands;
 #[cfg(feature = "all")]
 mod examples;
 #[cfg(feature = "all")]
+mod first_message;
+#[cfg(feature = "all")]
 mod guide_sql;
 mod scenarios;
 mod support;

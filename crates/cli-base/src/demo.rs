@@ -19,12 +19,7 @@ use std::{
 };
 
 use anyhow::{Context, bail};
-use axum::{
-    Router,
-    extract::State,
-    http::{HeaderMap, StatusCode},
-    routing::post,
-};
+use axum::http::StatusCode;
 use clap::Args;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use parking_lot::Mutex;
@@ -33,6 +28,8 @@ use tokio::{
     process::{Child, Command},
     time::Instant,
 };
+
+use crate::receiver::{self, Request};
 
 /// `queuebox demo`.
 #[derive(Debug, Args)]
@@ -111,7 +108,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         }
     } else {
         outln!(
-            "Next: docs/tutorials/first-steps.md, or run the example yourself with `queuebox run -f deploy/examples/quickstart`."
+            "Next: `queuebox init` prepares your own messages, and docs/tutorials/first-steps.md takes you through it."
         );
     }
     database.close().await;
@@ -300,7 +297,8 @@ impl Receiver {
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await?;
         let port = listener.local_addr()?.port();
         let seen: Arc<Mutex<Seen>> = Arc::default();
-        let router = Router::new().route("/events", post(receive)).with_state(seen.clone()).merge(shop::receivers());
+        let shared = seen.clone();
+        let router = receiver::router(move |request| receive(&mut shared.lock(), &request)).merge(shop::receivers());
         tokio::spawn(async move { axum::serve(listener, router).await });
         Ok(Self { port, seen, shown: AtomicUsize::new(0) })
     }
@@ -368,16 +366,15 @@ fn taken(arrivals: &[Arrival]) -> BTreeMap<String, u32> {
     taken
 }
 
-async fn receive(State(seen): State<Arc<Mutex<Seen>>>, headers: HeaderMap, body: String) -> StatusCode {
-    let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
-    let mut seen = seen.lock();
+fn receive(seen: &mut Seen, request: &Request) -> StatusCode {
+    let header = |name: &str| request.header(name);
     let status = if std::mem::take(&mut seen.fail_next) { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::OK };
     seen.arrivals.push(Arrival {
         id: header("x-message-id").unwrap_or_default(),
         topic: header("x-topic").unwrap_or_default(),
         key: header("x-message-key").unwrap_or_default(),
         attempt: header("x-attempt").unwrap_or_default(),
-        body,
+        body: request.body(),
         status: status.as_u16(),
         idempotency_key: header("x-idempotency-key"),
     });

@@ -16,6 +16,7 @@ mod memory_limit;
 pub mod migrate;
 mod one_line;
 pub mod process;
+pub mod receiver;
 pub mod serve;
 pub mod signals;
 mod traces;

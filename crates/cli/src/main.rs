@@ -29,7 +29,7 @@ mod wait;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use queuebox::{demo, listen, log, manifests, migrate, output, process, serve, signals};
+use queuebox::{demo, listen, log, manifests, migrate, output, process, receiver, serve, signals};
 
 /// A message needs a few dozen small allocations on several threads. With the allocator of the C library they take
 /// about a fifth of the relay's own processor time (`docs/design/performance.md`).
@@ -49,6 +49,8 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Print the requests that arrive at a port of this machine. It can fail on purpose.
+    Listen(receiver::Options),
     /// Run a Relay: deliver messages and receive webhooks. SIGHUP reloads its manifests.
     Run(manifests::RunOptions),
     /// Run the Kubernetes operator.
@@ -124,6 +126,7 @@ async fn run() -> anyhow::Result<()> {
         .unwrap_or_else(|error| exit_with_usage_error(error));
     start_log(&arguments);
     match arguments.command {
+        Command::Listen(options) => receiver::run(&options).await,
         Command::Run(options) => serve::run(&options).await,
         Command::Operator(options) => operator::run(options).await,
         Command::Check(options) => check::run(&options).await,

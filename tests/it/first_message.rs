@@ -1,0 +1,3 @@
+//! The way of a new user: `init`, `listen`, `send --source`, completions, and the tutorials that use them.
+
+mod listen;
