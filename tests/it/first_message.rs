@@ -1,3 +1,4 @@
 //! The way of a new user: `init`, `listen`, `send --source`, completions, and the tutorials that use them.
 
 mod listen;
+mod webhooks;

@@ -184,14 +184,22 @@ pub fn refuse_without_value(missing: &[String]) -> anyhow::Result<()> {
     }
 }
 
+fn local_url(address: Option<IpAddr>, port: u16) -> String {
+    // A worker that listens on all addresses listens on this one too.
+    let address = address.filter(|address| !address.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into());
+    format!("http://{}", SocketAddr::new(address, port))
+}
+
 impl Loaded {
     /// URL of the management port of a worker on this machine.
     pub fn management_url(&self) -> String {
         let http = &self.relay.http;
-        // A worker that listens on all addresses listens on this one too.
-        let address = http.management_address.filter(|address| !address.is_unspecified());
-        let address = address.unwrap_or(Ipv4Addr::LOCALHOST.into());
-        format!("http://{}", SocketAddr::new(address, http.management_port))
+        local_url(http.management_address, http.management_port)
+    }
+
+    /// URL of the port at which a worker on this machine receives webhooks.
+    pub fn webhook_url(&self) -> String {
+        local_url(self.relay.http.address, self.relay.http.port)
     }
 
     /// For commands that only read. Opening a missing database file would create it.
@@ -217,7 +225,7 @@ pub fn read(given: &Given) -> anyhow::Result<Manifests> {
         (Some(path), _) => read_single_file(path.as_deref())?.manifests,
         (None, false) => queuebox_api::load(&given.files),
         (None, true) => {
-            let message = "no manifests: use -f with files or directories, such as -f deploy/examples/quickstart";
+            let message = "no manifests: use -f with files or directories; `queuebox init` writes your first ones";
             return Err(WrongUsage(message.to_owned()).into());
         }
     };

@@ -67,7 +67,7 @@ enum Command {
     Takeover(takeover::Options),
     /// Print the SQL that publishes the inserts, updates and deletes of one of your tables.
     Trigger(trigger::Options),
-    /// Insert a test message into the outbox.
+    /// Insert a test message into the outbox, or send a signed test webhook to a Source.
     Send(send::Options),
     /// List, show, replay or discard messages that could not be delivered.
     #[command(subcommand, visible_alias = "dlq", alias = "dead")]

@@ -51,6 +51,11 @@ impl Sample {
         self.payload.is_some() || self.key.is_some() || !self.headers.is_empty()
     }
 
+    /// Whether `--payload` was given.
+    pub fn has_payload(&self) -> bool {
+        self.payload.is_some()
+    }
+
     /// Whether the payload comes from standard input.
     pub fn reads_standard_input(&self) -> bool {
         let path = self.payload.as_deref().and_then(|given| given.strip_prefix('@'));
@@ -104,11 +109,19 @@ impl Sample {
     /// # Errors
     /// A name is given twice.
     pub fn headers(&self) -> anyhow::Result<String> {
+        Ok(json::object_of_strings(self.header_pairs()?))
+    }
+
+    /// The names and values of the headers.
+    ///
+    /// # Errors
+    /// A name is given twice.
+    pub fn header_pairs(&self) -> anyhow::Result<&[(String, String)]> {
         for (place, (name, _)) in self.headers.iter().enumerate() {
             if self.headers[..place].iter().any(|(earlier, _)| earlier.eq_ignore_ascii_case(name)) {
                 return Err(WrongUsage(format!("--header: duplicate name {name:?}")).into());
             }
         }
-        Ok(json::object_of_strings(&self.headers))
+        Ok(&self.headers)
     }
 }

@@ -1,4 +1,8 @@
-//! `queuebox send`: inserts one message into the outbox, as an application would.
+//! `queuebox send`: inserts one message into the outbox, as an application would, or sends a [`webhook`].
+
+mod event;
+mod follow;
+mod webhook;
 
 use anyhow::Context as _;
 use clap::Args;
@@ -22,7 +26,17 @@ pub struct Options {
     given: Given,
 
     /// Topic of the message.
-    topic: String,
+    #[arg(required_unless_present = "source")]
+    topic: Option<String>,
+
+    /// Send a webhook to this Source of a running worker, with the signature or login that the Source requires, and
+    /// print what became of it. Without --payload, it is a new event of the type "test".
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["topic", "key", "tombstone"])]
+    source: Option<String>,
+
+    /// Where the workers receive webhooks, such as https://hooks.example.com. Default: their port on this machine.
+    #[arg(long, requires = "source", conflicts_with = "topic")]
+    url: Option<reqwest::Url>,
 
     #[command(flatten)]
     message: Sample,
@@ -40,12 +54,22 @@ pub struct Options {
     output: Output,
 }
 
-/// Prints the id of the message.
+/// Prints the id of the message, or what became of the webhook.
 ///
 /// # Errors
-/// The message is invalid, or the database failed.
+/// The message is invalid, the database failed, or the webhook was refused.
 pub async fn run(options: &Options) -> anyhow::Result<()> {
-    let (topic, key) = (options.topic.as_str(), options.message.key.as_deref().unwrap_or_default());
+    if options.message.reads_standard_input() && options.given.reads_standard_input() {
+        return Err(WrongUsage("the manifests and --payload cannot both come from standard input".to_owned()).into());
+    }
+    match &options.source {
+        Some(name) => webhook::run(options, name, &manifests::load(&options.given)?).await,
+        None => insert(options, options.topic.as_deref().unwrap_or_default()).await,
+    }
+}
+
+async fn insert(options: &Options, topic: &str) -> anyhow::Result<()> {
+    let key = options.message.key.as_deref().unwrap_or_default();
     if !(1..=TEXT_MAX).contains(&topic.chars().count()) {
         return Err(WrongUsage(format!("the topic must have 1 to {TEXT_MAX} characters")).into());
     }
@@ -55,9 +79,6 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let content_type = options.content_type.as_deref();
     if content_type.is_some_and(|text| !(1..=TEXT_MAX).contains(&text.trim().len())) {
         return Err(WrongUsage(format!("--content-type must have 1 to {TEXT_MAX} characters")).into());
-    }
-    if options.message.reads_standard_input() && options.given.reads_standard_input() {
-        return Err(WrongUsage("the manifests and --payload cannot both come from standard input".to_owned()).into());
     }
     let headers = options.message.headers()?;
     let loaded = manifests::load(&options.given)?;

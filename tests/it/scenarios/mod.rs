@@ -146,7 +146,7 @@ mod schema;
 #[cfg(feature = "all")]
 mod sender_needs;
 #[cfg(feature = "all")]
-mod senders;
+pub mod senders;
 #[cfg(feature = "all")]
 mod soak;
 #[cfg(feature = "all")]

@@ -25,7 +25,7 @@ async fn python(script: &str, arguments: &[&str]) -> Value {
 }
 
 /// The text of each example, by the name of its sender.
-fn examples() -> BTreeMap<String, String> {
+pub fn examples() -> BTreeMap<String, String> {
     let files = std::fs::read_dir(testkit::workspace_root().join("deploy/examples/senders")).unwrap();
     let paths = files.map(|file| file.unwrap().path());
     paths
@@ -34,7 +34,7 @@ fn examples() -> BTreeMap<String, String> {
 }
 
 /// A world that joins the manifests in `files` into one Relay, and has the secrets that they name.
-async fn world_of(kind: Kind, files: &[String], signed: &Value) -> World {
+pub async fn world_of(kind: Kind, files: &[String], signed: &Value) -> World {
     let mut world = World::on(kind).await;
     let manifests = files.join("---\n").replace("http://127.0.0.1:8099/", &world.receiver.url_for("/"));
     let mut routes = Vec::new();

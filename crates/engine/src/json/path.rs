@@ -3,7 +3,7 @@
 use std::fmt;
 
 use queuebox_core::raw_json;
-use serde_json::value::RawValue;
+use serde_json::{Value, json, value::RawValue};
 use serde_json_path::JsonPath;
 
 use super::scan::{Limits, Scalar, Sink, Text, Unusable, scan};
@@ -64,6 +64,30 @@ impl Path {
             };
         }
         Some(value.get().as_bytes()).filter(|json| json.starts_with(b"["))
+    }
+
+    /// Puts `value` at this path of `body`, with the objects and arrays on the way. It replaces what is in its way.
+    /// Positions above 1,000 count as 1,000, so that no path takes all memory.
+    pub fn set(&self, body: &mut Value, value: Value) {
+        let mut place = body;
+        for step in &self.steps {
+            place = match step {
+                Step::Name(name) => {
+                    if !place.is_object() {
+                        *place = json!({});
+                    }
+                    &mut place[name]
+                }
+                Step::Index(position) => {
+                    let position = (*position).min(1_000) as usize;
+                    let mut elements = place.as_array_mut().map(std::mem::take).unwrap_or_default();
+                    elements.resize(elements.len().max(position + 1), Value::Null);
+                    *place = elements.into();
+                    &mut place[position]
+                }
+            };
+        }
+        *place = value;
     }
 
     /// As written.

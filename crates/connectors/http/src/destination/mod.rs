@@ -16,6 +16,7 @@ mod endpoint;
 mod headers;
 mod signing;
 mod success;
+mod test_webhook;
 mod token_response;
 
 use std::{sync::Arc, time::Duration};
@@ -47,6 +48,7 @@ pub use self::{
     headers::HeaderError,
     signing::Signing,
     success::SuccessCondition,
+    test_webhook::add_credential,
 };
 pub use crate::client::UrlError;
 use crate::{
