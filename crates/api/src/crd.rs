@@ -25,7 +25,7 @@ const LIST_MAX: u64 = 64;
 /// `format` of a quantity such as `cpu` in the schemas of the local checks.
 pub(crate) const QUANTITY: &str = "quantity";
 /// Where a definition has the schema of its spec.
-const SPEC: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
+pub(crate) const SPEC: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
 /// Where the schema of a Relay's spec has quantities.
 const QUANTITIES: [&str; 2] = [
     "/properties/pod/properties/resources/properties/limits/additionalProperties",

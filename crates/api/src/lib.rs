@@ -16,6 +16,7 @@ pub mod condition;
 pub mod connectors;
 pub mod crd;
 mod deprecated;
+pub mod json_schema;
 pub mod load;
 pub mod names;
 pub mod object_names;

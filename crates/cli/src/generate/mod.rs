@@ -25,6 +25,8 @@ pub enum Generate {
         #[arg(long)]
         role: Option<String>,
     },
+    /// The JSON Schema of manifests, from which editors complete their fields.
+    JsonSchema,
     /// The reference of metrics.
     Metrics,
     /// The reference of the command line.
@@ -52,6 +54,7 @@ pub fn run(what: Generate, command: &mut Command) -> anyhow::Result<()> {
             let documents: Vec<String> = queuebox_api::crds().into_iter().map(|(_, yaml)| yaml).collect();
             out!("{}", documents.join("---\n"));
         }
+        Generate::JsonSchema => out!("{}", queuebox_api::json_schema::text()),
         Generate::Metrics => out!("{}", metrics()),
         Generate::Schemas => out!("{}", queuebox_api::crd::spec_schemas()),
         Generate::CommandNames => outln!("{}", surface::commands(command, "").join("\n")),
