@@ -1,4 +1,6 @@
 //! The way of a new user: `init`, `listen`, `send --source`, completions, and the tutorials that use them.
 
+mod completions;
 mod listen;
+mod terminals;
 mod webhooks;

@@ -5,7 +5,7 @@ use clap::{Arg, Command};
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Get started", &["demo", "listen", "run", "send"]),
     ("Check a change", &["check", "diff", "doctor"]),
-    ("Set up", &["migrate", "takeover", "trigger", "convert", "generate", "operator"]),
+    ("Set up", &["migrate", "takeover", "trigger", "convert", "generate", "operator", "completions"]),
     ("Watch", &["status", "explain", "tail", "wait", "probe"]),
     ("Manage messages", &["dead-letters", "pause", "resume", "cancel", "erase"]),
     ("Measure", &["bench", "lab"]),

@@ -9,6 +9,7 @@ extern crate queuebox;
 mod bench;
 mod caller;
 mod check;
+mod completions;
 mod dead_letters;
 mod diff;
 mod doctor;
@@ -108,6 +109,8 @@ enum Command {
     /// Print generated files, such as the CRDs or the table of endpoints.
     #[command(subcommand)]
     Generate(generate::Generate),
+    /// Print the script with which your shell completes commands and options.
+    Completions(completions::Options),
 }
 
 fn main() -> ExitCode {
@@ -153,6 +156,10 @@ async fn run() -> anyhow::Result<()> {
         #[cfg(feature = "brokers")]
         Command::Bench(options) => bench::run(options).await,
         Command::Generate(what) => generate::run(what, &mut program()),
+        Command::Completions(options) => {
+            completions::run(&options, &mut program());
+            Ok(())
+        }
     }
 }
 
