@@ -134,8 +134,10 @@ async fn webhook_to_nats() {
 #[tokio::test]
 async fn every_example_is_accepted() {
     let examples = testkit::workspace_root().join("deploy/examples");
-    for entry in std::fs::read_dir(examples).unwrap() {
-        let path = entry.unwrap().path();
+    let paths = |folder: &Path| std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    // The examples for jobs are alternatives, whose objects have the same names.
+    let jobs = examples.join("jobs");
+    for path in paths(&examples).filter(|path| *path != jobs).chain(paths(&jobs)) {
         let (status, out, log) = Process::queuebox(["check", "-f", path.to_str().unwrap()]).run(PATIENCE).await;
         assert!(status.success(), "{}: {out}{log}", path.display());
     }

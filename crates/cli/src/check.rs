@@ -119,10 +119,9 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
 fn lacking(report: &Report, wanted: Option<&str>) -> Option<String> {
     let names: Vec<&str> = report.relays.iter().map(|relay| relay.name.as_str()).collect();
     match wanted {
-        _ if names.is_empty() => Some(
-            "no Relay found. A Relay names the database and its routes; see deploy/examples/quickstart/relay.yaml"
-                .to_owned(),
-        ),
+        _ if names.is_empty() => {
+            Some("no Relay found. A Relay names the database and its routes; `queuebox init` writes one".to_owned())
+        }
         Some(wanted) if !names.contains(&wanted) => {
             Some(format!("Relay {wanted:?} not found; available: {}", names.join(", ")))
         }

@@ -3,7 +3,7 @@
 use clap::{Arg, Command};
 
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Get started", &["demo", "listen", "run", "send"]),
+    ("Get started", &["demo", "init", "listen", "run", "send"]),
     ("Check a change", &["check", "diff", "doctor"]),
     ("Set up", &["migrate", "takeover", "trigger", "convert", "generate", "operator", "completions"]),
     ("Watch", &["status", "explain", "tail", "wait", "probe"]),

@@ -16,6 +16,7 @@ mod doctor;
 mod erase;
 mod generate;
 mod help;
+mod init;
 mod lab;
 mod operator;
 mod pause;
@@ -50,6 +51,10 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Write the manifests for a job, and print the commands that deliver a first message.
+    ///
+    /// On a terminal, it asks for what the options leave open. It overwrites no file and writes no password.
+    Init(init::Options),
     /// Print the requests that arrive at a port of this machine. It can fail on purpose.
     Listen(receiver::Options),
     /// Run a Relay: deliver messages and receive webhooks. SIGHUP reloads its manifests.
@@ -129,6 +134,7 @@ async fn run() -> anyhow::Result<()> {
         .unwrap_or_else(|error| exit_with_usage_error(error));
     start_log(&arguments);
     match arguments.command {
+        Command::Init(options) => init::run(&options),
         Command::Listen(options) => receiver::run(&options).await,
         Command::Run(options) => serve::run(&options).await,
         Command::Operator(options) => operator::run(options).await,

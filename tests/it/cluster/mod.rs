@@ -2,6 +2,7 @@
 //! key, and repeats are counted. `./dev test cluster` starts the node and stops it.
 
 mod autoscaling;
+mod init;
 mod installation;
 mod keda;
 mod kubernetes_page;

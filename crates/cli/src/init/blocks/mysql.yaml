@@ -1,0 +1,3 @@
+  database:
+    mysql:                          # also for MariaDB
+      urlFrom: {env: DATABASE_URL}

@@ -1,0 +1,5 @@
+  rabbitmq:
+    url: "amqp://127.0.0.1:5672"
+    username: guest
+    passwordFrom: {env: RABBITMQ_PASSWORD}
+    exchange: events                # bind a queue to it; the routing key is the topic
