@@ -1,6 +1,4 @@
-//! The guide is run as it is written: the commands of the quick start in one shell, and the code that receivers copy.
-
-use std::path::Path;
+//! The guide is run as it is written: the code that receivers copy, and the files of Docker Compose.
 
 use queuebox_testkit::{self as testkit, Process, Recorder};
 use serde_json::{Value, json};
@@ -27,61 +25,6 @@ fn blocks(page: &str) -> Vec<(&str, String)> {
         }
     }
     blocks
-}
-
-#[tokio::test]
-async fn first_steps_are_right() {
-    for program in ["curl", "python3"] {
-        testkit::on_path(program).unwrap();
-    }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let page = std::fs::read_to_string(root.join("docs/tutorials/first-steps.md")).unwrap();
-    let folder = tempfile::Builder::new().prefix("queuebox-docs-").tempdir().unwrap();
-    let (data, management, receiver) = (testkit::free_port(), testkit::free_port(), testkit::free_port());
-    let with_our_ports = |text: &str| {
-        [("8080", data), ("9090", management), ("8099", receiver)]
-            .into_iter()
-            .fold(text.to_owned(), |text, (written, ours)| text.replace(written, &ours.to_string()))
-    };
-    let example = folder.path().join("deploy/examples/quickstart");
-    std::fs::create_dir_all(&example).unwrap();
-    for entry in std::fs::read_dir(root.join("deploy/examples/quickstart")).unwrap().flatten() {
-        let text = with_our_ports(&std::fs::read_to_string(entry.path()).unwrap());
-        let ports = format!("spec:\n  http: {{port: {data}, managementPort: {management}}}\n");
-        let text = if entry.file_name() == "relay.yaml" { text.replacen("spec:\n", &ports, 1) } else { text };
-        std::fs::write(example.join(entry.file_name()), text).unwrap();
-    }
-
-    let program = testkit::queuebox_binary();
-    let path = std::env::var("PATH").unwrap_or_default();
-    let mut script = format!(
-        "set -euo pipefail\nexport PATH='{}':\"{path}\"\ntrap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n",
-        program.parent().unwrap().display()
-    );
-    let mut steps = 0;
-    for (info, text) in blocks(&page) {
-        match info.split_once(' ') {
-            Some(("python", file)) => std::fs::write(folder.path().join(file), with_our_ports(&text)).unwrap(),
-            None if info == "sh" => {
-                // `explain` and `status` ask port 9090 of this machine unless they are told otherwise.
-                let ours = format!("--url http://127.0.0.1:{management}");
-                let text = text.replace("queuebox explain", &format!("queuebox explain {ours}"));
-                script.push_str(&with_our_ports(&text.replace("queuebox status", &format!("queuebox status {ours}"))));
-                steps += 1;
-            }
-            _ => {}
-        }
-    }
-    assert!(steps >= 7, "the blocks were found: {steps}");
-    let (status, out, log) = Process::program("/bin/bash").arg("-c").arg(script).dir(folder.path()).run(PATIENCE).await;
-    let received = std::fs::read_to_string(folder.path().join("received.txt")).unwrap_or_default();
-    assert!(status.success(), "{out}{log}\nreceived: {received}");
-    for topic in ["order.created", "order.paid", "order.shipped"] {
-        assert_eq!(received.matches(topic).count(), 1, "{topic}: {received}");
-    }
-    for said in ["Destination warehouse ", "{\"messageId\"", "{\"status\":\"duplicate\"}", "no_route"] {
-        assert!(out.contains(said), "{said}: {out}");
-    }
 }
 
 /// The functions of the page accept what QueueBox signs, and nothing with another body or secret.
@@ -184,34 +127,4 @@ async fn compose_service_delivers() {
     let requests = receiver.wait_for(1, PATIENCE).await;
     assert_eq!((requests[0].header("x-topic"), requests[0].json()), ("order.created", json!({ "order": 7 })));
     assert!(worker.terminate(PATIENCE).await.success());
-}
-
-/// The receiver of the page verifies each request with the official library of Standard Webhooks.
-#[tokio::test]
-async fn the_tutorial_for_customer_webhooks_is_right() {
-    let page = std::fs::read_to_string(testkit::workspace_root().join("docs/tutorials/customer-webhooks.md")).unwrap();
-    let ports =
-        format!("spec:\n  http: {{port: {}, managementPort: {}}}\n", testkit::free_port(), testkit::free_port());
-    let page = page.replace("8099", &testkit::free_port().to_string()).replacen("spec:\n", &ports, 1);
-    let (folder, program) = (tempfile::tempdir().unwrap(), testkit::queuebox_binary());
-    let libraries = testkit::cache_dir().join("webhooks/senders");
-    let libraries = testkit::installed("webhooks", || libraries.exists().then(|| libraries.clone())).unwrap();
-    let mut script = format!(
-        "set -euo pipefail\nexport PATH='{}':\"{}\" PYTHONPATH='{}'\ntrap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n",
-        program.parent().unwrap().display(),
-        std::env::var("PATH").unwrap_or_default(),
-        libraries.display()
-    );
-    for (info, text) in blocks(&page) {
-        match info.split_once(' ') {
-            Some(("python" | "yaml", file)) => std::fs::write(folder.path().join(file), text).unwrap(),
-            None if info == "sh" => script.push_str(&text),
-            _ => {}
-        }
-    }
-    let (status, out, log) = Process::program("/bin/bash").arg("-c").arg(script).dir(folder.path()).run(PATIENCE).await;
-    let received = std::fs::read_to_string(folder.path().join("received.txt")).unwrap_or_default();
-    assert!(status.success(), "{out}{log}\nreceived: {received}");
-    assert_eq!(received, "/acme {'order': 1}\n/globex {'order': 2}\n");
-    assert!(out.contains(r#""status":410"#) && out.contains(r#""status":204"#), "{out}");
 }

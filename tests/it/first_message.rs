@@ -4,4 +4,5 @@ mod completions;
 mod init;
 mod listen;
 mod terminals;
+mod tutorials;
 mod webhooks;
