@@ -16,7 +16,7 @@ use axum::{
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use maud::{Markup, html};
 use queuebox_api::{Kind, condition::ConditionType as Type, spec::status::RelayStatus};
-use queuebox_pages::{HOME, Tone, badge, brand, document, files, is_asked_locally, number, protect};
+use queuebox_pages::{HOME, Tone, badge, brand, document, files, is_asked_locally, number, prose, protect};
 
 use super::{cache::Watched, serve::Parts};
 use crate::plan::{
@@ -169,7 +169,7 @@ fn line(relay: &ObjectView, status: &RelayStatus) -> Markup {
             td.number data-label="Oldest due for" { (text(&status.oldest).as_deref().unwrap_or("–")) }
             td.number data-label="Dead letters" { (figure(&status.dead)) }
         }
-        @if let Some(summary) = summary { tr.reason { td colspan="6" { (summary) } } }
+        @if let Some(summary) = summary { tr.reason { td colspan="6" { (prose(&summary)) } } }
         tr.reason { td colspan="6" {
             @if has_console { code data-copy { "kubectl queuebox console " (relay.name()) " -n " (relay.namespace()) } }
             @else { "Its console is off. Turn it on with " code { "spec.admin" } "." }
