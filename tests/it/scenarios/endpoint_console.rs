@@ -130,7 +130,8 @@ async fn a_large_outbox_shows_its_newest_deliveries_and_the_oldest_of_an_endpoin
     world.db.execute("ANALYZE outbox").await;
 
     let before = rows_read_by_ended_sessions(&world).await;
-    let listed = world.printed(&["dead-letters", "list", "--state", "sent", "--endpoint", "41"]).await;
+    let list = ["dead-letters", "list", "--state", "sent", "--endpoint", "41"];
+    let listed = world.printed(&[&list[..], &["--destination", "customers"]].concat()).await;
     assert!(listed.contains("step.0"), "{listed}");
     let rows_read = rows_read_by_ended_sessions(&world).await - before;
     assert!((1..1_000).contains(&rows_read), "{rows_read} rows");
@@ -144,5 +145,9 @@ async fn a_large_outbox_shows_its_newest_deliveries_and_the_oldest_of_an_endpoin
     }
     let page = worker.get("/console/messages?endpoint=41").await.body;
     assert!(page.contains(">step.0<") && page.contains("All <small>1<"), "{page}");
+
+    world.db.execute("UPDATE outbox SET destination = 'removed/41' WHERE destination = 'customers/41'").await;
+    let listed = world.printed(&list).await;
+    assert!(listed.contains("step.0"), "{listed}");
     world.finish().await;
 }

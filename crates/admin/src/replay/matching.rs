@@ -52,6 +52,12 @@ impl Matcher<'_> {
             // Patterns can only be checked here. An empty list asks for every topic.
             None => filter.topics.iter().map(literal).collect::<Option<Vec<_>>>().unwrap_or_default(),
         };
+        // Ids are found faster, and may name an original, which the delivery log lacks.
+        let mut endpoint = self.endpoint().filter(|_| filter.ids.is_empty());
+        if let Some(endpoint) = endpoint.as_mut().filter(|_| self.target().is_none()) {
+            // Its copies may also have the name of a Destination that was removed.
+            endpoint.columns.clear();
+        }
         HistoryFilter {
             states,
             ids: filter.ids.clone(),
@@ -64,8 +70,7 @@ impl Matcher<'_> {
             created_after_us: filter.created_after_us,
             created_before_us: filter.created_before_us,
             parent_id: None,
-            // Ids are found faster, and may name an original, which the delivery log lacks.
-            endpoint: self.endpoint().filter(|_| filter.ids.is_empty()),
+            endpoint,
             includes_locked: false,
             idempotency_key: None,
         }
