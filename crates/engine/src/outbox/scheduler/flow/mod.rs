@@ -86,6 +86,8 @@ pub struct Flow {
     config: DestinationConfig,
     share_of_lanes: f64,
     share: Share,
+    /// When the latest requests timed out, oldest first.
+    timed_out_at: VecDeque<Instant>,
     /// The number of requests so far.
     started: u64,
     /// This worker's share of `maxInFlight` and of `requestsPerSecond`.
@@ -125,6 +127,7 @@ impl Flow {
         Self {
             share_of_lanes: 0.0,
             share: Share::default(),
+            timed_out_at: VecDeque::new(),
             started: 0,
             ceiling: 1,
             rate: config.settings.rate.map(|it| TokenBucket::new(it.per_second, it.burst.into(), now.into())),

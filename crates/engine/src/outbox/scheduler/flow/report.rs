@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, time::Duration};
 
-use queuebox_core::{Class, Fault, Signal, Uuid, ports::pauses::Pause, redact::redact};
+use queuebox_core::{Class, Fault, Uuid, ports::pauses::Pause, redact::redact};
 use rand::Rng;
 use tokio::time::Instant;
 
@@ -178,8 +178,6 @@ pub struct History {
     /// What may be said of it without a login.
     public_failure: String,
     responded_at: Option<Instant>,
-    /// When a request last timed out.
-    pub timed_out_at: Option<Instant>,
     /// When the last retry that this worker has scheduled comes due.
     retries_until: Option<Instant>,
     /// The limit that last kept a ready message from starting, and when.
@@ -196,9 +194,6 @@ impl History {
             return;
         };
         self.note(fault, now);
-        if fault.signal == Signal::TimedOut {
-            self.timed_out_at = Some(now);
-        }
         if fault.class != Class::NotConnected {
             let (failures, since) = self.failing.unwrap_or((0, now));
             self.failing = Some((failures.saturating_add(1), since));

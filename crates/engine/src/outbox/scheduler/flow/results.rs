@@ -78,6 +78,9 @@ impl Flow {
 
     fn failed(&mut self, message: Uuid, permit: &mut Permit, fault: &Fault, took: Duration, now: Instant) {
         self.history.record(message, Some(fault), self.config.timeout, now);
+        if fault.signal == Signal::TimedOut {
+            self.note_timeout(now);
+        }
         // Neither a connection nor a part costs attempts, so `breaker` in the manifest does not apply to them.
         if fault.class == Class::NotConnected {
             return self.connection.open(BreakerSettings::default(), now);

@@ -23,7 +23,7 @@ pub struct LimitUsage {
     pub(crate) in_flight: usize,
     /// The keys and the messages without a key that it has in memory.
     pub(crate) keys: usize,
-    /// The share of `maxInFlight` with which none of those would wait.
+    /// The share of `maxInFlight` with which none of those would wait, or that its recent time-outs still occupy.
     pub(crate) wanted_in_flight: usize,
     /// One of those keys may have further messages behind its next one.
     pub(crate) has_busy_key: bool,
@@ -57,28 +57,32 @@ impl Flow {
         ((f64::from(self.config.settings.max_in_flight) * self.share_of_lanes) as usize).max(1)
     }
 
+    /// Remembers as many time-outs as this worker has permits.
+    pub(super) fn note_timeout(&mut self, now: Instant) {
+        self.timed_out_at.push_back(now);
+        self.timed_out_at.drain(..self.timed_out_at.len().saturating_sub(self.ceiling));
+    }
+
+    /// The receiver may still work on a request that has timed out, and a worker that got its permit would lengthen the
+    /// queue. So this worker needs that permit for as long again.
+    fn recent_timeouts(&self, now: Instant) -> usize {
+        self.timed_out_at.iter().rev().take_while(|at| now - **at < self.config.timeout).count()
+    }
+
     pub fn limit_usage(&self, keys: usize, has_busy_key: bool, now: Instant) -> LimitUsage {
+        let for_keys = match self.grouping {
+            Grouping::None => keys,
+            Grouping::Shared => keys + reserved_permits(keys + reserved_permits(keys)),
+            Grouping::Separate => keys * SHARES,
+        };
         LimitUsage {
             in_flight: self.in_flight(),
             keys,
             has_busy_key,
-            wanted_in_flight: self.wanted_in_flight(keys, now),
+            wanted_in_flight: for_keys.max(self.recent_timeouts(now)),
             started: self.started,
             missing_tokens: self.rate.as_ref().map_or(0.0, |rate| rate.missing(now.into())),
             waited_for_token_at: self.history.waited_for_token_at(),
         }
-    }
-
-    fn wanted_in_flight(&self, keys: usize, now: Instant) -> usize {
-        let wanted = match self.grouping {
-            Grouping::None => keys,
-            Grouping::Shared => keys + reserved_permits(keys + reserved_permits(keys)),
-            // The time-outs of one endpoint say nothing about the receivers of other workers.
-            Grouping::Separate => return keys * SHARES,
-        };
-        // The receiver may still work on requests that have timed out. A worker that got their permits would lengthen
-        // its queue, so this one keeps its share for another time-out.
-        let has_timed_out = self.history.timed_out_at.is_some_and(|at| now - at < self.config.timeout);
-        if has_timed_out { wanted.max(self.ceiling_by_lanes()) } else { wanted }
     }
 }

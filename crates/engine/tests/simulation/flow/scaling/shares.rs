@@ -14,8 +14,9 @@ use super::{
     pods::{Pods, Settings},
 };
 use crate::{
+    database::Row,
     faults::Weather,
-    flow::SECOND,
+    flow::{Relay, SECOND, defaults, message, receivers::HANG},
     tiers::{Tier, in_tiers},
 };
 
@@ -177,6 +178,28 @@ fn shares_follow_the_work_and_stay_within_the_limit(tier: Tier) {
 }
 
 in_tiers!(all: shares_follow_the_work_and_stay_within_the_limit);
+
+#[tokio::test(start_paused = true)]
+async fn a_message_that_hangs_keeps_only_its_own_permit_from_a_busy_worker() {
+    let relay =
+        Relay::start(4, defaults, |request| if request.tenant == "hangs" { HANG } else { (SECOND, Ok(())) }).await;
+    let database = &relay.database;
+    // The keys of one lane belong to one worker.
+    let in_lane = |lane: u8, tenant: &'static str| {
+        std::iter::repeat_with(move || message(database, tenant.to_owned()))
+            .filter(move |row| database.lane(row) == lane)
+    };
+    let keys: Vec<_> = in_lane(0, "busy").take(100).map(|row| row.key).collect();
+    let backlog = keys.into_iter().cycle().take(4_000).map(|key| Row { key, ..message(database, "busy".to_owned()) });
+    let hanging = [15, 31, 47, 63].into_iter().flat_map(|lane| in_lane(lane, "hangs").take(1));
+    database.commit(hanging.chain(backlog).collect());
+    // The first time-outs come after 30 seconds.
+    sleep(35 * SECOND).await;
+    let before = relay.count(State::Sent);
+    sleep(20 * SECOND).await;
+    let share = (relay.count(State::Sent) - before) as f64 / 20.0 / 64.0;
+    assert!(share >= 0.8, "{share:.2} of the limit");
+}
 
 #[tokio::test(start_paused = true)]
 async fn more_workers_than_max_in_flight_are_reported() {
