@@ -53,6 +53,6 @@ async fn a_customer_on_a_private_address_is_tried_and_refused() {
     follow(&team, "--job customer-webhooks").await;
     let failure = "SELECT max(last_error) AS error FROM outbox WHERE destination = 'shop-customers/1'";
     let row = team.db.wait_row(failure, |row| row["error"].is_string()).await;
-    assert!(text(&row, "error").contains("private") && team.receiver.connections() == 0, "{row}");
+    assert!(text(&row, "error").contains("no public address") && team.receiver.connections() == 0, "{row}");
     team.leave().await;
 }
