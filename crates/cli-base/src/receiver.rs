@@ -7,6 +7,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use anyhow::Context as _;
@@ -18,8 +19,12 @@ use axum::{
 };
 use clap::Args;
 use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
 
 use crate::signals::Signals;
+
+/// After Ctrl-C, requests have this long to get their responses. Without one, a printed message would be sent again.
+const STOP_MAX: Duration = Duration::from_secs(2);
 
 /// `queuebox listen`.
 #[derive(Debug, Args)]
@@ -109,9 +114,16 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         status
     });
     eprintln!("Listening on http://{}. Messages are printed, and not stored.", listener.local_addr()?);
+    let stop = CancellationToken::new();
+    let server = axum::serve(listener, router).with_graceful_shutdown(stop.clone().cancelled_owned());
+    let interruption = async {
+        signals.next().await;
+        stop.cancel();
+        tokio::time::sleep(STOP_MAX).await;
+    };
     tokio::select! {
-        ended = axum::serve(listener, router) => Ok(ended?),
-        () = signals.next() => Ok(()),
+        ended = server => Ok(ended?),
+        () = interruption => Ok(()),
     }
 }
 
