@@ -19,10 +19,10 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::manifests::Loaded;
 
 /// The time to wait for the first attempt at each destination.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 /// The database may be out of reach from where the command runs.
-const DATABASE_TIMEOUT: Duration = Duration::from_secs(15);
+const DATABASE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The webhook is looked for among this many of the newest rows.
 const WINDOW: u32 = 10_000;
 /// A batch or a fan-out may have more messages than anybody wants to read.
