@@ -237,6 +237,7 @@ macro_rules! store_tests {
             only_pending_rows_are_read
             only_rows_of_the_lanes_are_read
             a_read_stops_at_its_bytes
+            a_small_row_stays_behind_one_that_does_not_fit
             a_huge_payload_is_never_loaded
             huge_headers_are_never_loaded
             small_steps_reach_the_end

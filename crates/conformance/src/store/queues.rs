@@ -264,6 +264,19 @@ pub async fn a_read_stops_at_its_bytes<H: StoreHarness>() {
     }
 }
 
+/// A small row never passes a large one for which no bytes were left, and each read counts its bytes from zero.
+pub async fn a_small_row_stays_behind_one_that_does_not_fit<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let all = w.insert_all([10, 600_000, 10, 600_000, 10].map(|size| Insert::key("k").payload_of(size))).await;
+    let read = Read { bytes_max: 100_000, queue_limit: 5, ..queues(["k"]) };
+    for _ in 0..3 {
+        let polled = w.store.poll(&fence, &[], Some(&read)).await.unwrap();
+        let found = ids(&polled.queues[0]);
+        assert!(polled.is_cut && (found == all[..2] || found == all[..3]), "{found:?} of {all:?}");
+    }
+}
+
 /// A payload above `payload_max` is not loaded, one of just that size is, and it does not use up the sum.
 pub async fn a_huge_payload_is_never_loaded<H: StoreHarness>() {
     let w = World::<H>::start().await;

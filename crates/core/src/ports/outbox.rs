@@ -138,6 +138,7 @@ pub struct Read {
     /// Single rows to load: those without a key, and those that the condition of a route needs.
     pub rows: Vec<Uuid>,
     /// Stop after the row that reaches this sum of bytes in payloads and headers; at least one row is returned if there is one.
+    /// A store need not count small rows, if they are together at most an eighth of this sum.
     pub bytes_max: u64,
     /// A larger payload is never loaded.
     pub payload_max: u64,

@@ -20,6 +20,8 @@ SELECT coalesce(sum(hashtext(concat_ws(' ', a.attname, a.atttypid, a.atttypmod))
 pub struct Layout {
     /// The database stores any bytes as text, and fails a statement that would send one that is not UTF-8.
     pub is_sql_ascii: bool,
+    /// The role may call `set_config`, which some servers forbid.
+    pub may_set_config: bool,
     /// The outbox has partitions, whose rows may have the same `ctid`.
     pub is_partitioned: bool,
     /// The columns that are sent as headers.

@@ -40,6 +40,7 @@ const INBOX_LANE: &str =
 impl Layout {
     /// The text of a placeholder. Besides [`FRAGMENTS`]:
     /// - `{encoding}`: the one in which `convert_to` gives a text's bytes without failing,
+    /// - `{fits}`: whether a read has bytes left for a row,
     /// - `{copied_headers ALIAS}`: see [`copied_headers`],
     /// - `{header_columns}`: the names and values of the columns that are sent as headers,
     /// - `{in_zone}` behind `created_at`: gives it the type of `scheduled_at`,
@@ -48,6 +49,7 @@ impl Layout {
         let cast = |type_name: &Option<String>| type_name.as_ref().map(|name| format!("::{name}")).unwrap_or_default();
         Some(match name {
             "encoding" => if self.is_sql_ascii { "'SQL_ASCII'" } else { "'UTF8'" }.to_owned(),
+            "fits" => if self.may_set_config { read::FITS } else { read::FITS_BY_WINDOW }.to_owned(),
             "in_zone" => if self.has_mixed_times { " AT TIME ZONE 'UTC'" } else { "" }.to_owned(),
             "header_columns" => members(&self.header_columns, |it| format!("{}::text", it.value())),
             "copied_headers" if self.header_columns.is_empty() => format!("{argument}.{{o.headers}}"),

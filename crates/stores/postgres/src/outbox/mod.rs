@@ -16,6 +16,7 @@ use queuebox_core::{
     ports::{
         Fence, Outbox,
         outbox::{DeadOfKey, OutboxBacklog, Polled, Read, Recovered, Routing, Settle, Writers},
+        schema::Schema,
     },
 };
 use sqlx::postgres::PgRow;
@@ -72,7 +73,14 @@ impl PostgresStore {
 
 impl queuebox_sql::fit::PollOnce for PostgresStore {
     async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
-        Ok(self.poll_once(fence, settles, read).await?)
+        match self.poll_once(fence, settles, read).await {
+            // This right can be revoked at any time. A check then chooses statements that do without it.
+            Err(error) if error.code().as_deref() == Some("42501") && error.to_string().contains("set_config") => {
+                self.check().await?;
+                Ok(Box::pin(self.poll_once(fence, settles, read)).await?)
+            }
+            polled => Ok(polled?),
+        }
     }
 }
 

@@ -191,6 +191,7 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
         ..Polled::default()
     };
     let mut scanned = 0;
+    let mut has_bytes = true;
     for row in rows {
         let mut cells = RowReader::of(row);
         let (part, ord): (i32, i64) = (cells.next()?, cells.next()?);
@@ -205,7 +206,9 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
         };
         match part {
             QUEUE | SINGLE => {
-                let Some(row) = whole_row(found, flaw, &mut cells, now)? else {
+                // A small row always fits, but must not pass a large one that did not.
+                let Some(row) = whole_row(found, flaw, &mut cells, now)?.filter(|_| has_bytes) else {
+                    has_bytes = false;
                     polled.is_cut = true;
                     continue;
                 };
@@ -249,7 +252,7 @@ fn found_cells<'r>(cells: &mut RowReader<'r>, now: Ticks) -> Result<FoundCells<'
     })
 }
 
-/// `None`: the read had ended before this row.
+/// `None`: the read had no bytes left for this row.
 fn whole_row(found: FoundRow, flaw: Flaw, cells: &mut RowReader<'_>, now: Ticks) -> Result<Option<OutboxRow>, Error> {
     let (max_attempts, created_at) = (cells.next()?, cells.ticks()?.unwrap_or(now));
     let content = Content::read(cells, flaw)?;

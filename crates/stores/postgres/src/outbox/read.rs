@@ -82,28 +82,40 @@ const SINGLE: &str = "
          WHERE o.{o.id} = a.id AND CASE WHEN {pending $3} THEN TRUE END
         OFFSET 0) r";
 
-/// Ends the read once the payloads and headers before a row reach $21 bytes: the rows behind it come without a size, and a NULL has the size -1. What counts is the stored size, since
-/// a batch of 500 rows of 16 MiB must not become 8 GiB of text in the server; a compressed payload may be a hundred times as long, and none
-/// counts more than the largest that is loaded. The window has no ORDER BY: it runs in the order of the parts, without a sort. OFFSET 0 keeps
-/// the planner from writing the conversion twice.
+/// The rows that are to be published. One that does not [fit](FITS) comes without a size, and a NULL has the size -1. OFFSET 0
+/// keeps the planner from writing the conversion twice.
 const LOADED_ROWS: &str = "
 UNION ALL
 SELECT l.part, l.ord, l.id, l.sequence, l.lane, l.topic, l.key, l.destination, l.parent_id, l.attempt, l.crashes, l.scheduled_at,
        l.is_scheduled, l.max_attempts, l.created_at, {attributes l.*},
        CASE WHEN octet_length(l.header_text) > 1048576 THEN 'too large' ELSE l.header_text END, l.trace_parent, l.format,
-       CASE WHEN octet_length(l.body) <= $20 THEN l.body END, CASE WHEN l.before < $21 THEN coalesce(octet_length(l.body), -1) END, NULL
+       CASE WHEN octet_length(l.body) <= $20 THEN l.body END, CASE WHEN l.fits THEN coalesce(octet_length(l.body), -1) END, NULL
        , l.header_columns --if header_columns
-  FROM (SELECT b.*, CASE WHEN b.before < $21 THEN coalesce(b.payload_bytes, convert_to(b.payload::text, {encoding})) END AS body,
-               CASE WHEN b.before < $21 THEN b.headers::text END AS header_text
-          FROM (SELECT p.*, coalesce(sum({size}) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING), 0) AS before
-                  FROM ({parts}) p) b
+  FROM (SELECT b.*, CASE WHEN b.fits THEN coalesce(b.payload_bytes, convert_to(b.payload::text, {encoding})) END AS body,
+               CASE WHEN b.fits THEN b.headers::text END AS header_text
+          FROM (SELECT p.*, {fits} AS fits FROM ({parts}) p) b
         OFFSET 0) l";
 
-/// The size is an integer, because a sum of bigints has the slow type `numeric`. No value has more than 1 GiB.
+/// Whether the large rows before this one have less than $21 bytes. Their sum is kept in a setting that ends with the
+/// transaction, because a window function would copy every row. Rows of up to $32 bytes are not counted.
+pub(crate) const FITS: &str = "CASE WHEN {size} <= $32 THEN TRUE
+    ELSE set_config('queuebox.bytes_read', (coalesce(nullif(current_setting('queuebox.bytes_read', TRUE), ''), '0')::bigint + {size})::text, TRUE)::bigint
+         - {size} < $21 END";
+
+/// The same for a role that may not change settings. The window has no ORDER BY, so it runs in the order of the parts.
+/// The size is cast because a sum of bigints has the slow type `numeric`.
+pub(crate) const FITS_BY_WINDOW: &str =
+    "coalesce(sum({size}::integer) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING), 0) < $21";
+
+/// The rows that are not counted have at most this fraction of [`Read::bytes_max`] together.
+const UNCOUNTED_SHARE: u64 = 8;
+
+/// The stored size of payload and headers, since a batch of 500 rows of 16 MiB must not become 8 GiB of text in the server.
+/// A compressed value may be a hundred times as long, and none counts more than the largest that is loaded.
 pub(crate) const SIZE: &str = "(
     least(coalesce(pg_column_size(p.payload_bytes), pg_column_size(p.payload), 0)
           * CASE WHEN coalesce(pg_column_compression(p.payload_bytes), pg_column_compression(p.payload)) IS NULL THEN 1 ELSE 100::bigint END, $20, 1073741824)
-  + least(coalesce(pg_column_size(p.headers), 0) * CASE WHEN pg_column_compression(p.headers) IS NULL THEN 1 ELSE 100::bigint END, 1048576))::integer";
+  + least(coalesce(pg_column_size(p.headers), 0) * CASE WHEN pg_column_compression(p.headers) IS NULL THEN 1 ELSE 100::bigint END, 1048576))";
 
 /// Through the index on (sequence). The first condition on `sequence` is for the index, the second for rows that share it.
 const SCAN: &str = "
@@ -180,9 +192,10 @@ impl Parts {
     }
 }
 
-/// `$16` to `$31`.
+/// `$16` to `$32`.
 pub(super) fn bind(args: Args, read: &Read) -> Args {
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX / 16).min(i64::MAX / 16);
+    let rows_max = read.queues.len() as u64 * u64::from(read.queue_limit) + read.rows.len() as u64;
     let scan = read.scan.as_ref();
     let after = scan.map_or(Position { sequence: i64::MIN, id: Uuid::nil() }, |scan| scan.after);
     let due = read.due.and_then(|due| due.after).unwrap_or(DuePlace { scheduled_at: i64::MIN, id: Uuid::nil() });
@@ -202,4 +215,5 @@ pub(super) fn bind(args: Args, read: &Read) -> Args {
         .bind(read.queues_until.unwrap_or(i64::MAX))
         .bind(&read.queues_from)
         .bind(read.scan_until.unwrap_or(i64::MAX))
+        .bind(bytes(read.bytes_max / UNCOUNTED_SHARE / rows_max.max(1)))
 }

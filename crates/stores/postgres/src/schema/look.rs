@@ -47,7 +47,7 @@ SELECT t.name, pg_get_indexdef(i.indexrelid, 1, TRUE), pg_get_indexdef(i.indexre
   LEFT JOIN pg_collation c ON c.oid = i.indcollation[0]";
 
 /// The wake-up trigger, a counter of our name, the schema in use, the trigger of `inbox.updated_at`, which tables have partitions,
-/// the encoding.
+/// the encoding, the right to change settings.
 const SURROUNDINGS: &str = "
 SELECT EXISTS (SELECT FROM pg_trigger g WHERE g.tgrelid = to_regclass('{outbox}') AND g.tgname = 'queuebox_wake' AND g.tgenabled <> 'D'),
        to_regclass('{sequence}') IS NOT NULL,
@@ -56,7 +56,8 @@ SELECT EXISTS (SELECT FROM pg_trigger g WHERE g.tgrelid = to_regclass('{outbox}'
        EXISTS (SELECT FROM pg_trigger g WHERE g.tgrelid = to_regclass('{inbox}') AND g.tgname = 'queuebox_updated_at' AND g.tgenabled <> 'D'),
        ARRAY(SELECT t.name FROM (VALUES ('outbox', to_regclass('{outbox}')), ('inbox', to_regclass('{inbox}'))) AS t(name, oid)
                JOIN pg_class c ON c.oid = t.oid AND c.relkind = 'p'),
-       current_setting('server_encoding') = 'SQL_ASCII'";
+       current_setting('server_encoding') = 'SQL_ASCII',
+       has_function_privilege('pg_catalog.set_config(text, text, boolean)', 'EXECUTE')";
 
 /// A column as it was made.
 #[derive(Debug)]
@@ -112,6 +113,8 @@ pub(crate) struct Look {
     pub(super) schema: Option<String>,
     /// The encoding of the database is `SQL_ASCII`.
     pub(super) is_sql_ascii: bool,
+    /// The role may call `set_config`.
+    pub(super) may_set_config: bool,
 }
 
 impl Deref for Look {
@@ -165,8 +168,8 @@ impl PostgresStore {
         if let Some(row) = self.db.rows(&text(SURROUNDINGS), Args::new()).await?.first() {
             let mut cells = RowReader::of(row);
             (look.trigger, look.sequence_taken, look.schema) = (cells.next()?, cells.next()?, cells.next()?);
-            (look.updated_at_trigger, look.partitioned, look.is_sql_ascii) =
-                (cells.next()?, cells.next()?, cells.next()?);
+            (look.updated_at_trigger, look.partitioned) = (cells.next()?, cells.next()?);
+            (look.is_sql_ascii, look.may_set_config) = (cells.next()?, cells.next()?);
         }
         Ok(look)
     }

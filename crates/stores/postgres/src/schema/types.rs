@@ -71,6 +71,7 @@ impl PostgresStore {
         let unless_text = |name| column(name).filter(|column| !column.is_text()).map(|column| column.type_name.clone());
         Layout {
             is_sql_ascii: look.is_sql_ascii,
+            may_set_config: look.may_set_config,
             is_partitioned: look.is_partitioned("outbox"),
             header_columns: look.header_columns(&self.names),
             has_mixed_times: has_zone("scheduled_at") != has_zone("created_at"),

@@ -14,6 +14,7 @@ mod old_snapshots;
 mod plans;
 mod pooled;
 mod proxies;
+mod read_bytes;
 mod retention;
 mod scripts;
 mod server;

@@ -18,7 +18,7 @@ use crate::{harness::PostgresHarness, worker::scan};
 /// Types of the parameters of the poll, in order.
 const TYPES: &str = "text, uuid, bigint, uuid[], boolean[], integer[], timestamptz[], uuid[], boolean[], integer[], timestamptz[], \
                      text[], integer[], bigint[], text[], text[], text[], bigint, uuid[], bigint, bigint, bigint, bigint, uuid, \
-                     bigint, timestamptz, uuid, bigint, bigint, bigint[], bigint";
+                     bigint, timestamptz, uuid, bigint, bigint, bigint[], bigint, bigint";
 
 /// Every part there is.
 pub fn whole() -> (Vec<Settle>, Read) {

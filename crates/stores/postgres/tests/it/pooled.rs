@@ -119,6 +119,7 @@ queuebox_conformance::store_tests!(@module queues, PooledHarness;
     a_queue_begins_at_its_front
     settled_rows_have_left_their_queue
     a_read_stops_at_its_bytes
+    a_small_row_stays_behind_one_that_does_not_fit
 );
 queuebox_conformance::store_tests!(@module scans, PooledHarness;
     a_scan_goes_on_behind_a_position
