@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     scenarios::senders,
-    support::{Kind, Worker, World, on_every_database},
+    support::{Kind, OutboxRow, Worker, World, on_every_database},
 };
 
 /// Returns whether the command has succeeded, and all that it has printed.
@@ -104,6 +104,37 @@ async fn it_claims_nothing_that_it_cannot_know() {
     assert!(is_ok && printed.contains("no row shows whether it was delivered"), "{printed}");
     let (is_ok, _, log) = world.command(&["send", "--source", "hooks", "--url", &world.receiver.url()]).await;
     assert!(!is_ok && log.contains("not as a worker does"), "{log}");
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn a_webhook_that_waits_for_the_database_is_not_called_refused() {
+    let world = World::on(Kind::Sqlite).await.relay(json!({ "inbox": { "storeTimeout": "1s" } }));
+    let world = world.source("hooks", json!({}));
+    let worker = world.start().await;
+    let lock = world.db.begin().await;
+    let (is_ok, printed) = send(&world, &worker, "hooks", &[]).await;
+    lock.rollback().await;
+    assert!(!is_ok && printed.contains("may still store it") && !printed.contains("refused"), "{printed}");
+    world.db.wait_states("outbox", &[("sent", 1)]).await;
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn it_reads_past_newer_messages_or_says_that_it_has_stopped() {
+    let batches = json!({ "http": { "split": true, "responseBody": "None" } });
+    let world = World::on(Kind::Sqlite).await.source("hooks", json!({})).source("batches", batches);
+    let worker = world.start().await;
+    let later = world.db.in_seconds(3600);
+    let newer = |n| OutboxRow::new("other", n).set("state", "'sent'").set("created_at", &later);
+    world.db.insert_all((0..600).map(newer)).await;
+    let (is_ok, printed) = send(&world, &worker, "hooks", &[]).await;
+    assert!(is_ok && printed.contains("\nDelivered ") && !printed.contains("not all rows"), "{printed}");
+
+    world.db.execute("DELETE FROM outbox").await;
+    let events = Value::from_iter((0..101).map(|id| json!({ "id": id.to_string() }))).to_string();
+    let (_, printed) = send(&world, &worker, "batches", &["--payload", &events]).await;
+    assert!(printed.contains("not all rows were read"), "{printed}");
     world.finish().await;
 }
 

@@ -23,8 +23,12 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 /// The database may be out of reach from where the command runs.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The webhook is looked for among this many of the newest rows.
+/// Rows that one search looks at. A store may stop earlier.
 const WINDOW: u32 = 10_000;
+/// A busy table takes at most this many searches to get back to the time of the webhook.
+const SEARCHES_MAX: usize = 20;
+/// A row may seem this much older than its webhook, because databases round their times.
+const CLOCK_MARGIN: Duration = Duration::from_secs(2);
 /// A batch or a fan-out may have more messages than anybody wants to read.
 const ROWS_MAX: u32 = 100;
 
@@ -36,21 +40,30 @@ pub enum Mark {
     CorrelationId(Uuid),
 }
 
+/// What the tables have of a webhook.
+#[derive(Debug, Default)]
+pub struct Found {
+    pub rows: Vec<HistoryRow>,
+    /// Not all rows were read that may belong to it.
+    pub is_cut: bool,
+}
+
 /// The inbox rows of the webhook, each followed by its deliveries. Waits a moment for those that were not tried yet.
 ///
 /// # Errors
 /// The database failed.
-pub async fn rows(loaded: &Loaded, mark: Mark) -> anyhow::Result<Vec<HistoryRow>> {
+pub async fn rows(loaded: &Loaded, mark: Mark, sent_at: Instant) -> anyhow::Result<Found> {
     let follow = async {
         loaded.needs_database()?;
         let store = open_store_to_read(&loaded.relay, &loaded.secrets).await?;
         store.check().await?;
+        let since_us = store.now_us().await? - i64::try_from((sent_at.elapsed() + CLOCK_MARGIN).as_micros())?;
         let deadline = Instant::now() + PATIENCE;
         loop {
-            let rows = read(store.as_ref(), mark).await?;
-            if !rows.iter().any(is_untried) || Instant::now() >= deadline {
+            let found = read(store.as_ref(), mark, since_us).await?;
+            if !found.rows.iter().any(is_untried) || Instant::now() >= deadline {
                 store.close().await;
-                return Ok(rows);
+                return Ok(found);
             }
             sleep(PAUSE).await;
         }
@@ -58,21 +71,43 @@ pub async fn rows(loaded: &Loaded, mark: Mark) -> anyhow::Result<Vec<HistoryRow>
     timeout(DATABASE_TIMEOUT, follow).await.context("no response in time")?
 }
 
-async fn read(history: &dyn MessageHistory, mark: Mark) -> anyhow::Result<Vec<HistoryRow>> {
-    let search = |id: Uuid| Search { text: id.to_string(), window: WINDOW, limit: ROWS_MAX, ..Search::default() };
+async fn read(history: &dyn MessageHistory, mark: Mark, since_us: i64) -> anyhow::Result<Found> {
     let received = match mark {
-        Mark::Id(id) => Vec::from_iter(history.entry(Scope::Inbox, id).await?.map(|entry| entry.row)),
-        Mark::CorrelationId(id) => history.search(Scope::Inbox, &search(id)).await?.rows,
+        Mark::Id(id) => {
+            let entry = history.entry(Scope::Inbox, id).await?;
+            Found { rows: Vec::from_iter(entry.map(|entry| entry.row)), is_cut: false }
+        }
+        Mark::CorrelationId(id) => search(history, Scope::Inbox, id, since_us).await?,
     };
-    let mut rows = Vec::new();
+    let mut found = Found { rows: Vec::new(), is_cut: received.is_cut };
     // A search lists the newest row first.
-    for row in received.into_iter().rev() {
+    for row in received.rows.into_iter().rev() {
         // The outbox row and its copies have the id in a header.
-        let forwarded = history.search(Scope::Outbox, &search(row.id)).await?.rows;
-        rows.push(row);
-        rows.extend(forwarded.into_iter().filter(|row| !row.is_copied()));
+        let forwarded =
+            if is_forwarded(&row) { search(history, Scope::Outbox, row.id, since_us).await? } else { Found::default() };
+        found.rows.push(row);
+        found.rows.extend(forwarded.rows.into_iter().filter(|row| !row.is_copied()));
+        found.is_cut |= forwarded.is_cut;
     }
-    Ok(rows)
+    Ok(found)
+}
+
+/// The rows that mention an id, from the newest back to the time `since_us`.
+async fn search(history: &dyn MessageHistory, table: Scope, id: Uuid, since_us: i64) -> anyhow::Result<Found> {
+    let mut search = Search { text: id.to_string(), window: WINDOW, limit: ROWS_MAX, ..Search::default() };
+    let mut rows = Vec::new();
+    for _ in 0..SEARCHES_MAX {
+        let result = history.search(table, &search).await?;
+        rows.extend(result.rows);
+        let Some((place, _)) = result.next.filter(|(_, created_at_us)| *created_at_us >= since_us) else {
+            return Ok(Found { rows, is_cut: result.is_unordered && result.next.is_some() });
+        };
+        if rows.len() >= ROWS_MAX as usize {
+            break;
+        }
+        search.after = Some(place);
+    }
+    Ok(Found { rows, is_cut: true })
 }
 
 /// Whether a worker has yet to act on the row.

@@ -106,6 +106,7 @@ pub async fn run(options: &Options, name: &str, loaded: &Loaded) -> anyhow::Resu
         add_credential(&queuebox_catalog::inbound_auth(auth, &loaded.secrets), &mut url, &mut headers, &body)
             .map_err(|reason| anyhow!("cannot send to Source {name}: {reason}"))?;
     }
+    let sent_at = tokio::time::Instant::now();
     let response = post(url, headers, body, loaded.relay.inbox.store_timeout + TIMEOUT_MARGIN)
         .await
         .with_context(|| format!("no response from {shown_url} (start `queuebox run`, or set --url)"))?;
@@ -119,19 +120,29 @@ pub async fn run(options: &Options, name: &str, loaded: &Loaded) -> anyhow::Resu
     }
     let keeps_headers = source.settings.stored_headers.is_none();
     let mark = response.id().map(Mark::Id).or(correlation_id.filter(|_| keeps_headers).map(Mark::CorrelationId));
-    let rows = match mark.filter(|_| response.may_leave_a_row()) {
-        Some(mark) => follow::rows(loaded, mark)
+    let found = match mark.filter(|_| response.may_leave_a_row()) {
+        Some(mark) => follow::rows(loaded, mark, sent_at)
             .await
             .inspect_err(|error| eprintln!("warning: cannot follow the webhook in the database: {error:#}"))
             .ok(),
         None => None,
     };
+    if found.as_ref().is_some_and(|found| found.is_cut) {
+        eprintln!(
+            "warning: not all rows were read, so this result may be incomplete; see `queuebox dead-letters list`"
+        );
+    }
+    // An incomplete search without a result does not show that nothing was stored.
+    let rows = found.filter(|found| !found.is_cut || !found.rows.is_empty()).map(|found| found.rows);
     if options.output == Output::Json {
         let messages = rows.clone().map(|rows| rows.into_iter().map(Item).collect::<Vec<_>>());
         let status = response.status.as_u16();
         print_json(&json!({ "status": status, "outcome": outcome, "response": response.text, "messages": messages }))?;
     } else {
         print_text(&response, outcome, rows.as_deref(), &loaded.relay);
+    }
+    if response.status == StatusCode::INTERNAL_SERVER_ERROR && response.is_of_a_source {
+        bail!("the webhook was not confirmed, but the worker may still store it: {}", response.reason());
     }
     if outcome == Outcome::Refused {
         bail!("the webhook was refused: {}", response.reason());
