@@ -22,8 +22,9 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("pending", read::PENDING),
     ("queue", read::QUEUE),
     ("received", inbox::RECEIVED),
-    ("size", read::SIZE),
     ("store", inbox::STORE),
+    ("stored_size", read::STORED_SIZE),
+    ("text_size", read::TEXT_SIZE),
     ("whole", read::WHOLE),
     ("with_attempt", queuebox_sql::history::WITH_ATTEMPT),
     ("o.lane", OUTBOX_LANE),
@@ -40,16 +41,18 @@ const INBOX_LANE: &str =
 impl Layout {
     /// The text of a placeholder. Besides [`FRAGMENTS`]:
     /// - `{encoding}`: the one in which `convert_to` gives a text's bytes without failing,
-    /// - `{fits}`: whether a read has bytes left for a row,
+    /// - `{may_fit}` and `{fits}`: see [`read::ByteBound`],
     /// - `{copied_headers ALIAS}`: see [`copied_headers`],
     /// - `{header_columns}`: the names and values of the columns that are sent as headers,
     /// - `{in_zone}` behind `created_at`: gives it the type of `scheduled_at`,
     /// - `{as_topic}` and `{as_key}` behind a text: give it the type of that column.
     pub fn fragment(&self, name: &str, argument: &str) -> Option<String> {
         let cast = |type_name: &Option<String>| type_name.as_ref().map(|name| format!("::{name}")).unwrap_or_default();
+        let bound = if self.may_set_config { read::BY_SETTING } else { read::BY_WINDOWS };
         Some(match name {
             "encoding" => if self.is_sql_ascii { "'SQL_ASCII'" } else { "'UTF8'" }.to_owned(),
-            "fits" => if self.may_set_config { read::FITS } else { read::FITS_BY_WINDOW }.to_owned(),
+            "may_fit" => bound.may_fit.to_owned(),
+            "fits" => bound.fits.to_owned(),
             "in_zone" => if self.has_mixed_times { " AT TIME ZONE 'UTC'" } else { "" }.to_owned(),
             "header_columns" => members(&self.header_columns, |it| format!("{}::text", it.value())),
             "copied_headers" if self.header_columns.is_empty() => format!("{argument}.{{o.headers}}"),

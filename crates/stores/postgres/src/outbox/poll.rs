@@ -191,7 +191,6 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
         ..Polled::default()
     };
     let mut scanned = 0;
-    let mut has_bytes = true;
     for row in rows {
         let mut cells = RowReader::of(row);
         let (part, ord): (i32, i64) = (cells.next()?, cells.next()?);
@@ -206,9 +205,7 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
         };
         match part {
             QUEUE | SINGLE => {
-                // A small row always fits, but must not pass a large one that did not.
-                let Some(row) = whole_row(found, flaw, &mut cells, now)?.filter(|_| has_bytes) else {
-                    has_bytes = false;
+                let Some(row) = whole_row(found, flaw, &mut cells, now)? else {
                     polled.is_cut = true;
                     continue;
                 };

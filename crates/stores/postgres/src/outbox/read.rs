@@ -82,37 +82,58 @@ const SINGLE: &str = "
          WHERE o.{o.id} = a.id AND CASE WHEN {pending $3} THEN TRUE END
         OFFSET 0) r";
 
-/// The rows that are to be published. One that does not [fit](FITS) comes without a size, and a NULL has the size -1. OFFSET 0
-/// keeps the planner from writing the conversion twice.
+/// The rows that are to be published. One that does not fit comes without a size, and a NULL has the size -1.
+///
+/// A row becomes text only if it may fit, since 500 rows of 16 MiB must not become 8 GiB in the server. Then its length
+/// counts, which can be a thousand times its stored size. OFFSET 0 keeps the planner from writing an expression twice.
 const LOADED_ROWS: &str = "
 UNION ALL
 SELECT l.part, l.ord, l.id, l.sequence, l.lane, l.topic, l.key, l.destination, l.parent_id, l.attempt, l.crashes, l.scheduled_at,
        l.is_scheduled, l.max_attempts, l.created_at, {attributes l.*},
-       CASE WHEN octet_length(l.header_text) > 1048576 THEN 'too large' ELSE l.header_text END, l.trace_parent, l.format,
-       CASE WHEN octet_length(l.body) <= $20 THEN l.body END, CASE WHEN l.fits THEN coalesce(octet_length(l.body), -1) END, NULL
+       CASE WHEN NOT l.fits THEN NULL WHEN octet_length(l.header_text) > 1048576 THEN 'too large' ELSE l.header_text END,
+       l.trace_parent, l.format,
+       CASE WHEN l.fits AND octet_length(l.body) <= $20 THEN l.body END, CASE WHEN l.fits THEN coalesce(octet_length(l.body), -1) END, NULL
        , l.header_columns --if header_columns
-  FROM (SELECT b.*, CASE WHEN b.fits THEN coalesce(b.payload_bytes, convert_to(b.payload::text, {encoding})) END AS body,
-               CASE WHEN b.fits THEN b.headers::text END AS header_text
-          FROM (SELECT p.*, {fits} AS fits FROM ({parts}) p) b
-        OFFSET 0) l";
+  FROM (SELECT c.*, c.may_fit AND {fits} AS fits
+          FROM (SELECT b.*, CASE WHEN b.may_fit THEN coalesce(b.payload_bytes, convert_to(b.payload::text, {encoding})) END AS body,
+                       CASE WHEN b.may_fit THEN b.headers::text END AS header_text
+                  FROM (SELECT p.*, {may_fit} AS may_fit FROM ({parts}) p OFFSET 0) b
+                OFFSET 0) c) l";
 
-/// Whether the large rows before this one have less than $21 bytes. Their sum is kept in a setting that ends with the
-/// transaction, because a window function would copy every row. Rows of up to $32 bytes are not counted.
-pub(crate) const FITS: &str = "CASE WHEN {size} <= $32 THEN TRUE
-    ELSE set_config('queuebox.bytes_read', (coalesce(nullif(current_setting('queuebox.bytes_read', TRUE), ''), '0')::bigint + {size})::text, TRUE)::bigint
-         - {size} < $21 END";
+/// The two conditions by which a read ends after the row that reaches $21 bytes.
+pub(crate) struct ByteBound {
+    /// For a row `p` as it is stored.
+    pub may_fit: &'static str,
+    /// For a row `c` as text.
+    pub fits: &'static str,
+}
 
-/// The same for a role that may not change settings. The window has no ORDER BY, so it runs in the order of the parts.
-/// The size is cast because a sum of bigints has the slow type `numeric`.
-pub(crate) const FITS_BY_WINDOW: &str =
-    "coalesce(sum({size}::integer) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING), 0) < $21";
+/// The bytes that are left are kept in a setting that ends with the transaction, because a window function would copy every
+/// row. Each row passes both conditions before the next is read. Rows of up to $32 bytes are not counted.
+pub(crate) const BY_SETTING: ByteBound = ByteBound {
+    may_fit: "current_setting('queuebox.bytes_left', TRUE) IS DISTINCT FROM '0'",
+    fits: "CASE WHEN {text_size} <= $32 THEN TRUE
+    ELSE set_config('queuebox.bytes_left',
+                    greatest(coalesce(nullif(current_setting('queuebox.bytes_left', TRUE), '')::bigint, $21) - {text_size}, 0)::text,
+                    TRUE) IS NOT NULL END",
+};
+
+/// For a role that may not change settings. The windows have no ORDER BY, so they run in the order of the parts. The sizes
+/// are cast because a sum of bigints has the slow type `numeric`.
+pub(crate) const BY_WINDOWS: ByteBound = ByteBound {
+    may_fit: "coalesce(sum({stored_size}::integer) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING), 0) < $21",
+    fits: "coalesce(sum({text_size}::integer) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING), 0) < $21",
+};
 
 /// The rows that are not counted have at most this fraction of [`Read::bytes_max`] together.
 const UNCOUNTED_SHARE: u64 = 8;
 
-/// The stored size of payload and headers, since a batch of 500 rows of 16 MiB must not become 8 GiB of text in the server.
-/// A compressed value may be a hundred times as long, and none counts more than the largest that is loaded.
-pub(crate) const SIZE: &str = "(
+/// The bytes of payload and headers. Neither counts more than the largest that is loaded.
+pub(crate) const TEXT_SIZE: &str =
+    "(least(coalesce(octet_length(c.body), 0), $20) + least(coalesce(octet_length(c.header_text), 0), 1048576))";
+
+/// An estimate of [`TEXT_SIZE`] that reads no value. A compressed one may be a hundred times as long.
+pub(crate) const STORED_SIZE: &str = "(
     least(coalesce(pg_column_size(p.payload_bytes), pg_column_size(p.payload), 0)
           * CASE WHEN coalesce(pg_column_compression(p.payload_bytes), pg_column_compression(p.payload)) IS NULL THEN 1 ELSE 100::bigint END, $20, 1073741824)
   + least(coalesce(pg_column_size(p.headers), 0) * CASE WHEN pg_column_compression(p.headers) IS NULL THEN 1 ELSE 100::bigint END, 1048576))";
