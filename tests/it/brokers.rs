@@ -243,7 +243,7 @@ impl Broker {
         server.try_api(method, &path, body).await.map_err(|error| format!("{error:#}"))
     }
 
-    async fn amqp(&self) -> Result<Connection, String> {
+    pub async fn amqp(&self) -> Result<Connection, String> {
         let Server::RabbitMq { server, vhost } = &self.server else { panic!("only RabbitMQ has this") };
         let url = server.url_of(vhost);
         let connecting = Connection::connect(&url, ConnectionProperties::default());

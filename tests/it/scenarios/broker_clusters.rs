@@ -104,7 +104,10 @@ mod on_request {
     mod kafka_batches;
 
     use super::*;
-    use crate::scenarios::source_order::{numbered, reading, stored_in_order};
+    use crate::{
+        brokers::Broker,
+        scenarios::source_order::{numbered, reading, stored_in_order},
+    };
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn kafka_on_postgres() {
@@ -136,5 +139,53 @@ mod on_request {
         stored_in_order(&world, 200).await;
         follower.cont().await;
         world.finish().await;
+    }
+
+    /// A hanging reader has the first messages, and its successor waits for it. Meanwhile `disturb` gets the leader and
+    /// another node. The readers are connected to the third.
+    async fn a_rabbitmq_takeover_keeps_the_order(disturb: impl AsyncFnOnce(&Broker, &Broker)) {
+        let cluster = Cluster::start(BrokerKind::RabbitMq).await;
+        let leader = cluster.leader().await;
+        let [leader, other, own] = [0, 1, 2].map(|offset| &cluster.nodes[(leader + offset) % 3]);
+        let mut line = cluster.line.clone();
+        line.broker = own.clone();
+        line.broker.address = format!("amqp://{}?heartbeat=60", own.address);
+        let world = reading(&line, Kind::Postgres).await.short_lease();
+        let first = world.start().await;
+        line.publish(&numbered(0..10)).await;
+        stored_in_order(&world, 10).await;
+        first.process.pause();
+        line.publish(&numbered(10..400)).await;
+        let world = world.lease("30s");
+        let second = world.spawn();
+        second.process.wait_output("waiting for the other consumers", PATIENCE).await;
+
+        disturb(leader, other).await;
+        cluster.leader().await;
+        // A successor that took the queue for empty reads now.
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        first.process.kill9().await;
+        stored_in_order(&world, 400).await;
+        world.finish().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_rabbitmq_takeover_outlasts_a_slow_leader() {
+        a_rabbitmq_takeover_keeps_the_order(async |leader, _| {
+            leader.pause().await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            leader.cont().await;
+        })
+        .await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_rabbitmq_takeover_outlasts_the_loss_of_the_quorum() {
+        a_rabbitmq_takeover_keeps_the_order(async |leader, other| {
+            tokio::join!(leader.kill9(), other.kill9());
+            tokio::time::sleep(Duration::from_secs(12)).await;
+            tokio::join!(leader.start(), other.start());
+        })
+        .await;
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{ops::Range, time::Duration};
 
+use lapin::options::BasicGetOptions;
 use queuebox_testkit::{Proxy, ProxyMode, Signal, eventually};
 use serde_json::json;
 
@@ -78,6 +79,25 @@ async fn a_quorum_queue_keeps_its_order() {
     let quorum = json!({ "durable": true, "arguments": { "x-queue-type": "quorum" } });
     line.broker.api("PUT", &format!("/queues/{{vhost}}/{}", line.name), Some(quorum)).await;
     order_holds_through_a_crash_and_a_rollout(line, Kind::Postgres).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rabbitmq_message_that_comes_back_late_is_reported() {
+    const WARNING: &str = "came back after later ones";
+    let line = Broker::shared(BrokerKind::RabbitMq).await.line().await;
+    line.publish(&numbered(0..10)).await;
+    // A classic queue does not count this client as a consumer.
+    let other = line.broker.amqp().await.unwrap();
+    let channel = other.create_channel().await.unwrap();
+    channel.basic_get(line.name.as_str().into(), BasicGetOptions::default()).await.unwrap().unwrap();
+    let world = reading(&line, Kind::Sqlite).await;
+    let worker = world.start().await;
+    stored_in_order(&world, 9).await;
+    assert!(!worker.process.output().contains(WARNING));
+    other.close(200, "OK".into()).await.unwrap();
+    worker.process.wait_output(WARNING, PATIENCE).await;
+    world.db.wait_states("inbox", &[("pending", 10)]).await;
+    world.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -27,6 +27,9 @@ const HEARTBEAT: u8 = 8;
 /// Class and method of `basic.deliver`.
 const DELIVER: [u8; 4] = [0, 60, 0, 60];
 
+/// Class and method of `basic.get-ok`.
+const GET_OK: [u8; 4] = [0, 60, 0, 71];
+
 /// lapin parses tables by recursion, and a frame has room for more levels than its stack.
 const DEPTH_MAX: usize = 32;
 
@@ -96,7 +99,9 @@ impl Frames {
             let _ = sized(output, |output| {
                 let start = output.len();
                 let rewritten = match kind {
-                    METHOD if payload.starts_with(&DELIVER) => self.deliver(payload, output).is_ok(),
+                    METHOD if payload.starts_with(&DELIVER) || payload.starts_with(&GET_OK) => {
+                        self.deliver(payload, output).is_ok()
+                    }
                     CONTENT_HEADER if end == [FRAME_END] => self.content_header(payload, output, frame_max).is_ok(),
                     _ => false,
                 };
@@ -112,8 +117,12 @@ impl Frames {
     }
 
     fn deliver(&mut self, mut input: &[u8], output: &mut Vec<u8>) -> Result<(), Problem> {
-        output.put_slice(take(&mut input, DELIVER.len())?);
-        text(&mut input, output)?;
+        let method = take(&mut input, DELIVER.len())?;
+        output.put_slice(method);
+        if method == DELIVER {
+            // The tag of the consumer.
+            text(&mut input, output)?;
+        }
         // The delivery tag, and whether it is a redelivery.
         output.put_slice(take(&mut input, 9)?);
         for name in ["exchange", "routing key"] {
@@ -122,6 +131,8 @@ impl Frames {
                 output.put_u8(0);
             }
         }
+        // `basic.get-ok` ends with the number of messages in the queue.
+        output.put_slice(input);
         Ok(())
     }
 
@@ -294,6 +305,14 @@ mod tests {
             frames.rewrite(&input[used..], &mut output, 4096);
             assert_eq!(output, input);
         }
+    }
+
+    #[test]
+    fn the_routing_key_of_a_fetched_message_becomes_base64() {
+        let get_ok = |key: &[u8]| frame(METHOD, &[&GET_OK[..], &[0; 9], b"\x01e", key, &[0, 0, 0, 7]].concat());
+        let mut output = Vec::new();
+        Frames::default().rewrite(&get_ok(b"\x02\x9f\x8e"), &mut output, 4096);
+        assert_eq!(output, get_ok(b"\x0bbase64:n44="));
     }
 
     #[test]

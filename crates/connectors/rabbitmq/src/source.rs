@@ -17,6 +17,7 @@
 
 mod backlog;
 mod subscribe;
+mod takeover;
 
 use std::{sync::Arc, time::Duration};
 
@@ -38,7 +39,7 @@ use queuebox_core::{
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use self::backlog::Backlog;
+use self::{backlog::Backlog, takeover::OrderCheck};
 use crate::{
     config::{CONNECT_TIMEOUT, SourceConfig},
     fault::{Error, classify},
@@ -97,6 +98,7 @@ impl RabbitSource {
         self.health.up();
         // Of the last message that has arrived from a stream.
         let mut position = None;
+        let mut order = OrderCheck::default();
         let mut pauses = Backoff::storing();
         loop {
             let arrived = if held.is_empty() {
@@ -114,6 +116,13 @@ impl RabbitSource {
                         Box::pin(self.report_gap_before(&batch, intake.as_ref())).await;
                         position = batch.iter().rev().find_map(Position::of).or(position);
                         position.iter().for_each(|position| self.backlog.read_up_to(position.offset));
+                    }
+                    if self.has_one_reader() && order.has_late(&batch) {
+                        tracing::warn!(
+                            queue = %self.config.settings.queue,
+                            "another consumer's messages came back after later ones, so their order may be lost; \
+                             give the queue x-single-active-consumer"
+                        );
                     }
                     held.extend(batch.into_iter().map(|mut delivery| {
                         let message = received(&mut delivery);

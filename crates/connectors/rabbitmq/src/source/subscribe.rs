@@ -8,7 +8,7 @@ use lapin::{
     types::{FieldTable, ShortString},
 };
 use queuebox_core::ports::{Intake, Source as _};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::{RabbitSource, Subscription};
 use crate::{
@@ -19,11 +19,6 @@ use crate::{
 
 /// How long a stream may take to send a message that it has. Beyond its end it sends nothing, and no error either.
 const RESUME_WAIT: Duration = Duration::from_secs(5);
-
-/// How long the only reader waits for other consumers to leave. The broker drops a silent one within three heartbeats.
-/// If the node of that consumer is silent too, the other nodes need up to 75 seconds, with the default `net_ticktime`.
-/// A quorum queue then takes its messages back but still counts it, so only this time tells that they are back.
-const OTHERS_WAIT: Duration = Duration::from_secs(80);
 
 impl RabbitSource {
     pub(super) async fn subscribe(&self, link: &Link, intake: &dyn Intake) -> Result<Subscription, String> {
@@ -68,50 +63,21 @@ impl RabbitSource {
         Ok(consumer.map(|consumer| Subscription { channel, consumer, is_stream: true, peeked: None, end: None }))
     }
 
-    /// The broker keeps the unacknowledged messages of the last reader until its connection has ended, and would send the
-    /// later ones here. Quorum queues have no exclusive consumers, so the consumers are counted.
-    async fn wait_until_alone(&self, link: &Link) -> Result<(), String> {
-        let (channel, began, queue) =
-            (link.channel(CONNECT_TIMEOUT).await?, Instant::now(), &self.config.settings.queue);
-        loop {
-            match link.within(CONNECT_TIMEOUT, look_up(&channel, self.queue()?)).await {
-                Ok(found) if found.consumer_count() == 0 => return Ok(()),
-                Ok(_) if began.elapsed() > OTHERS_WAIT => {
-                    tracing::warn!(
-                        queue,
-                        "the queue has other consumers, so its order may be lost; stop them, or set rabbitmq.readers: All"
-                    );
-                    return Ok(());
-                }
-                Ok(_) => {
-                    if self.health.up() {
-                        tracing::info!(queue, "waiting for the other consumers of the queue to leave");
-                    }
-                }
-                Err(reason) if reason.starts_with("ACCESS_REFUSED") => {
-                    tracing::warn!(
-                        queue,
-                        reason,
-                        "cannot count the consumers of the queue, so its order may be lost after a lost connection"
-                    );
-                    return Ok(());
-                }
-                Err(reason) => return Err(reason),
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
-    }
-
     async fn consume_queue(&self, link: &Link) -> Result<Subscription, String> {
-        if self.has_one_reader() {
-            self.wait_until_alone(link).await?;
-        }
-        let channel = link.channel(CONNECT_TIMEOUT).await?;
+        let (channel, peeked) = if self.has_one_reader() {
+            self.take_over(link).await?
+        } else {
+            (link.channel(CONNECT_TIMEOUT).await?, None)
+        };
         self.set_prefetch(link, &channel).await?;
         let consuming =
             channel.basic_consume(self.queue()?, "".into(), BasicConsumeOptions::default(), FieldTable::default());
-        let consumer = link.within(CONNECT_TIMEOUT, consuming).await?;
-        Ok(Subscription { channel, consumer, is_stream: false, peeked: None, end: None })
+        let consumer = if self.has_one_reader() {
+            self.wait_for_leader(link, consuming).await?
+        } else {
+            link.within(CONNECT_TIMEOUT, consuming).await?
+        };
+        Ok(Subscription { channel, consumer, is_stream: false, peeked, end: None })
     }
 
     async fn set_prefetch(&self, link: &Link, channel: &Channel) -> Result<(), String> {

@@ -14,5 +14,6 @@ mod not_utf8;
 mod passwords_inside_urls;
 mod redelivery_storm;
 mod streams;
+mod takeover;
 mod unbounded_prefetch;
 mod unroutable_is_confirmed;
