@@ -40,6 +40,16 @@ impl Cluster {
         Cluster { nodes, line, _name_server: name_server }
     }
 
+    /// Replaces the quorum queue by one that sends to one consumer at a time.
+    pub async fn with_single_active_consumer(self) -> Cluster {
+        let (broker, path) = (&self.line.broker, format!("/queues/{{vhost}}/{}", self.line.name));
+        let arguments = json!({ "x-queue-type": "quorum", "x-single-active-consumer": true });
+        broker.api("DELETE", &path, None).await;
+        broker.api("PUT", &path, Some(json!({ "durable": true, "arguments": arguments }))).await;
+        self.line.bind("#").await;
+        self
+    }
+
     /// A further topic with one replica or three. At first, each of its three partitions is led by the node of that number.
     pub async fn kafka_topic(&self, replicas: usize, bytes_max: usize) -> Line {
         let line = Line { name: unique("qb"), ..self.line.clone() };

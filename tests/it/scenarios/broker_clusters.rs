@@ -56,8 +56,7 @@ async fn lose_the_quorum(cluster: &Cluster, world: &World, workers: &[Arc<Worker
     flows(cluster, world, "with a quorum again").await;
 }
 
-async fn nothing_is_lost_dead_or_out_of_order(kind: BrokerKind, name: &str) {
-    let cluster = Cluster::start(kind).await;
+async fn nothing_is_lost_dead_or_out_of_order(cluster: Cluster, name: &str) {
     let world = World::on(Kind::Postgres)
         .await
         .relay(json!({ "outbox": { "maxAttempts": 6 } }))
@@ -96,7 +95,7 @@ async fn nothing_is_lost_dead_or_out_of_order(kind: BrokerKind, name: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nats_on_postgres() {
-    nothing_is_lost_dead_or_out_of_order(BrokerKind::Nats, "nats").await;
+    nothing_is_lost_dead_or_out_of_order(Cluster::start(BrokerKind::Nats).await, "nats").await;
 }
 
 /// `./dev test broker-clusters` runs these.
@@ -111,12 +110,14 @@ mod on_request {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn kafka_on_postgres() {
-        nothing_is_lost_dead_or_out_of_order(BrokerKind::Kafka, "kafka").await;
+        nothing_is_lost_dead_or_out_of_order(Cluster::start(BrokerKind::Kafka).await, "kafka").await;
     }
 
+    /// Any other quorum queue sends messages to a lost reader again for a moment when its node comes back.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn rabbitmq_on_postgres() {
-        nothing_is_lost_dead_or_out_of_order(BrokerKind::RabbitMq, "rabbitmq").await;
+        let cluster = Cluster::start(BrokerKind::RabbitMq).await.with_single_active_consumer().await;
+        nothing_is_lost_dead_or_out_of_order(cluster, "rabbitmq").await;
     }
 
     /// The queue sends messages to the reader's node until the other nodes give it up, long after the reader has.
