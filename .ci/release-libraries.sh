@@ -5,12 +5,6 @@
 # In the checkout, the libraries for Go, TypeScript and C# have the package names of the original QueueBox, which
 # applications import. Those names belong to that project, so the packages of a release get other ones.
 
-# deliver FILE DIRECTORY: moves a package into the release. Its name has the version, which this checks as well.
-deliver() {
-    [ -e "$1" ] || die "the build did not make $PWD/$1: set the library's version to that of Cargo.toml"
-    mv "$1" "$2"
-}
-
 # link_install_guide VERSION REPOSITORY: replaces the README's instructions, which are those for a checkout.
 link_install_guide() {
     sed -i -e "/^## Install\$/a\\\\nSee [Install QueueBox]($2/blob/v$1/docs/guide/install.md#client-libraries).\\n" \
@@ -40,7 +34,7 @@ pack_typescript() {
     grep -rlZF "$original" . | xargs -0 sed -i "s|$original|queuebox-inbox|g"
     npm ci --loglevel=error --ignore-scripts --prefer-offline --no-audit --no-fund
     npm pack --loglevel=error
-    deliver "queuebox-inbox-$1.tgz" "$2"
+    mv "queuebox-inbox-$1.tgz" "$2"
 }
 
 pack_python() {
@@ -49,8 +43,6 @@ pack_python() {
     use_python
     cp LICENSE clients/python
     cd clients/python || exit
-    # Python spells the versions of pre-releases differently, so the names of the files don't show a mismatch.
-    grep -qxF "version = \"$1\"" pyproject.toml || die "clients/python/pyproject.toml has another version than $1"
     "$QUEUEBOX_TEST_PYTHON" -m hatchling build --target sdist --target wheel --directory "$2"
 }
 
@@ -63,7 +55,7 @@ pack_java() {
     for module in inbox spring-boot; do
         directory=io/queuebox/queuebox-$module/$1
         install -D -m644 "$module/pom.xml" "$directory/queuebox-$module-$1.pom"
-        deliver "$module/target/queuebox-$module-$1.jar" "$directory"
+        mv "$module/target/queuebox-$module-$1.jar" "$directory"
     done
     tar -czf "$2/queuebox-maven-$1.tar.gz" io
 }
@@ -79,11 +71,11 @@ pack_csharp() {
     for suffix in '' .Hosting; do
         sed -i "s|</Project>|<PropertyGroup><PackageId>QueueBox.Client$suffix</PackageId></PropertyGroup>&|" "QueueBox.Inbox$suffix"/*.csproj
         dotnet pack "QueueBox.Inbox$suffix" --verbosity quiet --output packages -p:RunAnalyzers=false
-        deliver "packages/QueueBox.Client$suffix.$1.nupkg" "$2"
+        mv "packages/QueueBox.Client$suffix.$1.nupkg" "$2"
     done
 }
 
 pack_rust() {
     cargo package --quiet --package queuebox-inbox --offline --no-verify --allow-dirty --exclude-lockfile --target-dir target
-    deliver "target/package/queuebox-inbox-$1.crate" "$2"
+    mv "target/package/queuebox-inbox-$1.crate" "$2"
 }

@@ -1,4 +1,4 @@
-# Publishes a version when its tag is pushed: v0.1.0. Cargo.toml, Chart.yaml and CHANGELOG.md must have that version.
+# Publishes a version when its tag vVERSION is pushed. Cargo.toml and CHANGELOG.md must have that version.
 # Started manually, it is a dry run: it builds and tests everything, keeps the files as the artifact "release",
 # and pushes, signs and publishes nothing.
 #

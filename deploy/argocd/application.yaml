@@ -1,5 +1,5 @@
 # QueueBox by Argo CD, and the manifests of a directory of your fleet repository. Install health.lua first.
-# Set repoURL to your copy of QueueBox's repository, and targetRevision to a tag or commit.
+# Set repoURL to your copy of QueueBox's repository, and replace COMMIT by the hash from which you built the image.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -12,7 +12,7 @@ spec:
     namespace: queuebox
   source:
     repoURL: https://git.example/queuebox.git
-    targetRevision: v0.1.0
+    targetRevision: COMMIT
     path: charts/queuebox
     helm:
       valuesObject:

@@ -1,5 +1,5 @@
 # QueueBox by Flux, with the manifests of a directory of your fleet repository after it.
-# Set url to your copy of QueueBox's repository, and ref to a tag or commit.
+# Set url to your copy of QueueBox's repository, and replace COMMIT by the hash from which you built the image.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
 metadata:
@@ -8,7 +8,7 @@ metadata:
 spec:
   interval: 1h
   url: https://git.example/queuebox
-  ref: {tag: v0.1.0}
+  ref: {commit: COMMIT}
 ---
 apiVersion: helm.toolkit.fluxcd.io/v2
 kind: HelmRelease
