@@ -16,9 +16,12 @@ WORKDIR /src
 COPY . .
 # Without the starter of servers for `queuebox bench`: in a container they are named.
 # Packed relocations save a worker 2.5 MB of memory. They need glibc 2.36, which only the image is sure to have.
-RUN --mount=type=cache,target=/usr/local/cargo/registry \
-    --mount=type=cache,target=/src/target \
-    cargo rustc --locked --release -p queuebox --bin queuebox --no-default-features --features aws,gcp \
+# All builds share the caches, and Cargo takes a file that is older than the last build for unchanged. So the sources get
+# the current time, and the locks keep other builds out from then until the program is copied. Dependencies stay cached.
+RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,target=/src/target,sharing=locked \
+    find . -path ./target -prune -o -type f -exec touch {} + \
+    && cargo rustc --locked --release -p queuebox --bin queuebox --no-default-features --features aws,gcp \
         -- -C link-arg=-Wl,-z,pack-relative-relocs \
     && install -D -m755 target/release/queuebox /out/queuebox
 
