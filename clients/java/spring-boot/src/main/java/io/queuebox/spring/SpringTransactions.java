@@ -13,6 +13,7 @@ import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionSynchronizationUtils;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** Runs handlers in transactions of Spring, on the connection that JPA and {@code JdbcTemplate} use too. */
@@ -57,9 +58,22 @@ record SpringTransactions(PlatformTransactionManager manager, DataSource dataSou
         commit(status);
     }
 
+    /**
+     * Also runs the hooks before the commit. The manager would call them after the worker has completed the message, when nothing
+     * renews the lease or checks the transaction any more.
+     */
     @Override
     public void flush() {
-        new TransactionTemplate(manager).executeWithoutResult(TransactionStatus::flush);
+        new TransactionTemplate(manager).executeWithoutResult(status -> {
+            status.flush();
+            boolean hasHooks = !TransactionSynchronizationManager.getSynchronizations().stream().allMatch(EndHook.class::isInstance);
+            if (hasHooks && !status.isRollbackOnly()) {
+                TransactionSynchronizationUtils.triggerBeforeCommit(false);
+                status.flush();
+                TransactionSynchronizationUtils.triggerBeforeCompletion();
+                AfterOnly.replaceHooks();
+            }
+        });
     }
 
     private void commit(TransactionStatus status) {
