@@ -24,6 +24,7 @@ internal sealed class Session(DbConnection connection, Dialect dialect, TimeSpan
         // lease was renewed after the transaction began.
         var level = dialect == Dialect.Sqlite ? IsolationLevel.Serializable : IsolationLevel.ReadCommitted;
         Transaction = await connection.BeginTransactionAsync(level, cancellationToken).ConfigureAwait(false);
+        connection.StateChange += StayClosed;
     }
 
     public DbCommand Command(string sql, params IEnumerable<(string Name, object Value)> values)
@@ -38,8 +39,9 @@ internal sealed class Session(DbConnection connection, Dialect dialect, TimeSpan
         try
         {
             // Npgsql reuses a disposed transaction object, so a handler that has kept it would reach another message's transaction.
+            // SqlClient still takes the commands of an aborted handler during a rollback, which damages the pooled connection.
             // Closing the connection rolls back as well.
-            if (Transaction is not null && dialect != Dialect.PostgreSql)
+            if (Transaction is not null && dialect is Dialect.MySql or Dialect.Sqlite)
             {
                 await Transaction.DisposeAsync().ConfigureAwait(false);
             }
@@ -82,5 +84,20 @@ internal sealed class Session(DbConnection connection, Dialect dialect, TimeSpan
         // A driver may refuse to close a connection whose command still runs.
         _ = Task.WhenAll(closing, handler).ContinueWith(_ => connection.DisposeQuietlyAsync().AsTask(), TaskScheduler.Default);
         await closing.WaitAsync(Watch.ReturnTime).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Keeps a closed connection closed. EF Core and Dapper open it again, and would then write without a transaction.</summary>
+    private void StayClosed(object sender, StateChangeEventArgs change)
+    {
+        if (dialect == Dialect.SqlServer && change.CurrentState == ConnectionState.Closed)
+        {
+            // SqlClient hangs if it is closed while it opens, but it cannot open without settings.
+            connection.ConnectionString = "";
+        }
+        else if (dialect != Dialect.SqlServer && change.CurrentState == ConnectionState.Open)
+        {
+            // An exception instead would leave most drivers open, and one after closing hangs Npgsql.
+            connection.Close();
+        }
     }
 }

@@ -17,6 +17,9 @@ internal static class WorkerTests
         .. On("22 a statement that fails is an ordinary failure", FailedStatementAsync),
         .. On("31 a kept transaction never leads to that of another message", KeptAsync),
         .. On("31 a command that a handler leaves running ends with the attempt", LeftRunningAsync, Dialect.PostgreSql, Dialect.MySql),
+        .. On("31 a lost connection that an ORM opens again saves nothing", ReopenedAfterLossAsync),
+        .. On("31 a connection that an ORM opens again after its attempt saves nothing", ReopenedAfterAttemptAsync),
+        .. On("32 an abort for SQL Server only closes the connection, which stays closed", SqlServerAbortAsync, Dialect.Sqlite),
         .. On("32 a handler that blocks its thread loses its locks and its place", BlockedAsync),
         .. On("an invalid row fails no other one, and a deep payload is valid", InvalidRowAsync),
         .. On("a log that throws does not keep an outcome from being written", BrokenLogAsync, Dialect.Sqlite),
@@ -169,6 +172,71 @@ internal static class WorkerTests
         Equal(["7"], await database.ShipmentsAsync());
     }
 
+    private static async Task ReopenedAfterLossAsync(Database database)
+    {
+        await database.ReceiveAsync(7);
+        var worker = new InboxWorker(database.Source, database.Options with { MaxAttempts = 1 });
+        await database.WorkAsync(
+            async (_, transaction, cancel) =>
+            {
+                var connection = transaction.Connection!;
+                if (database.Dialect == Dialect.PostgreSql)
+                {
+                    using var end = connection.Command(transaction, "SELECT pg_terminate_backend(pg_backend_pid())");
+                    await ThrowsAsync<DbException>("", () => end.ExecuteNonQueryAsync(cancel));
+                }
+                else
+                {
+                    await connection.CloseAsync();
+                }
+                await ReopenAndShipAsync(connection);
+            },
+            worker);
+        Equal([], await database.ShipmentsAsync());
+        Contains("attempt 1 of 1 failed", database.Log.Single().Text);
+    }
+
+    private static async Task ReopenedAfterAttemptAsync(Database database)
+    {
+        await database.ReceiveAsync(7);
+        using var stop = new CancellationTokenSource();
+        DbConnection? kept = null;
+        await new InboxWorker(database.Source, database.Options with { ShutdownGrace = TimeSpan.Zero }).RunAsync(
+            async (_, transaction, cancel) =>
+            {
+                kept = transaction.Connection;
+                await stop.CancelAsync();
+                await Task.Delay(Timeout.Infinite, cancel);
+            },
+            stop.Token);
+        await EventuallyAsync("the connection is closed", () => Task.FromResult(kept!.State == ConnectionState.Closed));
+        await ReopenAndShipAsync(kept!).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Equal([], await database.ShipmentsAsync());
+    }
+
+    /// <summary>What EF Core and Dapper do with a connection that is closed.</summary>
+    private static async Task ReopenAndShipAsync(DbConnection connection)
+    {
+        await connection.OpenAsync();
+        using var insert = connection.Command(null, "INSERT INTO shipments VALUES (7)");
+        await insert.ExecuteNonQueryAsync();
+    }
+
+    /// <summary>SQLite stands in for the server, so this shows only what the library asks of the driver.</summary>
+    private static async Task SqlServerAbortAsync(Database database)
+    {
+        var connection = new WrappedConnection(await database.Source.OpenConnectionAsync());
+        var session = new Session(connection, Dialect.SqlServer, TimeSpan.FromMinutes(1));
+        await session.BeginAsync(CancellationToken.None);
+        var transaction = (WrappedTransaction)session.Transaction!;
+        var disposed = new TaskCompletionSource();
+        connection.Disposed += (_, _) => disposed.TrySetResult();
+        await session.AbortAsync(handler: new TaskCompletionSource().Task);
+        await disposed.Task;
+        True(!transaction.WasEnded, "rolled back while the handler could still send commands");
+        Equal("", connection.ConnectionString);
+    }
+
     private static async Task BlockedAsync(Database database)
     {
         await database.ReceiveAsync(7);
@@ -273,6 +341,7 @@ internal static class WorkerTests
             if (disposing)
             {
                 inner.Dispose();
+                OnStateChange(new(ConnectionState.Open, ConnectionState.Closed));
             }
             base.Dispose(disposing);
         }
@@ -283,6 +352,9 @@ internal static class WorkerTests
         public DbTransaction Inner => inner;
 
         public bool LosesResponse { get; set; }
+
+        /// <summary>Whether it was rolled back or disposed.</summary>
+        public bool WasEnded { get; private set; }
 
         public override IsolationLevel IsolationLevel => inner.IsolationLevel;
 
@@ -297,7 +369,17 @@ internal static class WorkerTests
             }
         }
 
-        public override void Rollback() => inner.Rollback();
+        public override void Rollback()
+        {
+            WasEnded = true;
+            inner.Rollback();
+        }
+
+        protected override void Dispose(bool disposing)
+        {
+            WasEnded = true;
+            base.Dispose(disposing);
+        }
     }
 
     private sealed class WrappedCommand(DbCommand inner) : DbCommand
