@@ -17,6 +17,8 @@ internal static class PackageTests
     private static async Task ExamplesAsync(Database database)
     {
         var project = Directory.CreateTempSubdirectory("queuebox-example-").FullName;
+        // The examples inherit it.
+        Environment.SetEnvironmentVariable("DATABASE", Drivers.ConnectionString(database.Dialect, database.Address));
         try
         {
             await DotnetAsync(PathOf("."), "pack", "--no-build", "--configuration", "Debug", "--output", $"{project}/packages");
@@ -32,7 +34,7 @@ internal static class PackageTests
             for (var run = 0; run < 2; run++)
             {
                 await database.RunAsync("DELETE FROM shipments");
-                await DotnetAsync(project, "out/Example.dll", "test", Drivers.ConnectionString(database.Dialect, database.Address));
+                await DotnetAsync(project, "out/Example.dll", "test");
                 Equal(["9"], await database.ShipmentsAsync());
             }
         }
@@ -48,9 +50,8 @@ internal static class PackageTests
         var program = Example("# QueueBox for C#").Replace(
             "var builder =",
             $$"""
-            if (args is ["test", var address])
+            if (args is ["test"])
             {
-            Environment.SetEnvironmentVariable("DATABASE", address);
             {{Example("## Test a handler")}}
             return;
             }
@@ -105,7 +106,7 @@ internal static class PackageTests
         using var process = Process.Start(new ProcessStartInfo("dotnet", ["out/Example.dll", example])
         {
             WorkingDirectory = project,
-            Environment = { ["DATABASE"] = Drivers.ConnectionString(database.Dialect, database.Address), ["Logging__LogLevel__Default"] = "Warning" },
+            Environment = { ["Logging__LogLevel__Default"] = "Warning" },
         })!;
         try
         {
