@@ -4,15 +4,15 @@ use std::{cell::Cell, collections::BTreeSet, path::PathBuf, time::Duration};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hmac::{Hmac, KeyInit, Mac};
-use queuebox_testkit::{self as testkit, Process};
-use serde_json::Value;
+use queuebox_testkit::{self as testkit, Answer, Process};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::pull::claim;
+use super::{causes::said, pull::claim};
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, Worker, World, number, text};
 
 /// Every dump, with the messages of its README that it lacks.
-const DUMPS: [(&str, &[&str]); 23] = [
+const DUMPS: [(&str, &[&str]); 27] = [
     ("a2c93e5/postgres.sql", &["paused"]),
     ("a2c93e5/postgres-from-11.sql", &["paused"]),
     ("a2c93e5/sqlite.sql", &["paused"]),
@@ -39,6 +39,10 @@ const DUMPS: [(&str, &[&str]); 23] = [
     ("fdb2ed3/sqlite.sql", &[]),
     ("fdb2ed3/mariadb.sql", &[]),
     ("fdb2ed3/mysql.sql", &[]),
+    ("7a523e7/postgres.sql", &[]),
+    ("7a523e7/sqlite.sql", &[]),
+    ("7a523e7/mariadb.sql", &[]),
+    ("7a523e7/mysql.sql", &[]),
 ];
 
 /// The messages that only dumps of schema 16 and later have.
@@ -51,6 +55,9 @@ const SINCE_18: [&str; 3] = ["dead-cancelled", "dead-expired", "endpoint-waiting
 /// The messages that only dumps of schema 20 and later have. The first four wait for the destination `partners`.
 const SINCE_20: [&str; 6] =
     ["endpoint-failing", "endpoint-failing-too", "endpoint-failed-once", "test-event", "dead-gone", "dead-missed"];
+
+/// The dead letters of the inbox that only dumps of 7a523e7 and later have.
+const SINCE_7A523E7: [&str; 2] = ["push-refused", "push-reviewed"];
 
 const WAREHOUSE: [&str; 8] = [
     "behind-retrying",
@@ -111,6 +118,9 @@ impl Release {
         if !release.having(&SINCE_20).is_empty() {
             let url = format!("replace(url, 'http://127.0.0.1:21510', '{}')", release.world.receiver.url_for(""));
             release.world.db.execute(&format!("UPDATE partner_endpoints SET url = {url}")).await;
+            if !release.having(&SINCE_7A523E7).is_empty() {
+                release.world.db.execute(&format!("UPDATE reseller_endpoints SET url = {url}")).await;
+            }
         }
         release
     }
@@ -119,9 +129,10 @@ impl Release {
     fn having<'a>(&self, names: &[&'a str]) -> Vec<&'a str> {
         let (_, lacking) = DUMPS.iter().find(|(dump, _)| *dump == self.dump).unwrap();
         let later = match &self.dump[..7] {
-            "a2c93e5" | "f721e7e" => [&SINCE_16[..], &SINCE_18, &SINCE_20].concat(),
-            "ded5448" | "a3cfd9b" => [&SINCE_18[..], &SINCE_20].concat(),
-            "8974d1a" => SINCE_20.to_vec(),
+            "a2c93e5" | "f721e7e" => [&SINCE_16[..], &SINCE_18, &SINCE_20, &SINCE_7A523E7].concat(),
+            "ded5448" | "a3cfd9b" => [&SINCE_18[..], &SINCE_20, &SINCE_7A523E7].concat(),
+            "8974d1a" => [&SINCE_20[..], &SINCE_7A523E7].concat(),
+            "fdb2ed3" => SINCE_7A523E7.to_vec(),
             _ => Vec::new(),
         };
         names.iter().copied().filter(|name| !lacking.contains(name) && !later.contains(name)).collect()
@@ -305,6 +316,65 @@ impl Release {
         }
     }
 
+    /// What the README of 7a523e7 says about the last arrival, digests, a refused webhook and a doubtful repeat.
+    async fn keeps_what_a_source_received(&self, worker: &Worker) {
+        let db = &self.world.db;
+        // This worker has received no review yet, so the arrival is the stored one.
+        said(&self.world, worker, "status", &["Arrivals of reviews: the last one"]).await;
+        let reviews = "SELECT count(*) FROM inbox WHERE source = 'reviews'";
+        for code in ["refused_webhook", "doubtful_repeat"] {
+            let dead = format!("{reviews} AND state = 'dead' AND last_error LIKE '{code}:%'");
+            assert_eq!(db.count(&dead).await, 1, "{code}");
+        }
+
+        let repeats_add_no_row = async || {
+            let headers = [("content-type", "application/json"), ("x-event", "posted")];
+            for stars in [5, 1] {
+                let body = format!(r#"{{"name": "push-reviewed", "stars": {stars}}}"#);
+                let response = worker.post_with("reviews?shop=7", &headers, body).await;
+                assert!(matches!(response.status, 200 | 202), "{}", response.body);
+                assert_eq!(db.count(reviews).await, 3, "{stars} stars");
+            }
+        };
+        repeats_add_no_row().await;
+        db.execute("UPDATE inbox SET payload = '{}' WHERE source = 'reviews' AND state = 'processed'").await;
+        repeats_add_no_row().await;
+
+        let moderated =
+            || Vec::from_iter(self.world.receiver.requests().into_iter().filter(|it| it.path() == "/moderation"));
+        let replay = ["dead-letters", "replay", "--table", "inbox", "--source", "reviews"];
+        let doubtful = format!("{reviews} AND state = 'dead' AND last_error LIKE 'doubtful_repeat:%'");
+        let replays = [
+            (vec![], json!({ "name": "push-refused", "stars": 3 })),
+            (vec!["--code", "doubtful_repeat"], json!({ "name": "push-reviewed", "stars": 1 })),
+        ];
+        for (before, (options, body)) in replays.into_iter().enumerate() {
+            assert_eq!(db.count(&doubtful).await, 1, "only its code replays a doubtful repeat");
+            assert_eq!(moderated().len(), before);
+            self.run(&[&replay[..], &options[..]].concat()).await;
+            let request =
+                testkit::eventually("the review", PATIENCE, async || moderated().into_iter().nth(before)).await;
+            assert_eq!(request.json(), body);
+            assert_eq!((request.uri.query(), request.header("x-topic")), (Some("shop=7"), "review.posted"));
+        }
+    }
+
+    /// What the README of 7a523e7 says about `resellers`. Only the stored sample shows that its endpoints have worked.
+    async fn remembers_working_endpoints(&self, worker: &Worker) {
+        let tenants = ["red", "green", "blue"];
+        assert!(tenants.iter().all(|tenant| self.arrived(tenant).is_empty()));
+        self.world.receiver.answer_always(Answer::status(500));
+        let prices = tenants.map(|tenant| OutboxRow::new("price.changed", 0).headers(json!({ "tenant": tenant })));
+        self.world.db.insert_all(prices).await;
+        let is_failing = async || {
+            let status = worker.get("/status").await.json();
+            let resellers =
+                status["destinations"].as_array().unwrap().iter().find(|it| it["name"] == "resellers").unwrap();
+            if resellers["state"] == "Failing" { Ok(()) } else { Err(resellers.to_string()) }
+        };
+        testkit::eventually_ok("resellers is failing", PATIENCE, is_failing).await;
+    }
+
     /// Waits until nothing is left in the table `outbox` that may be delivered, and checks what was.
     async fn is_delivered(&self, outbox: &str) {
         let db = &self.world.db;
@@ -344,7 +414,12 @@ fn sorted(mut names: Vec<String>) -> Vec<String> {
 }
 
 fn names(rows: &[Value]) -> Vec<String> {
-    sorted(rows.iter().map(|row| text(&row["payload"], "name").to_owned()).collect())
+    // A refused webhook has its body as a string in `raw`.
+    let bodies = rows.iter().map(|row| match row["payload"]["raw"].as_str() {
+        Some(raw) => serde_json::from_str::<Value>(raw).unwrap(),
+        None => row["payload"].clone(),
+    });
+    sorted(bodies.map(|body| text(&body, "name").to_owned()).collect())
 }
 
 async fn is_served_again(dump: &'static str) {
@@ -369,7 +444,7 @@ async fn is_served_again(dump: &'static str) {
                 "dead-refused",
             ]),
         ),
-        ("inbox", vec!["pull-dead"]),
+        ("inbox", release.having(&["pull-dead", "push-refused", "push-reviewed"])),
     ];
     for (table, wanted) in dead {
         let rows = db.rows(&format!("SELECT id, payload FROM {table} WHERE state = 'dead'")).await;
@@ -395,6 +470,10 @@ async fn is_served_again(dump: &'static str) {
     }
     if !release.having(&SINCE_20).is_empty() {
         release.keeps_what_schema_20_added().await;
+    }
+    if !release.having(&SINCE_7A523E7).is_empty() {
+        release.keeps_what_a_source_received(&worker).await;
+        release.remembers_working_endpoints(&worker).await;
     }
     release.pauses(&worker).await;
 
@@ -449,6 +528,10 @@ served_again! {
     fdb2ed3_on_sqlite = "fdb2ed3/sqlite.sql",
     fdb2ed3_on_mariadb = "fdb2ed3/mariadb.sql",
     fdb2ed3_on_mysql = "fdb2ed3/mysql.sql",
+    of_7a523e7_on_postgres = "7a523e7/postgres.sql",
+    of_7a523e7_on_sqlite = "7a523e7/sqlite.sql",
+    of_7a523e7_on_mariadb = "7a523e7/mariadb.sql",
+    of_7a523e7_on_mysql = "7a523e7/mysql.sql",
 }
 
 /// Each database that ran a migration has recorded its checksum, and would be refused after a change to the file.
