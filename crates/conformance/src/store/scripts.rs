@@ -2,6 +2,8 @@
 //!
 //! Users run these scripts on their own tables, so no refactoring may change one unnoticed. If you change one on purpose, run
 //! the test with `QUEUEBOX_RECORD_SCRIPTS=1`, and review the difference in the pinned file.
+//!
+//! Pin only what no other test runs on that database. Running a script proves more than comparing its text.
 
 use std::{fmt::Write as _, path::Path, sync::Arc};
 
@@ -66,13 +68,8 @@ impl Case {
 
 /// The cases whose SQL all databases understand.
 const SHARED_CASES: &[Case] = &[
-    Case::empty("an empty database", USUAL_NAMES, &[]).with_migration(),
-    Case::empty("an empty database, own names", OWN_NAMES, &[]).with_migration(),
     Case::empty("an empty database, mapped columns", MAPPED_NAMES, &[]),
     Case { version: Some(14), ..Case::migrated("version 14", &[]) }.with_migration(),
-    Case::migrated("the newest version", &[]),
-    Case { names: OWN_NAMES, ..Case::migrated("a second Relay", &[]) }.with_migration(),
-    Case::migrated("no outbox", &["DROP TABLE outbox"]),
     Case::migrated("no inbox and no pauses", &["DROP TABLE inbox", "DROP TABLE queuebox_pause"]),
     Case::migrated("no workers", &["DROP TABLE queuebox_worker"]),
     Case::migrated("no lanes", &["DROP TABLE queuebox_lane"]),
@@ -90,15 +87,7 @@ const SHARED_CASES: &[Case] = &[
             "ALTER TABLE queuebox_worker DROP COLUMN health",
         ],
     ),
-    Case::empty("all columns are missing", OWN_NAMES, BARE_TABLES),
     Case::empty("all columns are missing, and some are mapped", MAPPED_NAMES, BARE_TABLES),
-    Case::empty(
-        "an application's table with a topic",
-        OTHER_ID,
-        &[
-            "CREATE TABLE events (id BIGINT PRIMARY KEY, topic VARCHAR(99), payload TEXT, attempt INTEGER, done INTEGER NOT NULL)",
-        ],
-    ),
     Case::empty(
         "an application's table with headers",
         OWN_NAMES,

@@ -1,17 +1,11 @@
 //! The scripts that the store prints are pinned in `scripts_mysql.txt` and `scripts_mariadb.txt`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use queuebox_conformance::store::scripts::{Case, OTHER_ID, OWN_NAMES, Transcript};
 use queuebox_core::ports::Store;
-use queuebox_mysql::{CATALOG, MysqlStore, creation_statements};
-use queuebox_sql::{
-    Names, Quote,
-    endpoints::{self, Dialect},
-};
+use queuebox_mysql::{MysqlStore, creation_statements};
+use queuebox_sql::{Names, Quote};
 use queuebox_testkit::workspace_root;
 
 use crate::harness::MysqlHarness;
@@ -28,7 +22,6 @@ const CASES: &[Case] = &[
     Case::migrated("no indexes", &[DROP_OUTBOX_INDEXES, DROP_INBOX_INDEXES]),
     Case::migrated("no indexes of the inbox", &[DROP_INBOX_INDEXES]),
     Case::migrated("no index of dead letters", &["ALTER TABLE outbox DROP INDEX idx_outbox_dead_created"]),
-    Case::migrated("no column for dead letters", &["ALTER TABLE outbox DROP COLUMN dead_created_at"]),
     Case::migrated("ids are not unique", &["ALTER TABLE outbox DROP INDEX uq_outbox_id"]),
     Case {
         version: Some(14),
@@ -39,11 +32,6 @@ const CASES: &[Case] = &[
     }
     .with_migration(),
     Case::empty(
-        "an application's table with a long key",
-        OWN_NAMES,
-        &["CREATE TABLE events (id CHAR(36) COLLATE utf8mb4_bin, topic TEXT, `key` TEXT, payload TEXT)"],
-    ),
-    Case::empty(
         "an application's table with a long id",
         OWN_NAMES,
         &["CREATE TABLE events (id VARCHAR(255) COLLATE utf8mb4_bin, topic TEXT, payload TEXT)"],
@@ -52,11 +40,6 @@ const CASES: &[Case] = &[
         "an application's table with the name of an index",
         OTHER_ID,
         &["CREATE TABLE events (id BIGINT, topic TEXT, payload TEXT, INDEX idx_outbox_key (id))"],
-    ),
-    Case::empty(
-        "an application's table with partitions",
-        OTHER_ID,
-        &["CREATE TABLE events (id BIGINT, topic TEXT, payload TEXT) PARTITION BY HASH (id) PARTITIONS 2"],
     ),
 ];
 
@@ -68,11 +51,15 @@ async fn open<const MARIADB: bool>(harness: &MysqlHarness<MARIADB>, names: &str)
 
 async fn assert_pinned<const MARIADB: bool>(file: &str) {
     let mut transcript = Transcript::default();
-    let names = Names::new(Quote::Backtick);
-    let tables = BTreeMap::from([("hooks", BTreeSet::new())]);
-    transcript.add("migrate --print --offline".into(), creation_statements(&names, MARIADB).join("\n---\n"));
-    transcript.add("generate endpoints".into(), endpoints::script(Dialect::Mysql, &CATALOG, &names, &tables, None));
-    transcript.add_cases(CASES, open::<MARIADB>).await;
+    let mut cases = CASES.to_vec();
+    // The scenarios that run these scripts use only MySQL.
+    if MARIADB {
+        let offline = creation_statements(&Names::new(Quote::Backtick), MARIADB);
+        transcript.add("migrate --print --offline".into(), offline.join("\n---\n"));
+        cases.push(Case::empty("an empty database, own names", OWN_NAMES, &[]).with_migration());
+        cases.push(Case { names: OWN_NAMES, ..Case::migrated("a second Relay", &[]) }.with_migration());
+    }
+    transcript.add_cases(&cases, open::<MARIADB>).await;
     transcript.assert_pinned(&workspace_root().join("crates/stores/mysql/tests/it").join(file));
 }
 

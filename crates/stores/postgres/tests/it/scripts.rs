@@ -1,17 +1,10 @@
 //! The scripts that the store prints are pinned in `scripts.txt`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::sync::Arc;
 
-use queuebox_conformance::store::scripts::{Case, OTHER_ID, OWN_NAMES, Transcript};
+use queuebox_conformance::store::scripts::{Case, OWN_NAMES, Transcript};
 use queuebox_core::ports::Store;
-use queuebox_postgres::{CATALOG, PostgresStore, creation_statements};
-use queuebox_sql::{
-    Names, Quote,
-    endpoints::{self, Dialect},
-};
+use queuebox_postgres::PostgresStore;
 use queuebox_testkit::workspace_root;
 
 use crate::harness::PostgresHarness;
@@ -28,23 +21,21 @@ END $$";
 const RENAME: &str = "ALTER TABLE outbox RENAME TO events; ALTER TABLE inbox RENAME TO received";
 
 const CASES: &[Case] = &[
-    Case::migrated("no indexes", &[DROP_INDEXES]),
     Case { names: OWN_NAMES, ..Case::migrated("no indexes, own names", &[DROP_INDEXES, RENAME]) },
     Case { version: Some(14), ..Case::migrated("no indexes, version 14", &[DROP_INDEXES]) },
     Case::migrated(
         "no indexes, a key that is no text, and a time without a zone",
         &[DROP_INDEXES, "ALTER TABLE outbox ALTER key TYPE uuid USING NULL, ALTER scheduled_at TYPE timestamp"],
     ),
-    Case::migrated("a key that no index can have", &[DROP_INDEXES, "ALTER TABLE outbox ALTER key TYPE date USING NULL"]),
-    Case::migrated("no triggers", &["DROP TRIGGER queuebox_wake ON outbox", "ALTER TABLE inbox ADD updated_at timestamptz"]),
-    Case::migrated("max_attempts needs a value", &["ALTER TABLE outbox ALTER max_attempts SET NOT NULL"]),
-    Case::migrated("no sequence", &["ALTER TABLE outbox DROP sequence"]),
-    Case::empty(
-        "an application's table with partitions",
-        OTHER_ID,
-        &["CREATE TABLE events (id bigint, topic text, payload jsonb, max_attempts integer NOT NULL, created_at timestamptz)
-           PARTITION BY RANGE (created_at)"],
+    Case::migrated(
+        "a key that no index can have",
+        &[DROP_INDEXES, "ALTER TABLE outbox ALTER key TYPE date USING NULL"],
     ),
+    Case::migrated(
+        "no triggers",
+        &["DROP TRIGGER queuebox_wake ON outbox", "ALTER TABLE inbox ADD updated_at timestamptz"],
+    ),
+    Case::migrated("max_attempts needs a value", &["ALTER TABLE outbox ALTER max_attempts SET NOT NULL"]),
     Case::empty(
         "an inbox with partitions",
         OWN_NAMES,
@@ -61,10 +52,6 @@ async fn open(harness: &PostgresHarness, names: &str) -> Arc<dyn Store> {
 #[tokio::test]
 async fn printed_scripts_are_as_pinned() {
     let mut transcript = Transcript::default();
-    let names = Names::new(Quote::Double).in_schema("app");
-    let tables = BTreeMap::from([("hooks", BTreeSet::new())]);
-    transcript.add("migrate --print --offline".into(), creation_statements(&names).join("\n---\n"));
-    transcript.add("generate endpoints".into(), endpoints::script(Dialect::Postgres, &CATALOG, &names, &tables, None));
     transcript.add_cases(CASES, open).await;
     transcript.assert_pinned(&workspace_root().join("crates/stores/postgres/tests/it/scripts.txt"));
 }

@@ -1,17 +1,11 @@
 //! The scripts that the store prints are pinned in `scripts.txt`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use queuebox_conformance::store::scripts::{Case, OWN_NAMES, Transcript};
 use queuebox_core::ports::Store;
-use queuebox_sql::{
-    Names, Quote,
-    endpoints::{self, Dialect},
-};
-use queuebox_sqlite::{CATALOG, SqliteConfig, creation_statements};
+use queuebox_sql::{Names, Quote};
+use queuebox_sqlite::SqliteConfig;
 use queuebox_testkit::workspace_root;
 
 use crate::harness::SqliteHarness;
@@ -26,7 +20,6 @@ DROP INDEX idx_inbox_pull_aggregate; DROP INDEX idx_inbox_pull_blocked";
 const RENAME: &str = "ALTER TABLE outbox RENAME TO events; ALTER TABLE inbox RENAME TO received";
 
 const CASES: &[Case] = &[
-    Case::migrated("no indexes", &[DROP_INDEXES]),
     Case { names: OWN_NAMES, ..Case::migrated("no indexes, own names", &[DROP_INDEXES, RENAME]) },
     Case { names: OWN_NAMES, ..Case::migrated("the usual indexes, own names", &[RENAME]) },
     Case::migrated(
@@ -53,10 +46,6 @@ async fn open(harness: &SqliteHarness, names: &str) -> Arc<dyn Store> {
 #[tokio::test]
 async fn printed_scripts_are_as_pinned() {
     let mut transcript = Transcript::default();
-    let names = Names::new(Quote::Double);
-    let tables = BTreeMap::from([("hooks", BTreeSet::new())]);
-    transcript.add("migrate --print --offline".into(), creation_statements(&names).join("\n---\n"));
-    transcript.add("generate endpoints".into(), endpoints::script(Dialect::Sqlite, &CATALOG, &names, &tables, None));
     transcript.add_cases(CASES, open).await;
     transcript.assert_pinned(&workspace_root().join("crates/stores/sqlite/tests/it/scripts.txt"));
 }
