@@ -70,17 +70,16 @@ async fn the_delete_of_a_trigger_names_the_template_that_finds_its_tenant_on_sql
 }
 
 #[tokio::test]
-async fn a_wildcard_of_sql_is_named_and_its_copy_waits_on_sqlite() {
+async fn a_wildcard_of_sql_is_named_and_holds_up_no_other_topic_on_sqlite() {
     let world = with_two_endpoints().await;
-    world.db.execute("UPDATE hooks SET topics = 'order.%' WHERE id = 'one'").await;
+    world.db.execute("UPDATE hooks SET topics = 'order.%, invoice.paid' WHERE id = 'one'").await;
     let (_, said) = run(&world, "doctor").await;
     assert!(said.contains("as a wildcard"), "{said}");
-    world.db.insert(message("a", 1)).await;
+    world.db.insert_all([message("a", 1).key("k"), message("a", 2).key("k").set("topic", "'invoice.paid'")]).await;
     world.start().await;
-    wait_count(&world, "outbox WHERE last_error LIKE '%as a wildcard%'", 1).await;
-    world.db.execute("UPDATE hooks SET topics = 'order.*'").await;
     world.db.wait_row(OPEN, |row| row["n"] == 0).await;
-    assert_eq!(numbers_at(&world, "one"), [1]);
+    assert_eq!(numbers_at(&world, "one"), [2]);
+    assert_eq!(world.db.count("SELECT count(*) FROM outbox WHERE destination = 'customers/one'").await, 1);
     world.finish().await;
 }
 

@@ -50,7 +50,7 @@ async fn warnings(relay: &Relay, store: &dyn Store) -> Result<Vec<String>, Fault
         for endpoint in sample {
             let warning = match endpoint.topics {
                 Topics::Invalid(why) => format!("the topics of an endpoint in {table} {why}"),
-                topics if topics.other_wildcards().next().is_some() => {
+                topics if topics.has_other_wildcard() => {
                     format!("the topics of an endpoint in {table} {OTHER_WILDCARD}")
                 }
                 Topics::Ambiguous(_) => format!(

@@ -134,11 +134,9 @@ fn is_other_separator(character: char) -> bool {
 /// What is wrong with topics that have a wildcard of SQL, RabbitMQ or NATS.
 pub const OTHER_WILDCARD: &str = "must use * or ** as a wildcard instead of %, # or >";
 
-/// What a pattern would mean in SQL, RabbitMQ or NATS, if it has one of their wildcards.
-fn with_other_wildcards(pattern: &Pattern) -> Option<Pattern> {
-    let text = Some(pattern.as_str()).filter(|text| text.contains(['%', '#', '>']))?;
-    let segments = text.split('.').map(|segment| if matches!(segment, "#" | ">") { "**" } else { segment });
-    Pattern::parse(&Vec::from_iter(segments).join(".").replace('%', "**")).ok().filter(|meant| meant != pattern)
+/// Whether a pattern has a wildcard of SQL, RabbitMQ or NATS, which is an ordinary character here.
+fn has_other_wildcard(pattern: &Pattern) -> bool {
+    pattern.as_str().split('.').any(|segment| segment.contains('%') || matches!(segment, "#" | ">"))
 }
 
 fn is_number(text: &str) -> bool {
@@ -188,18 +186,16 @@ impl Topics {
                 Ok(true)
             }
             Self::Ambiguous(patterns) if patterns.iter().any(|it| may_mean(it.as_str())) => Err(FORMS_OF_TOPICS),
-            _ if self.other_wildcards().any(|meant| meant.matches(topic)) => Err(OTHER_WILDCARD),
             Self::Matching(_) | Self::Ambiguous(_) => Ok(false),
         }
     }
 
-    /// The patterns that seem to be meant by those with [another wildcard](OTHER_WILDCARD).
-    pub fn other_wildcards(&self) -> impl Iterator<Item = Pattern> {
-        let patterns = match self {
-            Self::Matching(patterns) | Self::Ambiguous(patterns) => patterns.as_slice(),
-            Self::All | Self::Invalid(_) => &[],
-        };
-        patterns.iter().filter_map(with_other_wildcards)
+    /// Whether one of the patterns has [another wildcard](OTHER_WILDCARD).
+    pub fn has_other_wildcard(&self) -> bool {
+        match self {
+            Self::Matching(patterns) | Self::Ambiguous(patterns) => patterns.iter().any(has_other_wildcard),
+            Self::All | Self::Invalid(_) => false,
+        }
     }
 
     /// Whether the endpoint gets a copy. In doubt it does, so that the copy can wait for a correction.
@@ -393,17 +389,14 @@ mod tests {
     }
 
     #[test]
-    fn another_wildcard_is_an_error_only_where_it_would_hide_a_match() {
+    fn another_wildcard_is_noticed_and_matches_only_itself() {
         for column in ["a.%", "a%", "a.#", "a.>", r#"["a.%"]"#] {
             let topics = Topics::parse(Some(column));
-            assert_eq!(
-                ["a.b.c", "e"].map(|topic| topics.includes(topic)),
-                [Err(OTHER_WILDCARD), Ok(false)],
-                "{column}"
-            );
+            assert_eq!(topics.includes("a.b.c"), Ok(false), "{column}");
+            assert!(topics.has_other_wildcard(), "{column}");
         }
         assert_eq!(Topics::parse(Some("sale.50%")).includes("sale.50%"), Ok(true));
-        assert_eq!(Topics::parse(Some("c#")).other_wildcards().count(), 0);
+        assert!(!Topics::parse(Some("c#")).has_other_wildcard());
     }
 
     #[test]
