@@ -441,6 +441,13 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
         let skipped = count(outcome.skipped, "cancelled or expired message");
         outln!("Skipped {skipped}. Use --code cancelled, --code expired or --id to send them.");
     }
+    if let Some(held_keys) = &outcome.held_keys {
+        outln!("{}", held_keys.describe());
+        outln!("To free a key, delete its expired messages, or send them late:");
+        for verb in ["discard", "replay"] {
+            outln!("  queuebox dead-letters {verb} --code expired --key KEY --destination NAME -f MANIFESTS");
+        }
+    }
     if outcome.left_rejected > 0 {
         let rejected = count(outcome.left_rejected, "message");
         outln!("Skipped {rejected} that QueueBox rejected on arrival. Use --include-rejected to include them.");

@@ -164,8 +164,8 @@ impl DeadCode {
     pub const BLOCKING_NOTHING: &[Self] =
         &[Self::Cancelled, Self::EndpointDisabled, Self::NoEndpoint, Self::DoubtfulRepeat];
 
-    /// Dead letters with these codes were stopped on purpose. They count as no failure, and a replay takes them only by
-    /// their code or id. An expired message that holds its key is the exception, and counts like any failure.
+    /// Dead letters with these codes were stopped on purpose, so a replay takes them only by their code or id. They count
+    /// as no failure, except for an expired message that holds its key.
     pub const STOPPED: &[Self] = &[Self::Cancelled, Self::Expired, Self::DoubtfulRepeat];
 
     /// Whether the code is one of [`Self::BLOCKING_NOTHING`].

@@ -48,7 +48,7 @@ async fn retries_expire_and_release_their_keys(kind: Kind) {
     world.finish().await;
 }
 
-async fn expired_messages_that_hold_a_key_are_ordinary_dead_letters(kind: Kind) {
+async fn expired_messages_that_hold_a_key_alert_and_are_replayed_only_by_name(kind: Kind) {
     let world = fanning_out(kind)
         .await
         .destination("receiver", json!({ "maxAge": "1h" }))
@@ -56,18 +56,33 @@ async fn expired_messages_that_hold_a_key_are_ordinary_dead_letters(kind: Kind) 
     let long_ago = world.db.in_seconds(-7200);
     let old = |n| OutboxRow::new("order", n).set("created_at", &long_ago).set("scheduled_at", &long_ago);
     // Of the six copies, only the two with a key for `other` hold anything.
-    world.db.insert_all([old(0), old(1).key("k"), old(2).key("k")]).await;
+    world.db.insert_all([old(0), old(1).key("k"), old(2).key("l")]).await;
     let worker = world.start().await;
     world.db.wait_states("outbox", &[("sent", 3), ("dead", 6)]).await;
     said(&world, &worker, "explain", &["2 expired messages block their keys"]).await;
     assert_eq!(worker.metric("queuebox_outbox_messages_dead", &[]).await, Some(2.0));
     assert!(worker.get("/console/dead-letters").await.body.contains("Not delivered"));
 
-    world.db.insert(OutboxRow::new("order", 3).key("k")).await;
-    assert!(dead_letters(&world, &["replay", "--topic", "order"]).await.contains("Skipped 4"));
-    world.db.wait_states("outbox", &[("sent", 8), ("dead", 4)]).await;
+    world.db.insert_all([OutboxRow::new("order", 3).key("k"), OutboxRow::new("order", 4).key("l")]).await;
+    let printed = dead_letters(&world, &["replay", "--topic", "order"]).await;
+    for part in ["0 messages moved", "Skipped 6", r#"2 keys stay held by expired messages: "k", "l"."#] {
+        assert!(printed.contains(part), "{printed}");
+    }
+    let response = worker.admin("/admin/replay", json!({ "topic": "order", "dryRun": true })).await.json();
+    assert_eq!(response["heldKeys"], json!({ "count": 2, "sample": ["k", "l"] }), "{response}");
+    let page = worker.get("/console/dead-letters/replay?table=outbox&destination=other").await.body;
+    assert!(page.contains("2 keys stay held"), "{page}");
+
+    for (verb, key, sent) in [("replay", "k", 9), ("discard", "l", 10)] {
+        assert!(
+            printed.contains(&format!("dead-letters {verb} --code expired --key KEY --destination NAME")),
+            "{printed}"
+        );
+        dead_letters(&world, &[verb, "--code", "expired", "--destination", "other", "--key", key]).await;
+        world.db.wait_row("SELECT count(*) AS n FROM outbox WHERE state = 'sent'", |row| row["n"] == sent).await;
+    }
     let held = world.receiver.requests().into_iter().filter(|request| request.path() == "/other");
-    assert_eq!(Vec::from_iter(held.map(|request| request.json()["n"].clone())), [1, 2, 3]);
+    assert_eq!(Vec::from_iter(held.map(|request| request.json()["n"].clone())), [1, 3, 4]);
     // The first cause is now the count of the dead letters that hold nothing.
     said(&world, &worker, "explain", &["1. 4 dead letters"]).await;
     worker.wait_metric("queuebox_outbox_messages_dead", &[], |count| count == 0.0).await;
@@ -75,12 +90,12 @@ async fn expired_messages_that_hold_a_key_are_ordinary_dead_letters(kind: Kind) 
 }
 
 on_every_database!(
-    expired_messages_that_hold_a_key_are_ordinary_dead_letters,
+    expired_messages_that_hold_a_key_alert_and_are_replayed_only_by_name,
     old_messages_expire_during_a_pause_and_are_replayed,
     retries_expire_and_release_their_keys
 );
 on_sqlserver!(
-    expired_messages_that_hold_a_key_are_ordinary_dead_letters,
+    expired_messages_that_hold_a_key_alert_and_are_replayed_only_by_name,
     old_messages_expire_during_a_pause_and_are_replayed,
     retries_expire_and_release_their_keys
 );

@@ -8,8 +8,13 @@ use super::Cause;
 /// It names no key: keys are users' data, and `/status` needs no login.
 pub(super) fn keys_held(held: &HeldKeys) -> Option<Cause> {
     let blocked = if held.first.is_empty() { expired(held.expired?) } else { waiting(held) };
+    let by_code = if held.expired.is_some() {
+        " (for expired messages, use `--code expired --key KEY --destination NAME`)"
+    } else {
+        ""
+    };
     let why = format!(
-        "{blocked}; `queuebox dead-letters show` names a key, and `replay`, `correct` or `discard` releases it"
+        "{blocked}; `queuebox dead-letters show` names a key, and `replay`, `correct` or `discard` releases it{by_code}"
     );
     Some(Cause::new(CauseKind::KeysHeld, "Keys blocked by dead letters", why))
 }

@@ -148,6 +148,9 @@ pub(super) async fn preview(
         @if outcome.skipped > 0 {
             p.note { "This skips " (count(outcome.skipped, if asked.table == Scope::Outbox { "cancelled or expired message" } else { "cancelled or doubtful message" })) ". To send those, choose their group among the dead letters." }
         }
+        @if let Some(held_keys) = &outcome.held_keys {
+            p.note { (held_keys.describe()) " To free a key, discard its expired messages, or send them late." }
+        }
         @if outcome.without_route > 0 {
             p.note { "This skips " (count(outcome.without_route, "message")) " whose route does not lead to this destination." }
         }

@@ -14,6 +14,7 @@ mod edit;
 mod entry;
 mod export;
 mod groups;
+mod keys;
 mod matching;
 mod reason;
 mod request;
@@ -33,6 +34,7 @@ pub use self::{
     entry::{Entry, Item, Page, list, show},
     export::Export,
     groups::{GROUPS_MAX, Group, Groups, groups},
+    keys::HeldKeys,
     request::{Filter, Request, Verb},
     retrying::{Decided, Decision, decide, try_endpoint_now},
     routing::candidates,

@@ -34,12 +34,19 @@ pub(crate) fn destinations<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> Vec<
 
 /// Whether a dead letter was stopped on purpose, and needs no user. An expired message that holds its key does need one.
 pub(crate) fn is_stopped(row: &HistoryRow, routes: &[Route]) -> bool {
-    match row.code() {
-        Some(DeadCode::Expired) if row.key.as_ref().is_some_and(|key| !key.is_empty()) => {
-            !may_reach(row, routes, |route, name| route.holding_keys.contains(name))
-        }
-        code => code.is_some_and(|code| DeadCode::STOPPED.contains(&code)),
-    }
+    has_stopped_code(row) && !is_expired_holder(row, routes)
+}
+
+/// Whether a replay takes a dead letter only if it names its code or id.
+pub(super) fn has_stopped_code(row: &HistoryRow) -> bool {
+    row.code().is_some_and(|code| DeadCode::STOPPED.contains(&code))
+}
+
+/// Whether a dead letter has expired, and later messages of its key wait for it.
+pub(super) fn is_expired_holder(row: &HistoryRow, routes: &[Route]) -> bool {
+    row.code() == Some(DeadCode::Expired)
+        && row.key.as_ref().is_some_and(|key| !key.is_empty())
+        && may_reach(row, routes, |route, name| route.holding_keys.contains(name))
 }
 
 /// Whether a worker could send a row to a destination that passes `test`, whatever the conditions say.

@@ -1,9 +1,6 @@
 //! Scans rows, oldest first, page by page (contract 11, rules 4 to 7).
 
-use std::{
-    collections::HashSet,
-    hash::{BuildHasher, RandomState},
-};
+use std::collections::HashSet;
 
 use queuebox_api::checked::Route;
 use queuebox_core::{
@@ -21,10 +18,11 @@ use super::{
     BATCH, Request, RequestError, Verb,
     cancelling::{NotStopped, cancel_rows, copies_for, has_failed, outlast_reads},
     is_stopped,
+    keys::{HeldKeys, Keys},
     matching::Matcher,
     pages::Pages,
     requeue::Requeue,
-    routing::{Rerouting, can_have_copy, without_evaluation},
+    routing::{Rerouting, can_have_copy, has_stopped_code, is_expired_holder, without_evaluation},
     webhooks::{WebhookCounts, is_refused_webhook},
 };
 
@@ -64,6 +62,8 @@ pub struct Outcome {
     pub without_route: u64,
     /// [Stopped](DeadCode::STOPPED) messages that matched but were not moved, since neither their code nor their id was named.
     pub skipped: u64,
+    /// The keys that those messages hold.
+    pub held_keys: Option<HeldKeys>,
     /// What became of refused webhooks. Those that are stored now count in `done` too.
     pub webhooks: WebhookCounts,
     /// What a cancellation has left.
@@ -89,6 +89,9 @@ impl Outcome {
         }
         if let Some(answer) = answer.as_object_mut().filter(|_| self.skipped > 0) {
             answer.insert("skipped".to_owned(), self.skipped.into());
+        }
+        if let Some(held_keys) = &self.held_keys {
+            answer["heldKeys"] = serde_json::json!(held_keys);
         }
         if let Some(answer) = answer.as_object_mut().filter(|_| self.webhooks != WebhookCounts::default()) {
             answer.insert("webhooks".to_owned(), serde_json::json!(self.webhooks));
@@ -149,13 +152,6 @@ pub async fn cancel_matching(
     Walk::new(history, routes, table, request, Verb::Cancel).run(caller, progress).await
 }
 
-/// Counts different keys with eight bytes for each, however long they are.
-#[derive(Default)]
-struct Keys {
-    hasher: RandomState,
-    seen: HashSet<u64>,
-}
-
 struct Walk<'a> {
     history: &'a dyn MessageHistory,
     matcher: Matcher<'a>,
@@ -167,6 +163,7 @@ struct Walk<'a> {
     left_rejected: u64,
     without_route: u64,
     skipped: u64,
+    held_keys: Keys,
     /// Only a replay has this.
     webhooks: Option<&'a WebhookReplay>,
     webhook_counts: WebhookCounts,
@@ -202,6 +199,7 @@ impl<'a> Walk<'a> {
             left_rejected: 0,
             without_route: 0,
             skipped: 0,
+            held_keys: Keys::default(),
             webhooks: None,
             webhook_counts: WebhookCounts::default(),
             not_stopped: NotStopped::default(),
@@ -234,6 +232,7 @@ impl<'a> Walk<'a> {
             left_rejected: self.left_rejected,
             without_route: self.without_route,
             skipped: self.skipped,
+            held_keys: HeldKeys::of(self.held_keys),
             webhooks: self.webhook_counts,
             not_stopped: self.not_stopped,
         })
@@ -329,15 +328,13 @@ impl<'a> Walk<'a> {
                     continue;
                 }
                 found.matched += 1;
-                if let Some(key) = row.key.as_deref().filter(|key| !key.is_empty()) {
-                    keys.seen.insert(keys.hasher.hash_one(key));
-                }
+                keys.add(&row);
                 if found.sample.len() < SAMPLE {
                     found.sample.push(row.id);
                 }
             }
         }
-        found.keys = keys.seen.len() as u64;
+        found.keys = keys.count();
         Ok(found)
     }
 
@@ -406,9 +403,12 @@ impl<'a> Walk<'a> {
     /// Whether the message was stopped on purpose, and the replay names neither its code nor its id.
     fn stays_unwanted(&mut self, row: &HistoryRow) -> bool {
         let is_named = self.request.filter.code.is_some() || !self.request.filter.ids.is_empty();
-        let is_unwanted = row.state == State::Dead && is_stopped(row, self.matcher.routes);
+        let is_unwanted = row.state == State::Dead && has_stopped_code(row);
         let stays = self.verb == Verb::Replay && is_unwanted && !is_named;
         self.skipped += u64::from(stays);
+        if stays && is_expired_holder(row, self.matcher.routes) {
+            self.held_keys.add(row);
+        }
         stays
     }
 
