@@ -162,7 +162,7 @@ impl DeadCode {
     /// Dead letters with these codes are kept only so that a user can still send them. They hold no key, and `queuebox wait`
     /// counts them as finished.
     pub const BLOCKING_NOTHING: &[Self] =
-        &[Self::Cancelled, Self::EndpointDisabled, Self::NoEndpoint, Self::DoubtfulRepeat];
+        &[Self::Cancelled, Self::EndpointDisabled, Self::NoEndpoint, Self::DoubtfulRepeat, Self::RefusedWebhook];
 
     /// Dead letters with these codes were stopped on purpose, so a replay takes them only by their code or id. They count
     /// as no failure, except for an expired message that holds its key.
