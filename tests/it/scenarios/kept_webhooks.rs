@@ -83,7 +83,19 @@ async fn a_corrected_manifest_recovers_refused_webhooks(kind: Kind) {
     world.finish().await;
 }
 
+async fn a_refused_webhook_alerts_but_does_not_fail_wait(kind: Kind) {
+    let world = verified(kind, json!({})).await;
+    let worker = world.start().await;
+    assert_eq!(post(&worker, r#"{"ping":true}"#).await, 400);
+    assert_eq!(post(&worker, r#"{"id":1}"#).await, 202);
+    assert!(world.printed(&["wait"]).await.contains("kept as refused_webhook"));
+    assert_eq!(world.receiver.count(), 1);
+    worker.wait_metric("queuebox_inbox_source_dead", &[], |count| count == 1.0).await;
+    world.finish().await;
+}
+
 on_every_database!(
+    a_refused_webhook_alerts_but_does_not_fail_wait,
     a_doubtful_repeat_blocks_nothing_and_is_replayed_only_by_name,
     erased_content_does_not_come_back,
     a_corrected_manifest_recovers_refused_webhooks,
@@ -121,7 +133,7 @@ async fn a_refused_webhook_counts_once_for_a_path_that_never_matches_on_sqlite()
 #[tokio::test]
 async fn explain_quotes_nothing_of_an_erased_refusal_on_sqlite() {
     let transform = json!({ "expression": "$error(name)", "timeout": "10s" });
-    let world = verified(Kind::Sqlite, json!({ "transform": transform })).await;
+    let world = verified(Kind::Sqlite, json!({ "transform": transform, "http": { "keepRefused": true } })).await;
     let worker = world.start().await;
     assert_eq!(post(&worker, r#"{"id":1,"customer":"c","name":"Lovelace"}"#).await, 422);
     let listed = world.printed(&["dead-letters", "list", "--table", "inbox", "--source", "shop"]).await;
@@ -149,8 +161,8 @@ async fn the_console_shows_a_partly_successful_replay_as_a_result_on_postgres() 
 
 #[tokio::test]
 async fn a_replay_never_goes_around_the_transform_on_postgres() {
-    let world =
-        verified(Kind::Postgres, json!({ "transform": { "expression": "{'text': text}", "timeout": "10s" } })).await;
+    let transform = json!({ "expression": "{'text': text}", "timeout": "10s" });
+    let world = verified(Kind::Postgres, json!({ "transform": transform, "http": { "keepRefused": true } })).await;
     let worker = world.start().await;
     assert_eq!(post(&worker, r#"{"id":1,"name":"Ada","text":"a\u0000"}"#).await, 400);
     assert!(text(&replay(&world, &[]).await["webhooks"], "firstRefusal").contains("--include-rejected"));
@@ -171,10 +183,24 @@ async fn a_refusal_is_only_counted_without_auth_or_when_the_source_says_so_on_po
 }
 
 #[tokio::test]
+async fn a_source_with_a_transform_counts_and_names_a_refusal_without_keeping_it_on_sqlite() {
+    let transform = json!({ "expression": "{'total': $number(total)}", "timeout": "10s" });
+    let world = verified(Kind::Sqlite, json!({ "transform": transform })).await;
+    let worker = world.start().await;
+    assert_eq!(post(&worker, r#"{"card":"4242"}"#).await, 400);
+    assert_eq!(post(&worker, r#"{"id":1,"total":"many","card":"4242"}"#).await, 422);
+    assert_eq!(world.db.count("SELECT count(*) FROM inbox").await, 0);
+    assert_eq!(worker.metric(MESSAGES, &[("outcome", "refused")]).await, Some(2.0));
+    let status = worker.get("/status").await.body;
+    assert!(status.contains("2 refused webhooks of Source shop") && status.contains("It is not kept"), "{status}");
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn an_expression_that_runs_out_of_time_gives_503_on_postgres() {
     let endless = "($f := function($n) { $f($n + 1) }; $f(0))";
     for source in [
-        json!({ "transform": { "expression": endless } }),
+        json!({ "transform": { "expression": endless }, "http": { "keepRefused": true } }),
         json!({ "idempotencyKeyExpression": endless, "idempotencyKeyPath": null }),
     ] {
         let world = verified(Kind::Postgres, source).await;

@@ -56,7 +56,7 @@ pub struct HttpSourceSpec {
     #[schemars(length(max = 8))]
     pub handshakes: Option<Vec<HandshakeSpec>>,
     /// Keeps a verified webhook that the Source refuses as a dead letter, with its body before the transform. Needs
-    /// auth. Default true with auth.
+    /// auth. Default true with auth, but false with a transform, which may be there to remove personal data.
     pub keep_refused: Option<bool>,
     /// Status of the response to a new or filtered webhook: 200 or 202. Default 202, or 200 if the sender in auth
     /// requires it.
@@ -143,7 +143,7 @@ fn keeps_invalid_elements(case: &Case<'_>, spec: &HttpSourceSpec) -> bool {
     has_batches && spec.invalid_elements.map_or(is_sendgrid, |it| it == InvalidElements::DeadLetter)
 }
 
-fn keeps_refused(case: &Case<'_>, spec: &HttpSourceSpec) -> bool {
+fn keeps_refused(case: &Case<'_>, spec: &HttpSourceSpec, has_transform: bool) -> bool {
     if spec.keep_refused == Some(true) && spec.auth.is_none() {
         case.error_with_hint(
             "spec.http.keepRefused",
@@ -151,7 +151,14 @@ fn keeps_refused(case: &Case<'_>, spec: &HttpSourceSpec) -> bool {
             "set auth, or remove it",
         );
     }
-    spec.auth.is_some() && spec.keep_refused != Some(false)
+    if spec.keep_refused.is_none() && spec.auth.is_some() && has_transform {
+        case.warning(
+            "spec.http.keepRefused",
+            "refused webhooks are not kept, because the Source has a transform: set true to keep their whole bodies \
+             for a replay, or false if the transform removes data that must not reach the database",
+        );
+    }
+    spec.auth.is_some() && spec.keep_refused.unwrap_or(!has_transform)
 }
 
 /// Whether `origins` reads the key only where its sender guarantees one.
@@ -219,7 +226,7 @@ impl SourceDefinition for HttpSource {
         let success = with_body(case, success, spec.response_body);
         source.split_path.clone_from(&spec.split_path);
         source.settings.keeps_invalid_elements = keeps_invalid_elements(case, spec);
-        source.settings.keeps_refused = keeps_refused(case, spec);
+        source.settings.keeps_refused = keeps_refused(case, spec, source.spec.transform.is_some());
         source.settings.key_from_digest = default_key.is_some_and(|key| key.or_digest);
         Some(Self {
             settings: SourceSettings {

@@ -130,6 +130,24 @@ fn settings_for_the_key_that_contradict_each_other_are_errors() {
 }
 
 #[test]
+fn a_source_with_a_transform_is_asked_whether_it_keeps_refused_webhooks() {
+    let auth = format!("auth: {{hmac: {{{SECRET}}}}}");
+    let transform = "transform: {expression: total},";
+    for (transform, http, keeps, is_asked) in [
+        ("", auth.clone(), true, false),
+        (transform, auth.clone(), false, true),
+        (transform, format!("{auth}, keepRefused: true"), true, false),
+        (transform, format!("{auth}, keepRefused: false"), false, false),
+        (transform, String::new(), false, false),
+    ] {
+        let fields = format!("idempotencyKeyPath: $.id, {transform} http: {{path: /a, {http}}}");
+        let report = report_of(&fields);
+        assert_eq!(report.relays[0].sources[0].settings.keeps_refused, keeps, "{fields}");
+        assert_eq!(report.warnings.iter().any(|it| it.to_string().contains("keepRefused")), is_asked, "{fields}");
+    }
+}
+
+#[test]
 fn handshakes_that_would_lose_events_or_reveal_secrets_are_errors() {
     let signed = format!("hmac: {{{SECRET}}}");
     let token = "queryToken: {tokenFrom: {env: T}}";

@@ -45,7 +45,9 @@ impl Entrance {
     /// The connector of the Source. Its broker soon gives the messages of a killed worker to the next one.
     pub fn manifest(&self) -> Value {
         match self {
-            Self::Http => json!({ "http": { "auth": { "apiKey": { "keyFrom": { "env": "TOKEN" } } } } }),
+            Self::Http => {
+                json!({ "http": { "keepRefused": true, "auth": { "apiKey": { "keyFrom": { "env": "TOKEN" } } } } })
+            }
             Self::Broker(line) => {
                 let mut spec = line.as_source();
                 if line.broker.kind() == BrokerKind::Nats {
