@@ -58,7 +58,7 @@ const COLUMNS: &[Column] = &[
     Column::required("claim_token", 6, UUID),
     Column::required("trace_parent", 12, TRACE_PARENT),
     Column::required("crashes", 12, COUNTER),
-    Column::required("topic", 12, Definitions { sqlite: "TEXT NOT NULL DEFAULT ''", ..TEXT }),
+    Column::required("topic", 12, TEXT),
     Column::optional("payload_bytes", 16, Kind::Binary, BYTES),
     Column::optional("content_type", 16, Kind::Text, TEXT),
     // The original QueueBox has this column, and supports only these two databases.

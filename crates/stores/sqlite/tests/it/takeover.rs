@@ -6,6 +6,7 @@ use queuebox_conformance::store::{
     Setup, StoreHarness, World,
     takeover::{Case, is_taken_over, script},
 };
+use queuebox_core::ports::schema::Schema as _;
 use queuebox_sql::{Names, Quote, TableNames};
 use queuebox_sqlite::{SqliteConfig, open};
 
@@ -49,4 +50,14 @@ async fn what_cannot_work_is_refused_by_name_with_the_way_out() {
     assert!(fault.detail.contains("\"id\" has type INTEGER") && fault.detail.contains("id: queuebox_id"), "{fault}");
     let fault = script(&world(&[("id", "queuebox_id")]).await, None).await.unwrap_err();
     assert!(fault.detail.contains("createdAt: queuebox_created_at"), "{fault}");
+}
+
+#[tokio::test]
+async fn the_topic_that_is_added_to_an_inbox_allows_the_null_of_a_pull_source() {
+    let h = SqliteHarness::start(Setup::default()).await;
+    h.execute("ALTER TABLE inbox DROP COLUMN topic").await;
+    let refusal = open(SqliteConfig::new(h.path())).await.unwrap().check().await.unwrap_err();
+    h.execute(refusal.detail.split_once("these statements:").unwrap().1).await;
+    h.execute("INSERT INTO inbox (source, idempotency_key, payload, topic) VALUES ('s', '1', '{}', NULL)").await;
+    assert_eq!(h.query("SELECT source FROM inbox WHERE topic IS NULL").await.len(), 1);
 }
