@@ -74,6 +74,7 @@ impl Evidence {
             (_, Some(stored)) if parts_differ('/', &self.digest, stored) => {
                 "the key is the same, but the event types differ"
             }
+            (_, None) if row.format != Format::Json => "the key is the same, but the bytes cannot be compared",
             _ if row.format != Format::Json => "the key is the same, but the bytes differ",
             // The sender may have written the same value in another way, or the stored row has no digest.
             _ => match difference::paths(&row.payload, stored.payload.as_bytes()).as_deref() {

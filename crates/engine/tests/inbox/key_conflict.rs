@@ -4,7 +4,7 @@ use queuebox_core::{
     Fault,
     message::{NewInboxRow, State},
     ports::{Admission, Intake, Received},
-    settings::RepeatRule,
+    settings::{BodyMode, RepeatRule},
 };
 use queuebox_engine::{
     expression::{Bounds, Expression},
@@ -146,6 +146,20 @@ async fn a_payload_that_was_emptied_or_has_no_digest_loses_nothing() {
         world.inbox.insert(NewInboxRow { payload: payload.into(), headers: headers.into(), ..push_row("7") });
         world.intake.admit([CREATED, PAID].map(message).to_vec()).await;
         assert_eq!(world.inbox.rows().len(), expected, "{payload} {headers}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn bytes_are_said_to_differ_only_if_the_stored_row_has_a_digest() {
+    for (headers, said) in [("{}", "cannot be compared"), (r#"{"x-queuebox-body-digest":"other"}"#, "bytes differ")] {
+        let world = world(with(comparing(SourceKind::Kafka), |it| {
+            it.settings.body_mode = BodyMode::Bytes;
+            it.idempotency_key.header = Some("id".into());
+        }));
+        world.inbox.insert(NewInboxRow { headers: headers.into(), ..push_row("7") });
+        world.admit(with_headers("bytes", &[("id", "7")])).await;
+        let error = world.inbox.rows().pop().unwrap().row.dead.unwrap();
+        assert!(error.ends_with(said), "{error}");
     }
 }
 
