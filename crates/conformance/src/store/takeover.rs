@@ -50,6 +50,9 @@ pub async fn is_taken_over<H: StoreHarness>(w: &World<H>, case: Case<'_>) {
     w.h.execute(&script(w, case.order_by).await.unwrap()).await;
     let notes = w.store.check().await.unwrap().notes;
     assert!(notes.iter().all(|note| note.contains("collation") || note.contains("COLLATE ")), "{notes:?}");
+    for (table, column) in [("outbox", "first_due_at"), ("outbox", "failed_attempts"), ("inbox", "payload_bytes")] {
+        assert_eq!(w.store.lack(table, column), None);
+    }
     assert_eq!(script(w, case.order_by).await.unwrap(), "", "a second time there is nothing to do");
     let findings = w.store.examine().await.unwrap();
     assert!(

@@ -19,7 +19,8 @@ use crate::{
     errors::Misconfigured,
     names::camel_case,
     payload::UNTYPED,
-    tables::{Column, OF_MESSAGES, Role, Table},
+    schema::Tables,
+    tables::{Column, OF_MESSAGES, Role, Table, changes::Change},
 };
 
 /// What a column holds.
@@ -63,6 +64,19 @@ fn all() -> impl Iterator<Item = (&'static Table, &'static Column, Kind)> {
 /// Lists the names of the optional columns of `outbox` or `inbox`.
 pub fn columns_of(table: &str) -> impl Iterator<Item = &'static str> {
     all().filter(move |(of, ..)| of.key == table).map(|(_, column, _)| column.name)
+}
+
+/// Lists the optional columns that `queuebox takeover` adds, also those of a table that does not exist yet.
+pub fn additions<C>(tables: &Tables<C>, names: &Names) -> Vec<Change> {
+    let is_added = |table: &Table, column: &Column| {
+        let has = |name: &str| tables.has_column(names, table.key, name);
+        let is_mapped = names.column(table.key, column.name) != column.name;
+        // Next to `payload_bytes`, workers would write to a content type that is the application's own.
+        let takes_content_type = column.name == "payload_bytes" && !is_mapped && has("content_type");
+        !has(column.name) && !names.is_taken(table.key, column.name) && !takes_content_type
+    };
+    let added = all().filter(|(table, column, _)| is_added(table, column));
+    added.map(|(table, column, _)| Change::AddColumn(table, column)).collect()
 }
 
 fn word_of(table: &Table, column: &Column) -> Word {

@@ -9,7 +9,7 @@ use queuebox_core::{
 use queuebox_sql::{
     Dialect, Quote, constraints, findings,
     fit::{Capacity, Fit},
-    optional::{Kind, OptionalColumns},
+    optional::{self, Kind, OptionalColumns},
     tables::{
         self, Index, OUTBOX, Role,
         changes::Change,
@@ -247,6 +247,8 @@ impl SqliteStore {
             self.index_statements(OUTBOX.indexes.iter().map(|index| Change::AddIndex(&OUTBOX, index))),
         );
         script.section("The other tables of QueueBox.", others.flat_map(statements));
+        let additions = optional::additions(&look, self.names());
+        script.section("The columns that some features need.", additions.iter().flat_map(statements));
         script.section("", ["COMMIT".to_owned()]);
         let required =
             outbox.iter().filter(|column| column.is_required && !takeover::is_filled(self.names(), &column.name));

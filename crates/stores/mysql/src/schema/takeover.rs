@@ -6,7 +6,7 @@ use queuebox_core::{FaultCode, ports::schema::Takeover};
 use queuebox_sql::{
     Dialect,
     columns::ATTRIBUTES,
-    constraints,
+    constraints, optional,
     tables::{Column, OUTBOX, Role, changes::Change},
     takeover::{self, Script},
 };
@@ -39,10 +39,15 @@ impl MysqlStore {
         let is_in_use = takeover::is_in_use(has);
         let mut new_columns = Vec::new();
         let mut others = Vec::new();
-        for change in self.required_changes(&look) {
+        let mut changes = self.required_changes(&look);
+        if !is_in_use {
+            changes.extend(optional::additions(&look, &self.names));
+        }
+        let is_plain = |column: &Column| matches!(column.role, Role::Required | Role::Optional(_));
+        for change in changes {
             match change {
                 // These columns are added while the table is locked.
-                Change::AddColumn(table, column) if *table == OUTBOX && column.role == Role::Required && !is_in_use => {
+                Change::AddColumn(table, column) if *table == OUTBOX && is_plain(column) && !is_in_use => {
                     new_columns.push(column);
                 }
                 // The index of ids is added together with the other indexes.

@@ -2,7 +2,7 @@
 
 use queuebox_core::{FaultCode, ports::schema::Takeover};
 use queuebox_sql::{
-    Dialect, constraints,
+    Dialect, constraints, optional,
     tables::{
         OUTBOX,
         changes::{Change, compare},
@@ -59,7 +59,7 @@ impl PostgresStore {
         takeover::demand_message(takeover, &self.names, look.has("outbox"), has).map_err(refuse)?;
         look.refuse_foreign_inbox(&self.names)?;
         let is_in_use = takeover::is_in_use(has);
-        let changes = self.required_changes(&look)?;
+        let mut changes = self.required_changes(&look)?;
         let statements = |change: &Change| self.statements(&look, *change);
         let completion = self.completion(&look, &changes);
         let indexes = self.missing_outbox_indexes(&look, is_in_use);
@@ -82,6 +82,7 @@ impl PostgresStore {
         let exists = |name: &str| look.outbox_columns().any(|(own, _)| own == name);
         let counts_up = look.row_id(&self.names).is_some_and(|id| id.is_integer());
         let order = takeover::order(takeover, &self.names, exists, counts_up).map_err(refuse)?;
+        changes.extend(optional::additions(&look, &self.names));
         // An outbox with partitions gets a plain index of its ids, which is printed with the other tables.
         let is_for_columns = |change: &Change| {
             let is_index = matches!(change, Change::AddUnique(..)) && look.is_partitioned("outbox");

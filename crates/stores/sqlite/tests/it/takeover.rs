@@ -61,3 +61,13 @@ async fn the_topic_that_is_added_to_an_inbox_allows_the_null_of_a_pull_source() 
     h.execute("INSERT INTO inbox (source, idempotency_key, payload, topic) VALUES ('s', '1', '{}', NULL)").await;
     assert_eq!(h.query("SELECT source FROM inbox WHERE topic IS NULL").await.len(), 1);
 }
+
+#[tokio::test]
+async fn a_content_type_of_the_application_stays_its_own() {
+    let w = world(&[("id", "queuebox_id"), ("createdAt", "queuebox_created_at")]).await;
+    w.h.execute("ALTER TABLE events ADD COLUMN content_type TEXT NOT NULL DEFAULT 'order'").await;
+    w.h.execute(&script(&w, None).await.unwrap()).await;
+    w.store.check().await.unwrap();
+    assert!(w.store.lack("outbox", "content_type").is_some());
+    assert_eq!(w.store.lack("outbox", "first_due_at"), None);
+}

@@ -2,7 +2,7 @@
 
 use queuebox_core::{FaultCode, ports::schema::Takeover};
 use queuebox_sql::{
-    Dialect, constraints,
+    Dialect, constraints, optional,
     tables::{OUTBOX, changes::Change},
     takeover::{self, Script},
 };
@@ -87,6 +87,9 @@ impl SqlServerStore {
         let exists = |name: &str| look.outbox_columns().any(|(own, _)| own.eq_ignore_ascii_case(name));
         let counts_up = look.outbox_columns().any(|(name, id)| name == takeover::ROW_ID && id.is_identity);
         let order = takeover::order(takeover, &self.names, exists, counts_up).map_err(refuse)?;
+        // A new table is created with its optional columns.
+        let additions = optional::additions(&look, &self.names).into_iter().filter(|it| look.has(it.table().key));
+        missing.extend(additions.flat_map(|change| self.statements(change)));
 
         script.hazard(self.local_times().await?);
         script.check_key_header(self, takeover).await;
