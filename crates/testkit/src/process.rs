@@ -2,45 +2,25 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 
 use crate::child::{Signal, Watched, send, tail};
-use crate::packages::{on_path, profile_dir, workspace_root};
+use crate::packages::{on_path, profile_dir};
 use crate::wait::{Hopeless, eventually};
 
 /// Path of the built `queuebox` binary: `QUEUEBOX_BIN`, else the one next to the test binary.
 ///
-/// Panics when there is none, or when it is older than a source file: the test would judge another program than the one in the checkout.
+/// Panics when there is none. `./dev test` builds it first.
 pub fn queuebox_binary() -> PathBuf {
     if let Some(path) = std::env::var_os("QUEUEBOX_BIN") {
         return path.into();
     }
     let path = profile_dir().map(|dir| dir.join("queuebox")).filter(|path| path.exists());
-    let path = path.unwrap_or_else(|| panic!("there is no queuebox binary: run `cargo build --workspace` first"));
-    let built = std::fs::metadata(&path).and_then(|meta| meta.modified()).unwrap_or(SystemTime::UNIX_EPOCH);
-    static NEWER: OnceLock<Option<PathBuf>> = OnceLock::new();
-    if let Some(newer) = NEWER.get_or_init(|| newer_source(&workspace_root().join("crates"), built)) {
-        panic!("{} is older than {}: run `cargo build`", path.display(), newer.display());
-    }
-    path
-}
-
-fn newer_source(dir: &Path, than: SystemTime) -> Option<PathBuf> {
-    const NOT_IN_THE_BINARY: [&str; 5] = ["tests", "testkit", "xtask", "conformance", "bin"];
-    std::fs::read_dir(dir).ok()?.flatten().find_map(|entry| {
-        let (path, meta) = (entry.path(), entry.metadata().ok()?);
-        if meta.is_dir() {
-            let name = entry.file_name();
-            return if NOT_IN_THE_BINARY.iter().any(|n| name == *n) { None } else { newer_source(&path, than) };
-        }
-        let source = path.extension().is_some_and(|e| e == "rs" || e == "sql");
-        (source && meta.modified().ok()? > than).then_some(path)
-    })
+    path.unwrap_or_else(|| panic!("there is no queuebox binary: run this test with `./dev test NAME`"))
 }
 
 /// How to start a [`Process`].
