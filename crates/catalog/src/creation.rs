@@ -16,7 +16,11 @@ use queuebox_sql::{
     migrations::refuse_renamed,
 };
 
-use crate::store::{names_fault, postgres, sqlserver, table_names};
+use crate::store::{
+    names_fault,
+    servers::{postgres, sqlserver},
+    table_names,
+};
 
 /// All statements in order, with those that fill the history. `is_mariadb` selects between the two servers of `mysql`.
 ///

@@ -2,8 +2,12 @@
 //!
 //! A connector connects when it is first used, so that a server that is down stops nothing else.
 
+// Some helpers, such as those for logins, serve only the database servers.
+#![cfg_attr(not(feature = "database-servers"), allow(dead_code, unused_imports))]
+
 mod cloud_events;
 mod connectors;
+#[cfg(feature = "database-servers")]
 mod creation;
 mod destination;
 mod earlier_place;
@@ -30,10 +34,14 @@ use queuebox_engine::{
 
 pub use self::{
     connectors::{examine_endpoint, inbound_auth},
-    creation::{creation_statements, endpoints_script, script},
     libpq_variables::restart_without_hostaddr,
     source::{BrokerSource, HttpSourceParts, Sources},
-    store::{Opened, connection_string_problem, database_address, open_store, open_store_to_read},
+    store::{Opened, open_store, open_store_to_read, servers::database_address},
+};
+#[cfg(feature = "database-servers")]
+pub use self::{
+    creation::{creation_statements, endpoints_script, script},
+    store::servers::connection_string_problem,
 };
 
 /// A checked value that cannot be opened after all.

@@ -60,6 +60,7 @@ pub(crate) fn warnings(target: &Target, variable: impl Fn(&str) -> Option<String
 }
 
 #[cfg(test)]
+#[cfg(feature = "database-servers")]
 mod tests {
     use queuebox_postgres::PostgresConfig;
 

@@ -1,25 +1,17 @@
 //! Opens databases.
 
-use std::{collections::BTreeMap, path::PathBuf, str::FromStr, sync::Arc, time::Duration};
+#[cfg_attr(not(feature = "database-servers"), path = "store/without_servers.rs")]
+pub(crate) mod servers;
+
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use queuebox_api::{SecretResolver, checked};
-use queuebox_core::{Fault, FaultCode, Secret, ports::Store};
-use queuebox_mysql::{MysqlConfig, MysqlStore};
-use queuebox_postgres::{PostgresConfig, PostgresStore, WakeState, WakeUp};
+use queuebox_core::{Fault, ports::Store};
 use queuebox_sql::{
     ForwardedAttempts,
-    connection_string::place::Place,
     names::{ColumnMapping, Names, Quote, TableNames, camel_case},
-    server::{Target, Tls, TlsMode, UrlError},
 };
 use queuebox_sqlite::SqliteConfig;
-use queuebox_sqlserver::{SqlServerConfig, SqlServerStore};
-
-use crate::{
-    connectors::{access_token, aws, without_gcp},
-    earlier_place, libpq_variables,
-    secret::{optional, secret},
-};
 
 /// A database, and how its worker is woken.
 #[derive(Clone)]
@@ -34,58 +26,16 @@ pub struct Opened {
     pub warnings: Vec<String>,
 }
 
-/// Moves `$config` to its earlier place if the tables are there, and says whether it did. A macro, since each store has its own
-/// type of configuration.
-macro_rules! move_to_tables {
-    ($config:ident, $schema:expr, $warnings:expr) => {{
-        let named = Place::of(&$config.target, $schema);
-        let mut has_moved = false;
-        if let Some(earlier) = $config.earlier_place.take().filter(|earlier| *earlier != named) {
-            let mut probe = $config.clone();
-            probe.connect_timeout = probe.connect_timeout.min(earlier_place::CONNECT_TIMEOUT);
-            let (here, there) = (Box::pin(probe.clone().has_tables()), Box::pin(probe.at(&earlier).has_tables()));
-            has_moved = earlier_place::is_in_use((&named, here), (&earlier, there), $warnings).await?;
-            if has_moved {
-                $config = $config.at(&earlier);
-            }
-        }
-        has_moved
-    }};
-}
-
-/// Why the database URL of a Relay would be refused, if it can be read here. Connects to nothing.
-pub fn connection_string_problem(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Option<String> {
-    let (server, fault) = match &relay.database.server {
-        checked::DatabaseServer::Postgres(server) => (server, postgres(relay, server, secrets).err()?),
-        checked::DatabaseServer::Mysql(server) => (server, mysql(relay, server, secrets).err()?),
-        checked::DatabaseServer::SqlServer(server) => (server, sqlserver(relay, server, secrets).err()?),
-        _ => return None,
-    };
-    let has_value = |server: &checked::Server| match &server.login {
-        checked::DatabaseLogin::Url(reference) => secrets.resolve(reference).is_ok(),
-        checked::DatabaseLogin::Parts { .. } | checked::DatabaseLogin::AwsIam { .. } => true,
-    };
-    let is_read = has_value(server) && relay.wake_up.connection.iter().all(has_value);
-    (is_read && fault.code == FaultCode::UrlFrom).then_some(fault.detail)
-}
-
-/// `HOST:PORT/DATABASE` of the Relay's server, even if these come from a Secret. Connects to nothing.
-pub fn database_address(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Option<String> {
-    let Target { host, port, database, .. } = match &relay.database.server {
-        checked::DatabaseServer::Postgres(server) => postgres(relay, server, secrets).ok()?.target,
-        checked::DatabaseServer::Mysql(server) => mysql(relay, server, secrets).ok()?.target,
-        checked::DatabaseServer::SqlServer(server) => sqlserver(relay, server, secrets).ok()?.target,
-        _ => return None,
-    };
-    Some(format!("{host}:{port}/{database}"))
-}
-
 /// Opens the Relay's database. A server is reached only if its URL may lead to two places; SQLite's file is made if need be.
 ///
 /// # Errors
 /// A database that cannot be configured (an unreadable URL, a file that cannot be made).
 pub async fn open_store(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Result<Opened, Fault> {
-    let opened = open(relay, secrets).await?;
+    if let checked::DatabaseServer::Sqlite { path, busy_timeout } = &relay.database.server {
+        let store = Arc::new(queuebox_sqlite::open(sqlite(relay, path.into(), *busy_timeout)?).await?);
+        return Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings: Vec::new() });
+    }
+    let opened = servers::open(relay, secrets).await?;
     for warning in &opened.warnings {
         tracing::warn!("{warning}");
     }
@@ -120,81 +70,6 @@ fn sqlite(relay: &checked::Relay, path: PathBuf, busy_timeout: Duration) -> Resu
     })
 }
 
-async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Result<Opened, Fault> {
-    let mut warnings = Vec::new();
-    match &relay.database.server {
-        checked::DatabaseServer::Sqlite { path, busy_timeout } => {
-            let store = Arc::new(queuebox_sqlite::open(sqlite(relay, path.into(), *busy_timeout)?).await?);
-            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
-        }
-        checked::DatabaseServer::Postgres(server) => {
-            let mut config = postgres(relay, server, secrets)?;
-            set_token(&mut config.target, server, secrets).await?;
-            if let (WakeUp::Auto(Some(target)), Some(direct)) = (&mut config.wake_up, &relay.wake_up.connection) {
-                set_token(target, direct, secrets).await?;
-            }
-            warnings.extend(libpq_variables::warnings(&config.target, |name| std::env::var(name).ok()));
-            if move_to_tables!(config, config.schema.as_deref(), &mut warnings)
-                && let (WakeUp::Auto(Some(target)), Some(direct)) = (&mut config.wake_up, &relay.wake_up.connection)
-                && let Some(earlier) = postgres_server(direct, secrets)?.earlier_place
-            {
-                earlier.lead(target);
-            }
-            let store = Arc::new(PostgresStore::open(config)?);
-            let woken = store.clone();
-            let capture = Arc::new(move || match woken.wake_state() {
-                WakeState::Polling(_) => None,
-                WakeState::Listening => Some(Ok(())),
-                WakeState::Down(why) => Some(Err(why)),
-            });
-            Ok(Opened { outbox: store.clone(), store, capture, warnings })
-        }
-        checked::DatabaseServer::Mysql(server) => {
-            let mut config = mysql(relay, server, secrets)?;
-            set_token(&mut config.target, server, secrets).await?;
-            move_to_tables!(config, None, &mut warnings);
-            if config.names_a_schema {
-                let database = &config.target.database;
-                warnings.push(format!("the database URL names a schema, but MySQL has only databases: using {database}. Remove the parameter"));
-            }
-            let store = Arc::new(MysqlStore::open(config)?);
-            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
-        }
-        checked::DatabaseServer::SqlServer(server) => {
-            let mut config = sqlserver(relay, server, secrets)?;
-            config.has_access_token = server.oauth2.is_some();
-            set_token(&mut config.target, server, secrets).await?;
-            move_to_tables!(config, config.schema.as_deref(), &mut warnings);
-            let store = Arc::new(SqlServerStore::open(config)?);
-            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
-        }
-        other => Err(Fault::misconfigured("database_kind", format!("this release does not support {}", other.kind()))),
-    }
-}
-
-async fn set_token(
-    target: &mut Target,
-    server: &checked::Server,
-    secrets: &Arc<dyn SecretResolver>,
-) -> Result<(), Fault> {
-    if server.has_google_login() && !cfg!(feature = "gcp") {
-        return Err(Fault::misconfigured("gcp_support", format!("googleIam: {}", without_gcp::MISSING)));
-    }
-    if let Some(auth) = &server.oauth2 {
-        let field = if server.has_google_login() { "googleIam" } else { "oauth2" };
-        let token = Box::pin(access_token(auth, secrets)).await;
-        target.password = Some(token.map_err(|reason| Fault::not_connected("token", format!("{field}: {reason}")))?);
-    }
-    if let checked::DatabaseLogin::AwsIam { identity, .. } = &server.login {
-        target.password = Some(Box::pin(aws::database_password(identity, target)).await?);
-    }
-    Ok(())
-}
-
-fn deletes(relay: &checked::Relay) -> bool {
-    matches!(relay.outbox.on_sent, checked::OnSent::Delete)
-}
-
 fn forwarded_attempts(relay: &checked::Relay) -> ForwardedAttempts {
     ForwardedAttempts {
         forwarding: relay.inbox.forwarding.as_ref().and_then(|forwarding| forwarding.max_attempts),
@@ -223,156 +98,15 @@ pub(crate) fn table_names(database: &checked::Database) -> TableNames {
     }
 }
 
-pub(crate) fn postgres(
-    relay: &checked::Relay,
-    server: &checked::Server,
-    secrets: &Arc<dyn SecretResolver>,
-) -> Result<PostgresConfig, Fault> {
-    let mut config = postgres_server(server, secrets)?;
-    // What the manifest does not say, the URL may have said.
-    if server.schema.is_some() {
-        config.schema.clone_from(&server.schema);
-        config.earlier_place.iter_mut().for_each(|place| place.schema.clone_from(&server.schema));
-    }
-    config.pool_size = relay.database.pool_size;
-    config.connect_timeout = relay.database.connect_timeout;
-    config.names = table_names(&relay.database);
-    config.on_sent_delete = deletes(relay);
-    config.forwarded_attempts = forwarded_attempts(relay);
-    config.pooler = relay.database.pooler;
-    config.wake_up = match (&relay.wake_up.connection, relay.wake_up.auto) {
-        (_, false) => WakeUp::Polling,
-        (None, true) => WakeUp::Auto(None),
-        (Some(direct), true) => WakeUp::Auto(Some(Box::new(postgres_server(direct, secrets)?.target))),
-    };
-    Ok(config)
-}
-
-fn postgres_server(server: &checked::Server, secrets: &Arc<dyn SecretResolver>) -> Result<PostgresConfig, Fault> {
-    let mut config = match &server.login {
-        // Read again for each connection: a rotated password needs no restart.
-        checked::DatabaseLogin::Url(reference) => PostgresConfig::from_url_secret(&secret(reference, secrets))
-            .map_err(|error| url_fault("postgres", &error))?,
-        login => PostgresConfig::new(target(login, secrets)?),
-    };
-    set_tls(&mut config.target.tls, server, secrets)?;
-    Ok(config)
-}
-
-fn mysql(
-    relay: &checked::Relay,
-    server: &checked::Server,
-    secrets: &Arc<dyn SecretResolver>,
-) -> Result<MysqlConfig, Fault> {
-    let mut config = match &server.login {
-        checked::DatabaseLogin::Url(reference) => {
-            MysqlConfig::from_url_secret(&secret(reference, secrets)).map_err(|error| url_fault("mysql", &error))?
-        }
-        login => MysqlConfig::new(target(login, secrets)?),
-    };
-    set_tls(&mut config.target.tls, server, secrets)?;
-    config.pool_size = relay.database.pool_size;
-    config.connect_timeout = relay.database.connect_timeout;
-    config.names = table_names(&relay.database);
-    config.on_sent_delete = deletes(relay);
-    config.forwarded_attempts = forwarded_attempts(relay);
-    Ok(config)
-}
-
-pub(crate) fn sqlserver(
-    relay: &checked::Relay,
-    server: &checked::Server,
-    secrets: &Arc<dyn SecretResolver>,
-) -> Result<SqlServerConfig, Fault> {
-    let mut config = match &server.login {
-        checked::DatabaseLogin::Url(reference) => SqlServerConfig::from_url_secret(&secret(reference, secrets))
-            .map_err(|error| url_fault("sqlserver", &error))?,
-        login => SqlServerConfig::new(target(login, secrets)?),
-    };
-    set_tls(&mut config.target.tls, server, secrets)?;
-    // What the manifest does not say, the URL may have said.
-    if server.schema.is_some() {
-        config.schema.clone_from(&server.schema);
-        config.earlier_place.iter_mut().for_each(|place| place.schema.clone_from(&server.schema));
-    }
-    config.pool_size = relay.database.pool_size;
-    config.connect_timeout = relay.database.connect_timeout;
-    config.names = table_names(&relay.database);
-    config.on_sent_delete = deletes(relay);
-    config.forwarded_attempts = forwarded_attempts(relay);
-    Ok(config)
-}
-
-fn url_fault(kind: &str, error: &UrlError) -> Fault {
-    Fault::misconfigured(FaultCode::UrlFrom, format!("Relay.spec.database.{kind}.urlFrom: {error}"))
-}
-
-fn target(login: &checked::DatabaseLogin, secrets: &Arc<dyn SecretResolver>) -> Result<Target, Fault> {
-    let (host, port, database, username, password) = match login {
-        checked::DatabaseLogin::Parts { host, port, database, username, password } => {
-            (read(host, secrets)?, read(port, secrets)?, read(database, secrets)?, username, password.as_ref())
-        }
-        checked::DatabaseLogin::AwsIam { host, port, database, username, .. } => {
-            (host.clone(), *port, database.clone(), username, None)
-        }
-        checked::DatabaseLogin::Url(_) => return Err(Fault::misconfigured(FaultCode::UrlFrom, "a URL has no parts")),
-    };
-    Ok(Target {
-        host,
-        port,
-        other_hosts: Vec::new(),
-        database,
-        username: match username {
-            checked::Setting::Value(username) => Secret::fixed(username.as_str()),
-            checked::Setting::From(reference) => secret(reference, secrets),
-        },
-        password: optional(password, secrets),
-        tls: Tls::default(),
-    })
-}
-
-/// What the manifest says of TLS; the rest is as the URL says.
-fn set_tls(tls: &mut Tls, server: &checked::Server, secrets: &Arc<dyn SecretResolver>) -> Result<(), Fault> {
-    if server.tls.has_mode || !matches!(server.login, checked::DatabaseLogin::Url(_)) {
-        tls.mode = match server.tls.mode {
-            TlsMode::Disable if tls.is_demanded => {
-                let detail = "the database URL demands TLS, but tls.mode is Disable; remove one of them";
-                return Err(Fault::misconfigured(FaultCode::UrlFrom, detail));
-            }
-            TlsMode::Prefer if tls.is_demanded => TlsMode::Require,
-            mode => mode,
-        };
-    }
-    let files = &server.tls.files;
-    for (given, used) in [(&files.ca, &mut tls.ca), (&files.cert, &mut tls.cert), (&files.key, &mut tls.key)] {
-        if let Some(reference) = given {
-            *used = Some(secret(reference, secrets));
-        }
-    }
-    Ok(())
-}
-
-/// Read once: a database that moves needs a restart.
-fn read<T: Clone + FromStr>(setting: &checked::Setting<T>, secrets: &Arc<dyn SecretResolver>) -> Result<T, Fault> {
-    let reference = match setting {
-        checked::Setting::Value(value) => return Ok(value.clone()),
-        checked::Setting::From(reference) => reference,
-    };
-    let fault = |reason: String| Fault::misconfigured("secret_ref", reason);
-    let text = secrets.resolve(reference).map_err(|error| fault(error.to_string()))?;
-    text.expose().parse().map_err(|_| fault(format!("invalid value of {reference}")))
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
     use queuebox_api::{Manifests, Target, check};
-    use queuebox_core::settings::Pooler;
     use queuebox_sql::names::{INBOX_COLUMNS, OUTBOX_COLUMNS};
 
     use super::*;
 
-    fn relay(spec: &str) -> checked::Relay {
+    pub(super) fn relay(spec: &str) -> checked::Relay {
         let mut manifests = Manifests::default();
         let object = |kind: &str, name: &str, spec: &str| {
             format!("apiVersion: queuebox.io/v1alpha1\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {spec}\n---\n")
@@ -381,44 +115,6 @@ mod tests {
         let text = [("Relay", "shop", spec), ("Destination", "a", destination), ("Destination", "b", destination)];
         manifests.add_text("m.yaml", &text.map(|(kind, name, spec)| object(kind, name, spec)).concat());
         check(&manifests, Target::Local).into_relay(None).unwrap()
-    }
-
-    #[test]
-    fn the_pooler_of_a_manifest_reaches_the_store() {
-        let secrets: Arc<dyn SecretResolver> = Arc::new(queuebox_api::Secrets::default());
-        for (field, pooler) in [("Auto", Pooler::Auto), ("Transaction", Pooler::Transaction), ("None", Pooler::None)] {
-            let relay =
-                relay(&format!("{{database: {{pooler: {field}, postgres: {{host: h, database: d, username: u}}}}}}"));
-            let checked::DatabaseServer::Postgres(server) = &relay.database.server else { unreachable!() };
-            assert_eq!(postgres(&relay, server, &secrets).unwrap().pooler, pooler);
-        }
-    }
-
-    #[test]
-    fn a_manifest_cannot_turn_off_the_tls_that_a_url_demands() {
-        for (kind, url) in [
-            ("postgres", "postgres://u@h/d?sslmode=require"),
-            ("mysql", "mysql://u@h/d?requireSSL=true"),
-            ("sqlserver", "Server=h;Database=d;User Id=u;Encrypt=True"),
-        ] {
-            let mut secrets = queuebox_api::Secrets::default();
-            secrets.secrets.insert(("s".into(), "url".into()), queuebox_api::Secret::new(url));
-            let secrets: Arc<dyn SecretResolver> = Arc::new(secrets);
-            let with = |mode: &str| {
-                relay(&format!(
-                    "{{database: {{{kind}: {{urlFrom: {{secretKeyRef: {{name: s, key: url}}}}, tls: {{mode: {mode}}}}}}}}}"
-                ))
-            };
-            assert!(connection_string_problem(&with("Disable"), &secrets).unwrap().contains("demands TLS"), "{url}");
-            let relay = with("Prefer");
-            let target = match &relay.database.server {
-                checked::DatabaseServer::Postgres(server) => postgres(&relay, server, &secrets).unwrap().target,
-                checked::DatabaseServer::Mysql(server) => mysql(&relay, server, &secrets).unwrap().target,
-                checked::DatabaseServer::SqlServer(server) => sqlserver(&relay, server, &secrets).unwrap().target,
-                _ => unreachable!(),
-            };
-            assert_eq!(target.tls.mode, TlsMode::Require, "{url}");
-        }
     }
 
     #[test]

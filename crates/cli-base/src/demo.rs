@@ -4,6 +4,7 @@
 //! with their outbox rows, kills that process in the middle, and sends webhooks, some of them twice. Then it prints
 //! what arrived and which repeats were recognized.
 
+mod database;
 mod shop;
 
 use std::{
@@ -23,12 +24,12 @@ use axum::http::StatusCode;
 use clap::Args;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use parking_lot::Mutex;
-use queuebox_lab::Database;
 use tokio::{
     process::{Child, Command},
     time::Instant,
 };
 
+use self::database::Database;
 use crate::receiver::{self, Request};
 
 /// `queuebox demo`.
@@ -60,7 +61,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
 
     say("1  Start QueueBox with three manifests and SQLite.");
     let mut queuebox = start(&folder, ports.1).await?;
-    let database = Database::open(&format!("sqlite:{}", folder.join("queuebox.db").display())).await?;
+    let database = Database::open(&folder.join("queuebox.db")).await?;
 
     say("2  Commit five orders, each with its message in the same transaction. Roll back a sixth one.");
     for (number, customer) in [(1, "ada"), (2, "ben"), (3, "ada"), (4, "ada"), (5, "ben")] {

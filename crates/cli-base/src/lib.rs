@@ -1,6 +1,6 @@
-//! The commands `run`, `migrate` and `demo`, and what all commands share.
+//! The commands `run` and `demo`, and what all commands share.
 //!
-//! They are a crate of their own, so that the demo compiles without operator, benchmarks and brokers.
+//! They are a crate of their own, so that the demo compiles without operator, benchmarks, brokers and database servers.
 
 #[macro_use]
 pub mod output;

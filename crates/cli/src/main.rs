@@ -18,6 +18,7 @@ mod generate;
 mod help;
 mod init;
 mod lab;
+mod migrate;
 mod operator;
 mod pause;
 mod sample;
@@ -31,7 +32,7 @@ mod wait;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use queuebox::{demo, listen, log, manifests, migrate, output, process, receiver, serve, signals};
+use queuebox::{demo, listen, log, manifests, output, process, receiver, serve, signals};
 
 /// A message needs a few dozen small allocations on several threads. With the allocator of the C library they take
 /// about a fifth of the relay's own processor time (`docs/design/performance.md`).

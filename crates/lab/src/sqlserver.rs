@@ -79,16 +79,8 @@ impl Tx {
         Ok(query.execute(&mut self.connection).await?.total())
     }
 
-    pub async fn commit(self) -> anyhow::Result<()> {
-        self.end("COMMIT TRANSACTION").await
-    }
-
-    pub async fn roll_back(self) -> anyhow::Result<()> {
-        self.end("ROLLBACK TRANSACTION").await
-    }
-
-    async fn end(mut self, how: &str) -> anyhow::Result<()> {
-        batch(&mut self.connection, how).await?;
+    pub async fn commit(mut self) -> anyhow::Result<()> {
+        batch(&mut self.connection, "COMMIT TRANSACTION").await?;
         self.pool.put_back(self.connection);
         Ok(())
     }

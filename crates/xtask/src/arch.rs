@@ -36,6 +36,7 @@ const OWNED: [(&str, &[&str]); 16] = [
             "queuebox-postgres",
             "queuebox-sqlite",
             "queuebox-mysql",
+            "queuebox-cli-base",
             "queuebox-lab",
             "queuebox-bench",
             "queuebox-inbox",
@@ -81,7 +82,6 @@ fn may_see(krate: &str) -> Option<BTreeSet<&'static str>> {
             "queuebox-catalog",
             "queuebox-engine",
             "queuebox-http",
-            "queuebox-lab",
         ],
         "queuebox-admin" => vec![core, SUPERVISOR, "queuebox-api", "queuebox-engine", "queuebox-pages"],
         // What users write is all that it knows of QueueBox: workers are seen through their management port.

@@ -10,7 +10,8 @@ use axum::{
     routing::post,
 };
 use parking_lot::Mutex;
-use queuebox_lab::Database;
+
+use super::database::Database;
 
 const TENANTS: [&str; 3] = ["acme", "globex", "initech"];
 const ORDER_EVERY: Duration = Duration::from_millis(700);

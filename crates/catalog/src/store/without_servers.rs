@@ -1,0 +1,17 @@
+//! Replaces `servers` in the program of `./dev run`, which has only SQLite.
+
+use std::sync::Arc;
+
+use queuebox_api::{SecretResolver, checked};
+use queuebox_core::Fault;
+
+use super::Opened;
+
+pub(super) async fn open(_: &checked::Relay, _: &Arc<dyn SecretResolver>) -> Result<Opened, Fault> {
+    Err(Fault::misconfigured("database_kind", "this program was built only for SQLite; run ./dev build"))
+}
+
+/// Returns `None`, because SQLite has no address.
+pub fn database_address(_: &checked::Relay, _: &Arc<dyn SecretResolver>) -> Option<String> {
+    None
+}
