@@ -3,8 +3,8 @@
 
 # With this variable, a test that lacks its server installs it or fails, instead of being skipped.
 export QUEUEBOX_CI_INNER=1
-# Nothing is built twice here, and the files for it are gigabytes.
-export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0
+# Nothing is built twice here, and the files for it are gigabytes. Both settings reach only our own crates.
+export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_CODEGEN_UNITS=1
 export PATH="${QUEUEBOX_CACHE:-$HOME/.cache/queuebox}/bin:$PATH"
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 reports=$target/ci
@@ -43,8 +43,8 @@ with_clippy() { RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings "$@
 # Builds all programs and tests. Afterwards `./dev test` builds nothing.
 build() {
     export QUEUEBOX_TEST_BINARIES=$target/test-binaries.json
-    with_clippy ./dev cargo build --profile demo --workspace --all-targets --locked &&
-        with_clippy ./dev cargo nextest list --cargo-profile demo --workspace --all-targets --list-type binaries-only \
+    with_clippy ./dev cargo build --workspace --all-targets --locked &&
+        with_clippy ./dev cargo nextest list --workspace --all-targets --list-type binaries-only \
             --message-format json >"$QUEUEBOX_TEST_BINARIES"
 }
 

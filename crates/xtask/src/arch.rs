@@ -16,7 +16,8 @@ const SUPERVISOR: &str = "queuebox-supervisor";
 const FOR_TESTS: [&str; 2] = ["queuebox-testkit", "queuebox-conformance"];
 
 /// Crates that may use everything, because they put the parts together: the binary, the benchmarks and the end-to-end tests.
-const COMPOSERS: [&str; 3] = ["queuebox", "queuebox-bench", "queuebox-tests"];
+/// `features` has no code, and only names the others.
+const COMPOSERS: [&str; 4] = ["queuebox", "queuebox-bench", "queuebox-features", "queuebox-tests"];
 
 /// Drivers that only some crates may use.
 const OWNED: [(&str, &[&str]); 16] = [
@@ -63,7 +64,6 @@ fn may_see(krate: &str) -> Option<BTreeSet<&'static str>> {
     let seen: Vec<&'static str> = match krate {
         // The client library is published alone.
         "queuebox-core" | "queuebox-pages" | "queuebox-testkit" | "queuebox-inbox" | "xtask" | SUPERVISOR => vec![],
-        "queuebox-features" => CONNECTORS.to_vec(),
         "queuebox-inbox-contract" => vec!["queuebox-inbox"],
         "queuebox-api" | "queuebox-sql" | "queuebox-conformance" | "queuebox-connect" | "queuebox-tls" => vec![core],
         "queuebox-engine" => vec![core, SUPERVISOR],

@@ -49,8 +49,9 @@ pub fn run(check: bool, binary: Option<PathBuf>) -> Result<Vec<String>> {
 
 /// Builds the program, and returns its path.
 pub fn build() -> Result<PathBuf> {
-    let output = crate::cargo().args(["build", "--quiet", "-p", "queuebox", "--message-format=json"]).output()?;
-    ensure!(output.status.success(), "cargo build: {}", String::from_utf8_lossy(&output.stderr));
+    let arguments = ["build", "--bin", "queuebox", "--message-format=json-render-diagnostics"];
+    let output = crate::cargo().args(arguments).stderr(std::process::Stdio::inherit()).output()?;
+    ensure!(output.status.success(), "cargo build failed");
     let executable = String::from_utf8_lossy(&output.stdout)
         .lines()
         .filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok())

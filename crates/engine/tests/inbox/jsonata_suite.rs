@@ -1,6 +1,6 @@
 //! The public test-suite of JSONata against the library behind transforms. Not part of the usual run, since the suite is not
 //! part of this repository: `QUEUEBOX_JSONATA_SUITE=<directory test-suite of the reference implementation>
-//! cargo test -p queuebox-engine --test inbox jsonata_suite -- --ignored --nocapture` prints what
+//! cargo test --test inbox jsonata_suite -- --ignored --nocapture` prints what
 //! `docs/reference/jsonata.md` lists.
 
 use std::{fs, path::Path, time::Duration};

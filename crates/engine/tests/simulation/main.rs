@@ -172,7 +172,7 @@ fn run_kind(kind: Kind, seeds: impl Iterator<Item = u64>) -> Vec<Summary> {
         run(plan(seed, kind, Sabotage::None)).unwrap_or_else(|wrong| {
             panic!(
                 "world {name}, seed {seed}:\n{wrong}\n\nrun it again: QUEUEBOX_SEED={seed} QUEUEBOX_WORLD={name} \
-                 cargo test -p queuebox-engine --test simulation one_world -- --nocapture"
+                 cargo test --test simulation one_world -- --nocapture"
             )
         })
     };
@@ -180,6 +180,14 @@ fn run_kind(kind: Kind, seeds: impl Iterator<Item = u64>) -> Vec<Summary> {
 }
 
 const SEEDS_PER_KIND: u64 = 75;
+
+/// `./dev test` runs this without optimisation, so it has only one seed.
+#[test]
+fn one_world_of_each_kind_keeps_the_guarantees() {
+    for kind in KINDS {
+        run_kind(kind, std::iter::once(0));
+    }
+}
 
 #[test]
 fn no_world_loses_reorders_or_invents_a_message() {

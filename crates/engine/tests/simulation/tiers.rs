@@ -8,9 +8,9 @@ const WORLDS: u64 = 2_100;
 /// The name of a module in the path of a test selects its tier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tier {
-    /// `./dev test` and `.ci/run` run all tests outside of the next two modules.
+    /// The first seeds, in all tests outside of the next two modules. `./dev test engine` and `.ci/run` run them.
     Quick,
-    /// `.ci/run` also runs those in a module `thorough`.
+    /// They also run those in a module `thorough`.
     Thorough,
     /// `.ci/full worlds` runs those in a module `full`.
     Full,
