@@ -28,7 +28,8 @@ macro_rules! move_to_tables {
         if let Some(earlier) = $config.earlier_place.take().filter(|earlier| *earlier != named) {
             let mut probe = $config.clone();
             probe.connect_timeout = probe.connect_timeout.min(earlier_place::CONNECT_TIMEOUT);
-            let (here, there) = (Box::pin(probe.clone().has_tables()), Box::pin(probe.at(&earlier).has_tables()));
+            let here = probe.clone().has_tables();
+            let there = probe.at(&earlier).has_tables();
             has_moved = earlier_place::is_in_use((&named, here), (&earlier, there), $warnings).await?;
             if has_moved {
                 $config = $config.at(&earlier);

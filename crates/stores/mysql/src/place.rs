@@ -1,5 +1,7 @@
 //! Whether QueueBox has its tables at a place.
 
+use std::pin::Pin;
+
 use queuebox_core::Fault;
 use queuebox_sql::connection_string::place::Place;
 
@@ -17,14 +19,18 @@ impl MysqlConfig {
     }
 
     /// Connects, and looks for a table that every installation has and no application.
-    pub async fn has_tables(self) -> Result<bool, Fault> {
-        let store = MysqlStore::open(self)?;
-        let found = async {
-            drop(store.db.conn_or_reason().await?);
-            Ok::<_, Error>(!store.db.rows(&store.sql(WORKER_TABLE), Args::new()).await?.is_empty())
-        };
-        let found = found.await;
-        store.db.close().await;
-        Ok(found?)
+    ///
+    /// The future is boxed, because each crate that awaits an `async fn` would compile the driver's login again.
+    pub fn has_tables(self) -> Pin<Box<dyn Future<Output = Result<bool, Fault>> + Send>> {
+        Box::pin(async move {
+            let store = MysqlStore::open(self)?;
+            let found = async {
+                drop(store.db.conn_or_reason().await?);
+                Ok::<_, Error>(!store.db.rows(&store.sql(WORKER_TABLE), Args::new()).await?.is_empty())
+            };
+            let found = found.await;
+            store.db.close().await;
+            Ok(found?)
+        })
     }
 }
