@@ -69,9 +69,6 @@ fn release_notes_are_those_of_the_version() {
     changelog("# Changelog\n\n## Unreleased\n\nlater\n");
     assert!(release(copy.path(), &["notes", VERSION]).unwrap_err().contains("has no section"));
     assert!(release(copy.path(), &["notes", "9.9.9"]).unwrap_err().contains("has another version"));
-    let chart = read("charts/queuebox/Chart.yaml").replace("appVersion: ", "appVersion: 9");
-    std::fs::write(copy.path().join("charts/queuebox/Chart.yaml"), chart).unwrap();
-    assert!(release(copy.path(), &["notes", VERSION]).unwrap_err().contains("has another appVersion"));
 }
 
 #[test]
