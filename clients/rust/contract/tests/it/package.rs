@@ -17,6 +17,7 @@ async fn contract_17_the_examples_run_with_the_packed_crate() {
     let run = |directory: &Path, script: &str| {
         let mut command = Command::new("sh");
         command.args(["-euc", script]).current_dir(directory).env("PROJECT", project);
+        command.env("VERSION", env!("CARGO_PKG_VERSION"));
         // Kept for the next run. What is needed was downloaded to build this test.
         command.env("CARGO_TARGET_DIR", env!("CARGO_TARGET_TMPDIR")).env("CARGO_NET_OFFLINE", "true");
         let output = command.output().unwrap();
@@ -28,7 +29,8 @@ async fn contract_17_the_examples_run_with_the_packed_crate() {
         &root,
         "cargo package --quiet -p queuebox-inbox --no-verify --allow-dirty
          mkdir -p $PROJECT/queuebox/clients/rust
-         tar -xzf $CARGO_TARGET_DIR/package/queuebox-inbox-*.crate -C $PROJECT/queuebox/clients/rust --strip-components=1
+         # With the times of the archive, cargo would keep the library of an earlier run.
+         tar -xmzf $CARGO_TARGET_DIR/package/queuebox-inbox-$VERSION.crate -C $PROJECT/queuebox/clients/rust --strip-components=1
          cp Cargo.lock $PROJECT
          cargo init --quiet --name example $PROJECT
          echo '[workspace]' >>$PROJECT/Cargo.toml",
