@@ -1455,7 +1455,7 @@ spec:
                   keepRefused:
                     description: |-
                       Keeps a verified webhook that the Source refuses as a dead letter, with its body before the transform. Needs
-                      auth. Default true with auth.
+                      auth. Default true with auth, but false with a transform, which may be there to remove personal data.
                     type: boolean
                   path:
                     description: >-
@@ -1560,7 +1560,9 @@ spec:
                         minLength: 1
                         type: string
                   autoOffsetReset:
-                    description: "Where reading starts if the consumer group has no committed offset: earliest or latest. Default earliest."
+                    description: |-
+                      Where reading starts in a topic that the consumer group has never read: earliest or latest. Default earliest.
+                      New partitions, and those whose offsets are gone, are read from their oldest record.
                     enum:
                     - earliest
                     - latest

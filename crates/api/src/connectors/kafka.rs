@@ -143,7 +143,8 @@ pub struct KafkaSourceSpec {
     /// Topics to read.
     #[schemars(length(min = 1, max = 64), inner(length(min = 1, max = 249)))]
     pub topics: Vec<String>,
-    /// Where reading starts if the consumer group has no committed offset: earliest or latest. Default earliest.
+    /// Where reading starts in a topic that the consumer group has never read: earliest or latest. Default earliest.
+    /// New partitions, and those whose offsets are gone, are read from their oldest record.
     pub auto_offset_reset: Option<OffsetReset>,
     /// Largest number of records that are read but not stored yet. Default 100.
     #[schemars(range(min = 1, max = 100_000))]
