@@ -33,6 +33,9 @@ class Parts(unittest.TestCase):
     def test_a_change_selects_the_parts_that_it_touches(self):
         self.assertEqual(parts["changed"](["docs/guide/faq.md", ""]), [])
         self.assertEqual(parts["changed"](["crates/stores/mysql/src/lib.rs"]), ["mysql"])
+        self.assertEqual(parts["changed"](["crates/stores/sql/src/lib.rs"]), ["databases", "mysql", "sqlserver"])
+        self.assertEqual(parts["changed"](["crates/engine/src/forward.rs"]), ["worlds"])
+        self.assertEqual(parts["changed"](["crates/cli/src/completions.rs"]), [])
         self.assertEqual(parts["changed"](["Cargo.lock"]), list(parts["PARTS"]))
 
 
