@@ -12,10 +12,9 @@ const SHARE: u64 = 8;
 const BODY_SHARE: u64 = SHARE * 4;
 /// The share of one webhook. Storing takes five times its size, while others are received and delivered.
 const WEBHOOK_SHARE: u64 = 16;
-/// The same with SQLite, which makes its own copies inside the worker.
-const SQLITE_WEBHOOK_SHARE: u64 = 24;
-/// SQLite uses the allocator of the C library, so it gets none of the memory that the worker and its own allocator keep.
-const UNAVAILABLE_TO_SQLITE: u64 = 192 << 20;
+/// SQLite makes its own copies inside the worker, so that a webhook takes ten times its size. A small limit then leaves
+/// too little for the idle worker, unless this much is set aside.
+const SET_ASIDE_WITH_SQLITE: u64 = 48 << 20;
 /// Above this share, the copies of one webhook take a noticeable part of the memory.
 const LARGE_WEBHOOK_SHARE: u64 = 128;
 
@@ -61,9 +60,7 @@ pub fn fit(relay: &mut checked::Relay, limit: u64) {
 /// A webhook that ends the worker takes all others with it that are not stored yet.
 fn fit_inbox(relay: &mut checked::Relay, limit: u64) {
     let fitting = match relay.database.server {
-        checked::DatabaseServer::Sqlite { .. } => {
-            (limit / SQLITE_WEBHOOK_SHARE).min(limit.saturating_sub(UNAVAILABLE_TO_SQLITE) / WEBHOOK_SHARE)
-        }
+        checked::DatabaseServer::Sqlite { .. } => limit.saturating_sub(SET_ASIDE_WITH_SQLITE) / WEBHOOK_SHARE,
         _ => limit / WEBHOOK_SHARE,
     };
     let body_max = fitting.max(1 << 20);
@@ -77,8 +74,7 @@ fn fit_inbox(relay: &mut checked::Relay, limit: u64) {
         inbox.max_body_bytes = body_max;
     }
     // The copies of a large body leave no room for a second one.
-    let has_large_bodies = inbox.max_body_bytes > (limit / LARGE_WEBHOOK_SHARE).max(1 << 20);
-    let in_flight_share = if has_large_bodies { WEBHOOK_SHARE } else { SHARE };
+    let in_flight_share = if is_large_body(inbox.max_body_bytes, limit) { WEBHOOK_SHARE } else { SHARE };
     let in_flight_max = (limit / in_flight_share).max(inbox.max_body_bytes);
     if inbox.has_max_bytes_in_flight && inbox.max_bytes_in_flight > in_flight_max {
         tracing::warn!(
@@ -88,6 +84,11 @@ fn fit_inbox(relay: &mut checked::Relay, limit: u64) {
         );
     }
     inbox.max_bytes_in_flight = inbox.max_bytes_in_flight.min(in_flight_max);
+}
+
+/// Whether the copies of a webhook of this size take a noticeable part of the memory.
+pub fn is_large_body(bytes: u64, limit: u64) -> bool {
+    bytes > (limit / LARGE_WEBHOOK_SHARE).max(1 << 20)
 }
 
 /// The memory limit of this process in bytes: the least of its cgroup, `ulimit -d` and the machine.

@@ -1,5 +1,6 @@
 //! `queuebox run`: one Relay in one process, from checking its manifests to a clean stop (contract 12.4).
 
+mod allocators;
 mod database;
 mod kept_secrets;
 pub(crate) mod migration;
@@ -54,6 +55,9 @@ const STOPPED_EARLY: &str = "stopped before QueueBox was ready";
 pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
     let mut hangups = signal(SignalKind::hangup())?;
     let loaded = load(options)?;
+    if let Err(error) = allocators::restart_if_needed(&loaded.relay, &options.given) {
+        tracing::warn!(%error, "cannot restart with the settings that save memory for large webhooks");
+    }
     let has_address = options.address.is_some() || loaded.relay.http.address.is_some();
     let mut signals = Signals::new()?;
     let (mut server, ports) = Box::pin(start(loaded, options, &mut signals)).await?;

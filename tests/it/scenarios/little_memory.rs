@@ -54,7 +54,7 @@ async fn largest_bodies_are_delivered_and_larger_ones_refused(kind: Kind) {
     worker.wait_metric("queuebox_webhooks_rejected_total", &[("status", "413")], |count| count == 1.0).await;
     worker.process.wait_output("inbox.maxBodySize is lowered", PATIENCE).await;
     let largest = body(match kind {
-        Kind::Sqlite => 4 << 20,
+        Kind::Sqlite => 13 << 20,
         // A little less than the limit, because MariaDB takes no statement of 16 MiB by default.
         _ => 16_700_000,
     });
