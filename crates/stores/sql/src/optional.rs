@@ -116,7 +116,15 @@ impl Names {
             let advice = match kind_of(table, column) {
                 None => {
                     let add = format!("ALTER TABLE {{{table}}} ADD {} {type_name}", placeholder(table, column));
-                    format!("the {table} has no column {name:?}; add it with: {}", self.render(&add, &[]).trim())
+                    let mut advice = format!("the {table} has no column {name:?}; ");
+                    if column == "payload_bytes" && kind_of(table, "content_type").is_some() {
+                        advice += &format!(
+                            "with it, QueueBox also writes and erases {:?}, unless \
+                             database.columnMapping.{table}.contentType names a new column; ",
+                            self.column(table, "content_type")
+                        );
+                    }
+                    format!("{advice}add it with: {}", self.render(&add, &[]).trim())
                 }
                 _ if self.is_taken(table, column) => format!("{table} column {name:?} has another use; set {field}"),
                 Some(kind) if kind == wanted || (kind, wanted) == (Kind::LongText, Kind::Text) => {

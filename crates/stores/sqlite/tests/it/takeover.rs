@@ -69,5 +69,6 @@ async fn a_content_type_of_the_application_stays_its_own() {
     w.h.execute(&script(&w, None).await.unwrap()).await;
     w.store.check().await.unwrap();
     assert!(w.store.lack("outbox", "content_type").is_some());
+    assert!(w.store.lack("outbox", "payload_bytes").unwrap().contains(r#"also writes and erases "content_type""#));
     assert_eq!(w.store.lack("outbox", "first_due_at"), None);
 }
