@@ -7,6 +7,12 @@ use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader};
 
 const OWNED_SEQUENCE: &str = "SELECT pg_get_serial_sequence('{outbox}', $1)";
 
+/// The counters of the outbox's `serial` columns, except for that of the column `$1`.
+const SERIALS: &str = "
+SELECT name FROM pg_attribute a, pg_get_serial_sequence('{outbox}', a.attname) AS name
+ WHERE a.attrelid = to_regclass('{outbox}') AND a.atthasdef AND NOT a.attisdropped AND a.attname <> $1 AND name IS NOT NULL
+ ORDER BY a.attnum";
+
 const REPLACEABLE_OWNER: &str = "
 SELECT r.rolname::text FROM pg_class c JOIN pg_roles r ON r.oid = c.relowner
  WHERE c.oid IN (to_regclass('{outbox}'), to_regclass('{inbox}'), to_regclass('{lane}')) AND r.rolcanlogin
@@ -20,12 +26,13 @@ pub(crate) struct Objects {
     schema: Option<String>,
     /// The counter of the outbox, as a template.
     sequence: Option<String>,
+    serials: Vec<String>,
     has_history: bool,
 }
 
 impl Default for Objects {
     fn default() -> Self {
-        Self { schema: None, sequence: Some("{sequence}".to_owned()), has_history: true }
+        Self { schema: None, sequence: Some("{sequence}".to_owned()), serials: Vec::new(), has_history: true }
     }
 }
 
@@ -41,11 +48,22 @@ impl PostgresStore {
         let owned: Option<String> = rows.first().map_or(Ok(None), |row| RowReader::of(row).next())?;
         let other = owned.filter(|name| !name.ends_with(".outbox_sequence_seq"));
         let sequence = other.or_else(|| look.sequence_taken.then(|| "{sequence}".to_owned()));
-        Ok(Objects { schema: look.schema.clone(), sequence, has_history: look.has("history") })
+        Ok(Objects {
+            schema: look.schema.clone(),
+            sequence,
+            serials: self.serials().await?,
+            has_history: look.has("history"),
+        })
+    }
+
+    /// Lists the application's own counters of the outbox. Workers draw from them when they insert a row.
+    pub(super) async fn serials(&self) -> Result<Vec<String>, Error> {
+        let rows = self.db.rows(&self.sql(SERIALS), Args::new().bind(self.names.outbox_column("sequence"))).await?;
+        rows.iter().map(|row| RowReader::of(row).next()).collect()
     }
 
     pub(super) fn grant_statements(&self, role: &str, purpose: Purpose) -> Vec<String> {
-        let Objects { schema, sequence, has_history } = self.tables.get().layout.objects.clone();
+        let Objects { schema, sequence, serials, has_history } = self.tables.get().layout.objects.clone();
         // The administrator who runs the statements has another search path.
         let found = schema.filter(|schema| self.names.schema().is_none() && schema != "public");
         let names = found.map_or_else(|| self.names.clone(), |schema| self.names.in_schema(&schema));
@@ -68,6 +86,9 @@ impl PostgresStore {
                 rights.push("SELECT ({o.id}) ON {outbox}".to_owned());
             }
             Purpose::Pull => rights.push("SELECT, UPDATE ON {inbox}".to_owned()),
+        }
+        if !matches!(purpose, Purpose::Pull) {
+            rights.extend(serials.iter().map(|name| format!("USAGE ON SEQUENCE {name}")));
         }
         let role = role.replace('"', "\"\"");
         rights.iter().map(|right| format!("GRANT {} TO \"{role}\"", names.render(right, &[]).trim())).collect()

@@ -122,7 +122,12 @@ impl PostgresStore {
         let grant =
             names.render("GRANT SELECT, INSERT, UPDATE, DELETE ON {outbox}, {inbox}, {worker}, {lane}, {pause}", &[]);
         let role = self.role().await?.replace('"', "\"\"");
-        script.section("Rights for the role of the workers.", [format!("{} TO \"{role}\"", grant.trim())]);
+        let mut grants = vec![grant.trim().to_owned()];
+        grants.extend(self.serials().await?.iter().map(|name| format!("GRANT USAGE ON SEQUENCE {name}")));
+        script.section(
+            "Rights for the role of the workers.",
+            grants.iter().map(|grant| format!("{grant} TO \"{role}\"")),
+        );
         script.section("", render(vec!["COMMIT".to_owned(), "ANALYZE {outbox}".to_owned()]));
         let required = look.outbox_columns().filter(|(name, column)| {
             let gets_a_default = *name == takeover::ROW_ID && column.is_text();

@@ -6,6 +6,7 @@ use queuebox_conformance::store::{
     StoreHarness, World,
     takeover::{Case, is_taken_over, script},
 };
+use queuebox_core::{Uuid, ports::schema::Purpose};
 use queuebox_postgres::PostgresStore;
 
 use crate::harness::PostgresHarness;
@@ -56,6 +57,24 @@ async fn a_uuid_key_an_enum_topic_and_a_time_without_zone() {
 async fn an_integer_id_and_key_and_a_state_of_its_own() {
     let table = "(id bigserial PRIMARY KEY, kind text, entity bigint, payload text, state word, done int, created_at timestamptz)";
     takes_over(table, &[("id", "queuebox_id"), ("state", "queuebox_state")], "DEFAULT", "0", Some("4")).await;
+}
+
+#[tokio::test]
+async fn workers_get_the_right_to_draw_a_serial_id() {
+    let table =
+        "CREATE TABLE events (id serial PRIMARY KEY, old serial, kind text, entity text, payload text, done int);
+                 ALTER TABLE events DROP COLUMN old";
+    let w = world(table, &[("id", "queuebox_id")]).await;
+    let script = script(&w, None).await.unwrap();
+    assert!(script.contains("GRANT USAGE ON SEQUENCE public.events_id_seq TO"), "{script}");
+    w.h.execute(&script).await;
+    w.store.check().await.unwrap();
+
+    let role = format!("worker_{}", Uuid::new_v4().simple());
+    let grants = w.store.grants(&role, Purpose::Worker).join(";");
+    let insert = "INSERT INTO events (kind, payload) VALUES ('t', '1')";
+    w.h.execute(&format!("CREATE ROLE {role}; {grants}; SET ROLE {role}; {insert}; RESET ROLE")).await;
+    assert_eq!(w.count("events").await, 1);
 }
 
 #[tokio::test]
