@@ -40,6 +40,18 @@ finish() {
 # Clippy compiles our crates and lints them in one pass. `cargo clippy` would check all dependencies again.
 with_clippy() { RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings "$@"; }
 
+# Runs a command with its temporary files in memory, if there is plenty. Tests create hundreds of databases, and some
+# disks take longer to delete them than the tests take to run.
+in_memory() {
+    local free
+    free=$(findmnt --bytes --noheadings --first-only --output AVAIL --options +rw,nonoexec /dev/shm) || free=0
+    if [ -z "${TMPDIR:-}" ] && [ "$free" -ge $((15 << 30)) ]; then
+        TMPDIR=/dev/shm "$@"
+    else
+        "$@"
+    fi
+}
+
 # Builds all programs and tests. Afterwards `./dev test` builds nothing.
 build() {
     export QUEUEBOX_TEST_BINARIES=$target/test-binaries.json

@@ -243,7 +243,8 @@ export function testEach(
   body: (fixture: Fixture & { language: Language; start: (options?: Partial<Options>) => Worker }) => Promise<void>,
   exceptions: Partial<Record<Language, Kind[]>> = {},
 ): void {
-  for (const language of languages) {
+  const tested: Language[] = env.QUEUEBOX_TEST_ONCE ? ["typescript", "rust"] : languages;
+  for (const language of tested) {
     for (const kind of chosen(exceptions[language] ?? kinds, language)) {
       test(`${name} (${language}, ${kind})`, { skip: whySkipped(language, kind) }, (t) =>
         run(t, kind, (fixture) => body({ ...fixture, language, start: (options) => fixture.processes.start(language, fixture.database, options) })),
