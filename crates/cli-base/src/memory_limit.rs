@@ -15,6 +15,9 @@ const WEBHOOK_SHARE: u64 = 16;
 /// SQLite makes its own copies inside the worker, so that a webhook takes ten times its size. A small limit then leaves
 /// too little for the idle worker, unless this much is set aside.
 const SET_ASIDE_WITH_SQLITE: u64 = 48 << 20;
+/// What is set aside instead, and the largest share of a webhook, while the allocators keep freed blocks.
+const SET_ASIDE_FOR_KEPT_BLOCKS: u64 = 192 << 20;
+const WEBHOOK_SHARE_WITH_KEPT_BLOCKS: u64 = 24;
 /// Above this share, the copies of one webhook take a noticeable part of the memory.
 const LARGE_WEBHOOK_SHARE: u64 = 128;
 
@@ -84,6 +87,12 @@ fn fit_inbox(relay: &mut checked::Relay, limit: u64) {
         );
     }
     inbox.max_bytes_in_flight = inbox.max_bytes_in_flight.min(in_flight_max);
+}
+
+/// Returns the largest webhook that fits next to SQLite while the allocators keep freed blocks.
+pub fn body_max_with_kept_blocks(limit: u64) -> u64 {
+    let fitting = limit.saturating_sub(SET_ASIDE_FOR_KEPT_BLOCKS) / WEBHOOK_SHARE;
+    fitting.min(limit / WEBHOOK_SHARE_WITH_KEPT_BLOCKS).max(1 << 20)
 }
 
 /// Whether the copies of a webhook of this size take a noticeable part of the memory.

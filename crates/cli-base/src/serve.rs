@@ -54,10 +54,11 @@ const STOPPED_EARLY: &str = "stopped before QueueBox was ready";
 /// Invalid manifests, an unreachable database, or a port that is in use.
 pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
     let mut hangups = signal(SignalKind::hangup())?;
-    let loaded = load(options)?;
+    let mut loaded = load(options)?;
     if let Err(error) = allocators::restart_if_needed(&loaded.relay, &options.given) {
         tracing::warn!(%error, "cannot restart with the settings that save memory for large webhooks");
     }
+    fit_into_memory(&mut loaded);
     let has_address = options.address.is_some() || loaded.relay.http.address.is_some();
     let mut signals = Signals::new()?;
     let (mut server, ports) = Box::pin(start(loaded, options, &mut signals)).await?;
@@ -120,11 +121,15 @@ fn load(options: &RunOptions) -> anyhow::Result<Loaded> {
     if options.cluster {
         loaded.secrets = Arc::new(KeptSecrets::new(loaded.secrets, &loaded.references));
     }
-    if let Some(limit) = memory_limit::current() {
-        queuebox_engine::memory::MemoryLimit(limit).make_current();
-        memory_limit::fit(Arc::make_mut(&mut loaded.relay), limit);
-    }
     Ok(loaded)
+}
+
+fn fit_into_memory(loaded: &mut Loaded) {
+    let Some(limit) = memory_limit::current() else { return };
+    queuebox_engine::memory::MemoryLimit(limit).make_current();
+    let relay = Arc::make_mut(&mut loaded.relay);
+    allocators::fit_without_settings(relay, limit);
+    memory_limit::fit(relay, limit);
 }
 
 /// Waits for the database, migrates, checks the schema, compares itself with the running workers, then starts.

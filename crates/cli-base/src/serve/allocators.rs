@@ -14,14 +14,37 @@ const SETTINGS: [(&str, &str); 2] = [("MALLOC_MMAP_THRESHOLD_", "262144"), ("MIM
 
 /// Replaces this process by one with the [`SETTINGS`], if the Relay needs them. A user's own values stay.
 pub(super) fn restart_if_needed(relay: &Relay, given: &Given) -> io::Result<()> {
-    let is_sqlite = matches!(relay.database.server, DatabaseServer::Sqlite { .. });
-    let has_large_bodies =
-        memory_limit::current().is_some_and(|limit| memory_limit::is_large_body(relay.inbox.max_body_bytes, limit));
-    let missing: Vec<_> = SETTINGS.into_iter().filter(|(name, _)| env::var_os(name).is_none()).collect();
-    if is_sqlite && has_large_bodies && !missing.is_empty() && can_be_read_again(given) {
+    let Some(limit) = memory_limit::current() else { return Ok(()) };
+    let missing = missing_settings(relay, limit);
+    if !missing.is_empty() && can_be_read_again(given) {
         return Err(Command::new(env::current_exe()?).args(env::args_os().skip(1)).envs(missing).exec());
     }
     Ok(())
+}
+
+/// Lowers the size of webhooks if the process lacks the [`SETTINGS`]: with piped manifests, or after a reload.
+pub(super) fn fit_without_settings(relay: &mut Relay, limit: u64) {
+    let missing = missing_settings(relay, limit);
+    let body_max = memory_limit::body_max_with_kept_blocks(limit);
+    if missing.is_empty() || relay.inbox.max_body_bytes <= body_max {
+        return;
+    }
+    let variables: Vec<String> = missing.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    tracing::warn!(
+        bytes = body_max,
+        memory_limit = limit,
+        "inbox.maxBodySize is lowered to fit into the memory limit; larger webhooks get 413 until you start the \
+         worker with {}",
+        variables.join(" ")
+    );
+    relay.inbox.max_body_bytes = body_max;
+}
+
+/// Returns the [`SETTINGS`] that the Relay needs and this process lacks.
+fn missing_settings(relay: &Relay, limit: u64) -> Vec<(&'static str, &'static str)> {
+    let is_sqlite = matches!(relay.database.server, DatabaseServer::Sqlite { .. });
+    let are_needed = is_sqlite && memory_limit::is_large_body(relay.inbox.max_body_bytes, limit);
+    SETTINGS.into_iter().filter(|(name, _)| are_needed && env::var_os(name).is_none()).collect()
 }
 
 /// Whether none of the manifests has come through a pipe.

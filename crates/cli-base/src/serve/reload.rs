@@ -9,7 +9,7 @@ use anyhow::bail;
 use queuebox_admin::Readiness;
 use queuebox_api::text_file::STANDARD_INPUT;
 
-use super::{Parts, Prepared, Server, database, load, ports::Ports, secrets};
+use super::{Parts, Prepared, Server, database, fit_into_memory, load, ports::Ports, secrets};
 use crate::manifests::RunOptions;
 
 /// How long the old data port still serves the connections that it has.
@@ -23,7 +23,8 @@ pub(super) async fn prepare(options: &RunOptions, ports: &Ports) -> anyhow::Resu
     }
     // A named pipe may block.
     let options = options.clone();
-    let loaded = tokio::task::spawn_blocking(move || load(&options)).await??;
+    let mut loaded = tokio::task::spawn_blocking(move || load(&options)).await??;
+    fit_into_memory(&mut loaded);
     if !ports.suit(&loaded.relay) {
         bail!("a change of the ports or addresses in Relay.spec.http requires a restart");
     }
