@@ -61,7 +61,8 @@ async fn expired_messages_that_hold_a_key_alert_and_are_replayed_only_by_name(ki
     world.db.wait_states("outbox", &[("sent", 3), ("dead", 6)]).await;
     said(&world, &worker, "explain", &["2 expired messages block their keys"]).await;
     assert_eq!(worker.metric("queuebox_outbox_messages_dead", &[]).await, Some(2.0));
-    assert!(worker.get("/console/dead-letters").await.body.contains("Not delivered"));
+    let page = worker.get("/console/dead-letters").await.body;
+    assert!(page.contains("Not delivered") && !page.contains("Send all again"), "{page}");
 
     world.db.insert_all([OutboxRow::new("order", 3).key("k"), OutboxRow::new("order", 4).key("l")]).await;
     let printed = dead_letters(&world, &["replay", "--topic", "order"]).await;

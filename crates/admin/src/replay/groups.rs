@@ -1,9 +1,6 @@
 //! Groups dead letters with the same reason.
 
-use std::{
-    collections::{HashMap, HashSet},
-    hash::{BuildHasher, RandomState},
-};
+use std::collections::HashMap;
 
 use queuebox_api::checked::Route;
 use queuebox_core::{
@@ -19,9 +16,10 @@ use serde_json::{Value, json};
 
 use super::{
     Request, RequestError,
+    keys::Keys,
     matching::{Matcher, NO_DESTINATION, destinations},
     reason::{fingerprint, reason},
-    routing::{Rerouting, is_stopped},
+    routing::{Rerouting, has_stopped_code, is_stopped},
 };
 
 /// Maximum number of groups in a result.
@@ -77,7 +75,7 @@ pub struct Groups {
     pub groups: Vec<Group>,
     /// Number of rows that were read.
     pub rows: u64,
-    /// The number of those that have failed for each destination or source, the largest first.
+    /// The number of those that a replay of each destination or source would send, the largest first.
     pub totals: Vec<(String, u64)>,
     /// Whether there are older rows, which were not read.
     pub has_more: bool,
@@ -149,17 +147,15 @@ type Alike = (Option<String>, String);
 #[derive(Default)]
 struct Counts {
     rows: u64,
-    /// Each with the hashes of its keys.
-    groups: HashMap<Alike, (Group, HashSet<u64>)>,
+    groups: HashMap<Alike, (Group, Keys)>,
     totals: HashMap<String, u64>,
-    hasher: RandomState,
 }
 
 impl Counts {
     /// Rows come newest first.
     fn add(&mut self, to: Option<String>, row: &HistoryRow, is_stopped: bool) {
         self.rows += 1;
-        if !is_stopped {
+        if !has_stopped_code(row) {
             *self.totals.entry(to.as_deref().unwrap_or(NO_DESTINATION).to_owned()).or_default() += 1;
         }
         let example = redact(row.last_error.as_deref().unwrap_or_default());
@@ -183,7 +179,7 @@ impl Counts {
                     newest_us: at,
                     endpoints,
                 },
-                HashSet::new(),
+                Keys::default(),
             )
         });
         group.rows += 1;
@@ -193,8 +189,8 @@ impl Counts {
         }
         group.oldest_us = row.created_at_us;
         group.code = group.code.filter(|code| row.code() == Some(*code));
-        keys.extend(row.key.as_deref().filter(|key| !key.is_empty()).map(|key| self.hasher.hash_one(key)));
-        group.keys = keys.len() as u64;
+        keys.add(row);
+        group.keys = keys.count();
     }
 
     fn largest(self, has_more: bool) -> Groups {

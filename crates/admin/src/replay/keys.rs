@@ -36,14 +36,14 @@ impl Keys {
 
 /// The keys that stay held after a replay, because it has skipped their expired messages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct HeldKeys {
+pub struct StillHeld {
     /// Number of different keys.
     pub count: u64,
     /// The first of them.
     pub sample: Vec<String>,
 }
 
-impl HeldKeys {
+impl StillHeld {
     /// Returns `None` if there are no keys.
     pub(super) fn of(keys: Keys) -> Option<Self> {
         let count = keys.count();

@@ -34,7 +34,7 @@ pub use self::{
     entry::{Entry, Item, Page, list, show},
     export::Export,
     groups::{GROUPS_MAX, Group, Groups, groups},
-    keys::HeldKeys,
+    keys::StillHeld,
     request::{Filter, Request, Verb},
     retrying::{Decided, Decision, decide, try_endpoint_now},
     routing::candidates,

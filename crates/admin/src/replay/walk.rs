@@ -18,7 +18,7 @@ use super::{
     BATCH, Request, RequestError, Verb,
     cancelling::{NotStopped, cancel_rows, copies_for, has_failed, outlast_reads},
     is_stopped,
-    keys::{HeldKeys, Keys},
+    keys::{Keys, StillHeld},
     matching::Matcher,
     pages::Pages,
     requeue::Requeue,
@@ -63,7 +63,7 @@ pub struct Outcome {
     /// [Stopped](DeadCode::STOPPED) messages that matched but were not moved, since neither their code nor their id was named.
     pub skipped: u64,
     /// The keys that those messages hold.
-    pub held_keys: Option<HeldKeys>,
+    pub held_keys: Option<StillHeld>,
     /// What became of refused webhooks. Those that are stored now count in `done` too.
     pub webhooks: WebhookCounts,
     /// What a cancellation has left.
@@ -232,7 +232,7 @@ impl<'a> Walk<'a> {
             left_rejected: self.left_rejected,
             without_route: self.without_route,
             skipped: self.skipped,
-            held_keys: HeldKeys::of(self.held_keys),
+            held_keys: StillHeld::of(self.held_keys),
             webhooks: self.webhook_counts,
             not_stopped: self.not_stopped,
         })
