@@ -18,9 +18,10 @@ use queuebox_core::{
             Deleted, Direction, Edit, EndpointFilter, Expansion, HistoryCursor, HistoryEntry, HistoryFilter,
             HistoryRow, Place, Pruned, Select, Selected,
         },
-        outbox::PruneRule,
+        outbox::{DeadOfKey, PruneRule},
         pauses::Pause,
         undelivered::{Undelivered, UndeliveredFilter},
+        waiting::{WaitingQuery, WaitingRow},
     },
 };
 
@@ -325,6 +326,25 @@ impl MessageHistory for Memory {
 
     async fn delete_finished(&self, _: Scope, _: State, _: &[Uuid]) -> Result<Deleted, Fault> {
         unreachable!("tested on real databases")
+    }
+
+    async fn first_dead_letters(&self, _: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
+        unreachable!("tested on real databases")
+    }
+
+    /// Finds rows only by their ids. The simulation and real databases test the other queries.
+    async fn waiting_rows(&self, query: WaitingQuery<'_>) -> Result<Vec<WaitingRow>, Fault> {
+        let WaitingQuery::Ids(table, ids) = query else { return Ok(Vec::new()) };
+        let rows = self.rows.lock().unwrap();
+        let found = rows.iter().filter(|(scope, entry)| *scope == table && ids.contains(&entry.row.id));
+        let with_times = |row: &HistoryRow| WaitingRow {
+            row: row.clone(),
+            now_us: jiff::Timestamp::now().as_microsecond(),
+            first_due_us: row.created_at_us,
+            claimed_at_us: None,
+            lease_ends_us: None,
+        };
+        Ok(found.map(|(_, entry)| with_times(&entry.row)).collect())
     }
 
     async fn undelivered(&self, _: Scope, _: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {

@@ -7,8 +7,9 @@ use uuid::Uuid;
 use super::{
     endpoints::Endpoints,
     lanes::Scope,
-    outbox::{Child, PruneRule},
+    outbox::{Child, DeadOfKey, PruneRule},
     undelivered::{Undelivered, UndeliveredFilter},
+    waiting::{WaitingQuery, WaitingRow},
 };
 use crate::{
     Fault,
@@ -403,6 +404,14 @@ pub trait MessageHistory: Send + Sync + 'static {
     fn endpoints(&self) -> Result<Box<dyn Endpoints + '_>, Fault> {
         Err(Fault::misconfigured("endpoints", "this store cannot read a table of endpoints"))
     }
+
+    /// Of the dead letters of `keys`, the first of those that differ only in their position, in any order. A dead letter that
+    /// another transaction has locked is never skipped. Keys that the database takes for equal may come as well.
+    /// Dead letters that [block nothing](crate::message::DeadCode::BLOCKING_NOTHING) are left out.
+    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault>;
+
+    /// Reads rows without their payloads, and without waiting for locks.
+    async fn waiting_rows(&self, query: WaitingQuery<'_>) -> Result<Vec<WaitingRow>, Fault>;
 
     /// One row whole.
     async fn entry(&self, table: Scope, id: Uuid) -> Result<Option<HistoryEntry>, Fault>;

@@ -20,6 +20,7 @@ pub mod schema;
 pub mod source;
 pub mod triggers;
 pub mod undelivered;
+pub mod waiting;
 
 pub use destination::{Delivery, Destination};
 pub use history::MessageHistory;

@@ -224,7 +224,7 @@ pub struct Polled {
     pub due_until: Option<DuePlace>,
     /// Microseconds until the next row of [`Read::lanes`] comes due by time, if there is one. Only with [`Read::due`].
     pub next_due_in_us: Option<i64>,
-    /// The [first dead letters](Outbox::first_dead_letters) of the keys of the queues. Stores leave it empty: the engine adds them.
+    /// The [first dead letters](super::MessageHistory::first_dead_letters) of the keys of the queues. Stores leave it empty: the engine adds them.
     pub dead_letters: Vec<DeadOfKey>,
     /// The [ages](Outbox::ages) of the rows that can expire, and were tried before or seem old. The engine adds them too.
     pub ages: Vec<(Uuid, i64)>,
@@ -414,11 +414,6 @@ pub trait Outbox: Send + Sync + 'static {
 
     /// Gauges, each count up to `bound`.
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault>;
-
-    /// Of the dead letters of `keys`, the first of those that differ only in their position, in any order. A dead letter that
-    /// another transaction has locked is never skipped. Keys that the database takes for equal may come as well.
-    /// Dead letters that [block nothing](crate::message::DeadCode::BLOCKING_NOTHING) are left out.
-    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault>;
 
     /// Microseconds since each of these rows was created, first due or last replayed, whichever is latest. Rows that are gone
     /// are left out. It needs the column `first_due_at`. At most 1,000 ids a call.

@@ -20,8 +20,9 @@ use queuebox_core::{
             Select, Selected,
         },
         inbox::{AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
-        outbox::PruneRule,
+        outbox::{DeadOfKey, PruneRule},
         undelivered::{Undelivered, UndeliveredFilter},
+        waiting::{WaitingQuery, WaitingRow},
     },
 };
 use queuebox_engine::inbox_observer::{InboxEvent, InboxObserver};
@@ -445,6 +446,14 @@ impl MessageHistory for FakeLedger {
 
     async fn delete_finished(&self, _: Scope, _: State, _: &[Uuid]) -> Result<Deleted, Fault> {
         unreachable!("tested on real databases")
+    }
+
+    async fn first_dead_letters(&self, _: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
+        unimplemented!("not used here")
+    }
+
+    async fn waiting_rows(&self, _: WaitingQuery<'_>) -> Result<Vec<WaitingRow>, Fault> {
+        unimplemented!("not used here")
     }
 
     async fn undelivered(&self, _: Scope, _: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {

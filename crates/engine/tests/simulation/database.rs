@@ -2,6 +2,7 @@
 
 mod inbox;
 mod lanes;
+mod waiting;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

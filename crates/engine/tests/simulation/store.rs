@@ -25,6 +25,7 @@ use queuebox_core::{
         pauses::Pause,
         schema::{Finding, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
         undelivered::{Undelivered, UndeliveredFilter},
+        waiting::{WaitingQuery, WaitingRow},
     },
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -298,11 +299,6 @@ impl Outbox for Line {
         })
     }
 
-    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
-        self.has_surveyed.store(true, Ordering::SeqCst);
-        self.call(|database| Ok(database.dead_letters(keys))).await
-    }
-
     async fn writers(&self, after: i64) -> Result<Option<Writers>, Fault> {
         if !self.weather.lists_writers {
             return Ok(None);
@@ -518,6 +514,15 @@ impl MessageHistory for Line {
 
     async fn delete_finished(&self, _: Scope, _: State, _: &[Uuid]) -> Result<Deleted, Fault> {
         unreachable!("tested on real databases")
+    }
+
+    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
+        self.has_surveyed.store(true, Ordering::SeqCst);
+        self.call(|database| Ok(database.dead_letters(keys))).await
+    }
+
+    async fn waiting_rows(&self, query: WaitingQuery<'_>) -> Result<Vec<WaitingRow>, Fault> {
+        self.call(|database| Ok(database.waiting_rows(query))).await
     }
 
     async fn undelivered(&self, _: Scope, _: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {

@@ -14,8 +14,9 @@ use queuebox_core::{
             Deleted, Direction, Edit, Expansion, ExpiredGroup, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow,
             Pruned, Select, Selected,
         },
-        outbox::PruneRule,
+        outbox::{DeadOfKey, PruneRule},
         undelivered::{Undelivered, UndeliveredFilter},
+        waiting::{WaitingQuery, WaitingRow},
     },
 };
 use queuebox_sql::{
@@ -331,6 +332,14 @@ impl MessageHistory for MysqlStore {
 
     async fn delete_finished(&self, table: Scope, state: State, ids: &[Uuid]) -> Result<Deleted, Fault> {
         queuebox_sql::finished::delete(self, table, state, ids).await
+    }
+
+    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
+        Ok(self.dead_of_keys(keys).await?)
+    }
+
+    async fn waiting_rows(&self, query: WaitingQuery<'_>) -> Result<Vec<WaitingRow>, Fault> {
+        queuebox_sql::waiting::read(self, query).await
     }
 
     async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault> {

@@ -1,4 +1,4 @@
-//! The statement of [`Outbox::first_dead_letters`](queuebox_core::ports::Outbox::first_dead_letters).
+//! The statement of [`MessageHistory::first_dead_letters`](queuebox_core::ports::MessageHistory::first_dead_letters).
 
 use queuebox_core::{
     message::{DeadCode, Position},

@@ -26,6 +26,20 @@ pub const WITH_ATTEMPT: &str = "CASE WHEN {1} = '' THEN o.{o.failed_attempts} \
     THEN CONCAT(SUBSTRING(o.{o.failed_attempts}, 1, 2000), {2}, '...', {2}, SUBSTRING(o.{o.failed_attempts}, 3006, 6000), {1}) \
     ELSE CONCAT(COALESCE(o.{o.failed_attempts}, ''), {1}) END";
 
+/// The columns of [`history_row`](crate::rows::history_row), for the outbox `o`.
+pub(crate) const OUTBOX_ROW: &str = "
+       o.{o.id}, o.{o.state}, {readable o.{o.topic}}, {readable o.{o.key}}, o.{o.destination}, o.{o.parent_id},
+       {as_number o.{o.sequence}}, {as_int o.{o.max_attempts}}, NULL, NULL, NULL, NULL,
+       {as_int o.{o.attempt}}, {as_int o.{o.crashes}}, o.{o.last_error}, {as_time o.{o.created_at}}, {as_time o.{o.scheduled_at}},
+       CASE WHEN o.{o.state} IN ({word sent}, {word dead}) THEN {as_time o.{o.updated_at}} END";
+
+/// The same for the inbox `i`.
+pub(crate) const INBOX_ROW: &str = "
+       i.{i.id}, i.{i.state}, i.{i.topic}, i.{i.aggregate_id}, NULL, NULL, NULL, NULL,
+       i.{i.source}, i.{i.idempotency_key}, i.{i.event_type}, i.{i.consumption},
+       {as_int i.{i.attempt}}, {as_int i.{i.crashes}}, i.{i.last_error}, {as_time i.{i.created_at}}, {as_time i.{i.scheduled_at}},
+       {as_time i.{i.processed_at}}";
+
 /// What a column must hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Condition<'a> {

@@ -71,6 +71,7 @@ pub mod tls_bridge;
 pub mod trigger;
 pub mod undelivered;
 pub mod unreadable;
+pub mod waiting;
 
 use std::sync::Arc;
 

@@ -8,6 +8,10 @@
 //! - `{readable X}`, `{as_number X}` and `{as_time X}`: values for [`Cells::text`], [`Cells::bigint`] and [`Cells::time`].
 //! - `{limit N}`, behind an order. `{unlocked}`, behind a table: reads it without waiting for writers.
 //!   `{unlocked INDEX}` also names the index, for a server that would scan the table instead.
+//!   `{through INDEX}` does the same, and names the index on every server that takes hints.
+//! - `{as_int X}`: a value for [`Cells::int`].
+//! - `{of_key}` and `{key_order}`: the condition and the order that lead to the index of keys. Each parameter is the key.
+//! - `{is_later}` and `{later_at}`: the condition and the column of the index of retries and scheduled messages.
 //! - `{only_member COLUMN | NAME}`: a JSON object with nothing but that member of the column, if it has it.
 
 use queuebox_core::{Fault, Uuid};
@@ -26,6 +30,12 @@ pub enum Value {
     Time(i64),
     /// An id.
     Id(Uuid),
+}
+
+impl From<&str> for Value {
+    fn from(text: &str) -> Self {
+        Self::Text(text.to_owned())
+    }
 }
 
 /// A store that runs such statements.
@@ -64,7 +74,7 @@ pub(crate) async fn select_ids<P: Portable>(store: &P, text: &str, ids: &[Uuid])
     Ok(store.rows(Ids, Statement::by_ids::<P>(text, [], ids)).await?.into_iter().flatten().collect())
 }
 
-struct Ids;
+pub(crate) struct Ids;
 
 impl Decoder for Ids {
     type Row = Option<Uuid>;
@@ -84,6 +94,13 @@ pub struct Statement {
 }
 
 impl Statement {
+    /// Begins a statement with its first [piece](Self::push).
+    pub(crate) fn new<P: Portable>(piece: &str, values: impl IntoIterator<Item = Value>) -> Self {
+        let mut statement = Self::default();
+        statement.push::<P>(piece, values);
+        statement
+    }
+
     /// `text`, which ends with the column of ids, and the list that this column must be in.
     pub(crate) fn by_ids<P: Portable>(text: &str, values: impl IntoIterator<Item = Value>, ids: &[Uuid]) -> Self {
         let list = if ids.is_empty() { "NULL".to_owned() } else { vec!["{?}"; ids.len()].join(", ") };

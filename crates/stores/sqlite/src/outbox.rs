@@ -9,7 +9,7 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{DeadOfKey, OutboxBacklog, Outcome, Polled, Read, Recovered, Routing, Settle},
+        outbox::{OutboxBacklog, Outcome, Polled, Read, Recovered, Routing, Settle},
     },
 };
 use queuebox_sql::rows::dead_letter;
@@ -392,10 +392,6 @@ impl Outbox for SqliteStore {
         let backlog = self.backlog(&mut session, bound).await.map_err(|error| classify(&error))?;
         session.commit().await?;
         Ok(backlog)
-    }
-
-    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
-        self.dead_of_keys(keys).await
     }
 
     async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {

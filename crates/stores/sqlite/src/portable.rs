@@ -32,6 +32,12 @@ impl Portable for SqliteStore {
         ("limit", "LIMIT {1}"),
         ("unlocked", ""),
         ("as_number", "{1}"),
+        ("as_int", "{1}"),
+        ("through", ""),
+        ("of_key", "o.{o.key} = {?}"),
+        ("key_order", "o.{o.sequence}"),
+        ("is_later", "o.{o.state} = 'pending' AND o.{o.scheduled_at} > o.{o.created_at}"),
+        ("later_at", "o.{o.scheduled_at}"),
         ("as_time", "{1}"),
         (
             "only_member",

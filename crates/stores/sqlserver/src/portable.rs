@@ -33,6 +33,12 @@ impl Portable for SqlServerStore {
         ("limit", "OFFSET 0 ROWS FETCH NEXT {1} ROWS ONLY"),
         ("unlocked", "{peek {1}}"),
         ("as_number", "{1}"),
+        ("as_int", "{1}"),
+        ("through", "{peek {1}}"),
+        ("of_key", "o.{o.key} = {?}"),
+        ("key_order", "o.{o.sequence}"),
+        ("is_later", "o.{o.state} = N'pending'"),
+        ("later_at", "o.{o.scheduled_at}"),
         ("as_time", "{1}"),
         (
             "only_member",

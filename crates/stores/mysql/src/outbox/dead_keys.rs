@@ -19,7 +19,7 @@ const DIALECT: Dialect = Dialect {
 static TEMPLATE: LazyLock<String> = LazyLock::new(|| DIALECT.template());
 
 impl MysqlStore {
-    pub(super) async fn dead_of_keys(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Error> {
+    pub(crate) async fn dead_of_keys(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Error> {
         decode(self.db.rows(&self.sql(&TEMPLATE), Args::new().bind(json(&keys)?)).await?.iter().map(RowReader::of))
     }
 }

@@ -22,7 +22,7 @@ const DIALECT: Dialect = Dialect {
 static TEMPLATE: LazyLock<String> = LazyLock::new(|| DIALECT.template());
 
 impl PostgresStore {
-    pub(super) async fn dead_of_keys(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Error> {
+    pub(crate) async fn dead_of_keys(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Error> {
         decode(self.db.rows(&self.sql(&TEMPLATE), Args::new().bind(keys)).await?.iter().map(RowReader::of))
     }
 }

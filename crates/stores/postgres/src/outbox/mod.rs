@@ -15,7 +15,7 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{DeadOfKey, OutboxBacklog, Polled, Read, Recovered, Routing, Settle, Writers},
+        outbox::{OutboxBacklog, Polled, Read, Recovered, Routing, Settle, Writers},
         schema::Schema,
     },
 };
@@ -117,10 +117,6 @@ impl Outbox for PostgresStore {
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {
         Ok(self.backlog(bound).await?)
-    }
-
-    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
-        Ok(self.dead_of_keys(keys).await?)
     }
 
     async fn writers(&self, after: i64) -> Result<Option<Writers>, Fault> {

@@ -22,7 +22,7 @@ const DIALECT: Dialect = Dialect {
 static TEMPLATE: LazyLock<String> = LazyLock::new(|| DIALECT.template() + "{planned}");
 
 impl SqlServerStore {
-    pub(super) async fn dead_of_keys(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Error> {
+    pub(crate) async fn dead_of_keys(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Error> {
         let keys: Vec<[&str; 1]> = keys.iter().map(|key| [*key]).collect();
         decode(self.db.rows(&self.sql(&TEMPLATE), Args::new().text(json(&keys)?)).await?.into_iter().map(RowReader::of))
     }

@@ -16,7 +16,7 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{DeadOfKey, OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
+        outbox::{OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
     },
 };
 use queuebox_sql::{retention::IndexByAge as _, rows::Cells as _};
@@ -91,10 +91,6 @@ impl Outbox for SqlServerStore {
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {
         Ok(self.backlog(bound).await?)
-    }
-
-    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
-        Ok(self.dead_of_keys(keys).await?)
     }
 
     async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {

@@ -19,6 +19,7 @@ use queuebox_core::{
         outbox::{PruneRule, Read},
         schema::{MigrateOptions, Purpose, Schema, Takeover},
         undelivered::UndeliveredFilter,
+        waiting::WaitingQuery,
     },
 };
 use queuebox_sql::{
@@ -63,6 +64,18 @@ async fn deliver(store: &SqlServerStore) {
     let read = Read { queues: queues(["k", "\u{FFFD}"]).queues, rows: IDS.to_vec(), ..everything() };
     store.poll(&fence(), &[], Some(&read)).await.ok();
     store.first_dead_letters(&["k"]).await.ok();
+    for query in [
+        WaitingQuery::Ids(Scope::Outbox, &[Uuid::max()]),
+        WaitingQuery::Ids(Scope::Inbox, &[Uuid::max()]),
+        WaitingQuery::From(0),
+        WaitingQuery::Newest,
+        WaitingQuery::Retries,
+        WaitingQuery::Queue { key: "k", destination: Some("d") },
+        WaitingQuery::Key("k"),
+        WaitingQuery::Aggregate { source: "s", id: "k" },
+    ] {
+        store.waiting_rows(query).await.ok();
+    }
     store.ages(IDS).await.ok();
     store.now_us().await.ok();
     store.insert(MESSAGE).await.ok();
