@@ -135,6 +135,7 @@ pub struct WorkerView {
     backlog: watch::Receiver<maintenance::Backlog>,
     count_now: Arc<Notify>,
     retention: Vec<watch::Receiver<Option<CleanupProblem>>>,
+    obstacles: watch::Sender<BTreeMap<String, String>>,
     findings: Findings,
 }
 
@@ -206,6 +207,11 @@ impl WorkerView {
     /// Live workers of the Relay, this one included.
     pub fn workers(&self) -> usize {
         self.lease.borrow().workers.max(1)
+    }
+
+    /// Tells other workers and commands, through the database, why this worker's messages wait at each Destination.
+    pub fn share_obstacles(&self, obstacles: BTreeMap<String, String>) {
+        self.obstacles.send_replace(obstacles);
     }
 
     /// Counts the backlog again. Returns when that is done, or after `within`.
@@ -400,6 +406,7 @@ impl Worker {
             backlog: backlog_seen,
             count_now,
             retention,
+            obstacles: spine.obstacles,
             findings,
         };
         let waits = waits::watch_waits(store.clone(), view.clone(), config.relay.outbox.gauge_interval);
@@ -528,6 +535,7 @@ struct Spine {
     commands: mpsc::UnboundedSender<dispatcher::Command>,
     lease: watch::Receiver<LeaseState>,
     dispatcher: watch::Receiver<DispatcherState>,
+    obstacles: watch::Sender<BTreeMap<String, String>>,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -558,6 +566,7 @@ impl Wiring {
         let (dispatcher_out, dispatcher) = watch::channel(DispatcherState::default());
         let time_at_cpu_limit = self.health.time_at_cpu_limit.clone();
         let health = HealthMonitor::new(self.relay.clone(), self.health, dispatcher.clone());
+        let obstacles = health.obstacles.clone();
         let (lease_state_out, lease_state) =
             watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });
         let dispatcher_task = Dispatcher::new(dispatcher::Parts {
@@ -596,6 +605,7 @@ impl Wiring {
             commands: commands_out,
             lease: lease_state,
             dispatcher,
+            obstacles,
             tasks: vec![
                 spawn_until("lease manager", &self.stop_tasks, lease_task.run()),
                 spawn_until("dispatcher", &self.stop_tasks, dispatcher_task.run()),

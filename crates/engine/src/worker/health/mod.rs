@@ -45,7 +45,7 @@ use self::{
 };
 pub use self::{
     connections::{CHECK_MAX, ConnectionCheck},
-    record::Connector,
+    record::{Connector, recorded_obstacles},
     verdicts::Verdicts,
 };
 use super::{
@@ -106,6 +106,8 @@ pub struct HealthState {
     pub unproven: BTreeSet<String>,
     /// Those of them to which the workers before that rollout were delivering.
     pub delivered_before: BTreeSet<String>,
+    /// What keeps the late messages of other workers waiting, by Destination.
+    pub obstacles_of_others: BTreeMap<String, String>,
     /// Its record for new workers on other tables. It needs no login, so it has the patterns of routes instead of topics.
     pub summary: Arc<str>,
 }
@@ -134,6 +136,8 @@ pub(super) struct HealthMonitor {
     config: Arc<RelayConfig>,
     attempts: Arc<Mutex<Attempts>>,
     dispatcher: watch::Receiver<DispatcherState>,
+    /// The management port finds these, and the record only passes them on.
+    pub obstacles: watch::Sender<BTreeMap<String, String>>,
     connections: Connections,
     peers: Peers,
     own: Health,
@@ -171,6 +175,7 @@ impl HealthMonitor {
             attempts: Arc::new(Mutex::new(Attempts { destinations, ..Attempts::default() })),
             dispatcher,
             connections: Connections::new(check.unwrap_or_else(|| config.clone())),
+            obstacles: watch::Sender::default(),
             peers: Peers::default(),
             text: own.to_text(),
             own,
@@ -305,6 +310,7 @@ impl HealthMonitor {
             impaired: impaired.collect(),
             unproven: names(|it| it.is_unproven),
             delivered_before: names(|it| it.delivered_before),
+            obstacles_of_others: self.peers.running().flat_map(|it| it.obstacles.clone()).collect(),
             summary: self.summary.clone(),
         }
     }
@@ -322,7 +328,8 @@ impl HealthMonitor {
     /// The record with the present evidence, and without a decision.
     fn gather(&mut self, attempts: &mut Attempts, lanes: LaneSet, now: Instant) -> Health {
         let (template, is_candidate) = (self.own.template.clone(), self.own.is_candidate);
-        let mut own = Health { template, is_candidate, ..Health::default() };
+        let mut own =
+            Health { template, is_candidate, obstacles: self.obstacles.borrow().clone(), ..Health::default() };
         for source in self.connections.check.sources().into_iter().map(Connector::Source) {
             let connection = self.connection(&source, false, None, now);
             own.connectors.insert(source, Evidence { connection, ..Evidence::default() });

@@ -8,6 +8,7 @@ use std::{
     fmt,
 };
 
+use queuebox_core::ports::lanes::LaneOwnership;
 use serde::{Deserialize, Serialize};
 
 use crate::worker::shares::Reservations;
@@ -53,6 +54,15 @@ pub struct Health {
     /// Its [shares](crate::worker::shares) of the limits, by Destination.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub shares: BTreeMap<String, Reservations>,
+    /// What keeps its late messages waiting, by Destination. These sentences are only shown to users.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub obstacles: BTreeMap<String, String>,
+}
+
+/// Returns the [obstacles](Health::obstacles) in the records of all live workers.
+pub fn recorded_obstacles(survey: &LaneOwnership) -> BTreeMap<String, String> {
+    let texts = survey.workers.iter().filter(|it| it.live).filter_map(|it| it.health.as_deref());
+    texts.filter_map(|text| serde_json::from_str::<Health>(text).ok()).flat_map(|it| it.obstacles).collect()
 }
 
 /// A Source or Destination.

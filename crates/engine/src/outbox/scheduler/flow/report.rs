@@ -39,6 +39,8 @@ pub struct FlowState {
     pub public_failure: String,
     /// Most of its endpoints that worked lately now fail.
     pub has_common_failure: bool,
+    /// The payloads of its requests fill most of its share of `outbox.maxInFlightBytes`.
+    pub lacks_memory: bool,
     /// Decides the share of the limits that the worker asks the others for.
     pub usage: LimitUsage,
 }

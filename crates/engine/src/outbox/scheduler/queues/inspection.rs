@@ -189,6 +189,9 @@ impl Queues {
         for (to, state) in states.iter_mut().enumerate() {
             let keys = self.loads.destinations[to].buffers;
             state.flow.usage = self.outlets[to].flow.limit_usage(keys, has_busy_key[to], now);
+            let is_full = self.loads.destinations[to].bytes * 2 > self.config.bytes_per_destination();
+            let has_read_ahead = state.queued >= state.in_flight as usize;
+            state.flow.lacks_memory = (is_full && !has_read_ahead) || self.outlets[to].lacks_memory();
         }
         states
     }
