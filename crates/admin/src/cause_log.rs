@@ -61,8 +61,17 @@ impl CauseLog {
     }
 }
 
-/// Looks for causes until the worker stops. Asks the database only if the worker has not heard from it for a while.
+/// Looks for causes until the worker stops.
 pub async fn watch_causes(parts: ManagementParts) {
+    tokio::select! {
+        biased;
+        () = log_causes(&parts) => {}
+        () = crate::late::watch_late_messages(&parts) => {}
+    }
+}
+
+/// Asks the database only if the worker has not heard from it for a while.
+async fn log_causes(parts: &ManagementParts) {
     let database = DatabaseCheck::new(parts.schema.clone());
     let mut readiness = parts.readiness.clone();
     while *readiness.borrow_and_update() != Readiness::Stopping {
@@ -75,7 +84,7 @@ pub async fn watch_causes(parts: ManagementParts) {
         };
         let is_silent = state.lease.answered_at.is_none_or(|at| at.elapsed() >= rest + WORTH_A_LINE);
         let unreachable = if is_silent { database.run().await.err() } else { None };
-        let mut causes = causes::find(&parts, &state, unreachable.as_ref());
+        let mut causes = causes::find(parts, &state, unreachable.as_ref());
         parts.cause_log.date(&mut causes);
         parts.cause_log.log(&causes);
         if let Ok(Err(_)) = tokio::time::timeout(LOOK_EVERY, readiness.changed()).await {
@@ -97,6 +106,7 @@ mod tests {
             is_timed: true,
             why: "refused".to_owned(),
             components: Vec::new(),
+            messages: Vec::new(),
         }
     }
 

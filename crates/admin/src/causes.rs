@@ -3,6 +3,7 @@
 
 pub(crate) mod handlers;
 mod held;
+pub(crate) mod late;
 mod lookups;
 mod sources;
 #[cfg(test)]
@@ -14,19 +15,19 @@ use std::time::Duration;
 use queuebox_api::{
     Kind,
     checked::{self, UsedReference},
-    status::{self, CauseKind, SourceState},
+    status::{self, CauseKind, NamedMessage, SourceState},
 };
-use queuebox_core::{Fault, message::Consumption, redact::redact};
+use queuebox_core::{Fault, Uuid, message::Consumption, ports::Scope, redact::redact};
 use queuebox_engine::{
     outbox::DestinationState,
     worker::{COUNT_BOUND, WorkerState, lease_manager::LeaseState},
 };
 use tokio::time::Instant;
 
-use crate::{ManagementParts, Readiness, SourceStatus, database_check::DatabaseCheck};
+use crate::{ManagementParts, Readiness, SourceStatus, database_check::DatabaseCheck, replay::table_name};
 
 /// Messages that wait for less are simply on their way.
-const LATE: Duration = Duration::from_secs(5);
+pub(crate) const LATE: Duration = Duration::from_secs(5);
 /// Time after which a destination without a response is named, even before its time-out.
 const SILENT: Duration = Duration::from_secs(3);
 /// An older failure says nothing about a destination without waiting messages.
@@ -49,12 +50,14 @@ pub(crate) struct Cause {
     pub why: String,
     /// The components of `/health/ready` that are down because of it.
     pub components: Vec<String>,
+    /// Some of the messages behind it.
+    pub messages: Vec<NamedMessage>,
 }
 
 impl Cause {
     pub fn new(kind: CauseKind, what: impl Into<String>, why: impl AsRef<str>) -> Self {
         let (what, why) = (what.into(), redact(why.as_ref()).trim_end_matches(['.', '?']).to_owned());
-        Self { kind, name: None, what, since: None, is_timed: true, why, components: Vec::new() }
+        Self { kind, name: None, what, since: None, is_timed: true, why, components: Vec::new(), messages: Vec::new() }
     }
 
     pub fn about(self, name: &str) -> Self {
@@ -68,6 +71,15 @@ impl Cause {
 
     fn since(self, since: Option<Instant>) -> Self {
         Self { since, ..self }
+    }
+
+    fn naming(self, table: Scope, ids: impl IntoIterator<Item = Uuid>) -> Self {
+        let named = |id: Uuid| NamedMessage {
+            table: table_name(table).to_owned(),
+            id: id.to_string(),
+            ..NamedMessage::default()
+        };
+        Self { messages: ids.into_iter().map(named).collect(), ..self }
     }
 
     fn counted(self) -> Self {
@@ -151,13 +163,13 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
     found.extend(state.dispatcher.lookups.iter().flat_map(lookups::causes));
     found.extend(watched::routes_outdated(state));
     found.extend(watched::outbox_stalled(state).filter(|_| has_database));
-    if !found.iter().any(|cause| cause.is_timed) {
-        found.extend(late(state));
+    found.extend(failing_endpoints(state));
+    if has_database {
+        late::add(&mut found, &parts.relay, state, &parts.late.sample());
     }
     found.extend(state.lease.health.unproven.iter().map(|name| watched::rollout_unproven(name, state)));
     found.extend(state.lease.exceeded_limits.iter().map(watched::exceeded_limit));
     found.extend(held::keys_held(&state.backlog.held));
-    found.extend(failing_endpoints(state));
     found.extend(inbox(&parts.relay, state));
     // Without the database none of this works, and its own cause says so.
     if unreachable.is_none() {
@@ -437,17 +449,6 @@ pub(crate) fn failures(seen: &DestinationState) -> Option<String> {
         Some((why, at)) => format!("{failed}{which} {} ago: {why}", words(at.elapsed())),
         None => failed,
     })
-}
-
-/// A message is due, and no other cause explains why it waits.
-fn late(state: &WorkerState) -> Option<Cause> {
-    let age = Duration::from_micros(u64::try_from(state.backlog.outbox.oldest_due_age_us).ok()?);
-    let since = state.backlog.counted_at?.checked_sub(age)?;
-    let in_flight: u32 = state.dispatcher.destinations.iter().map(|seen| seen.in_flight).sum();
-    let why = format!(
-        "deliveries in progress: {in_flight}. An earlier message of its key is being retried, another process has claimed it, or messages arrive faster than destinations accept them"
-    );
-    (age >= LATE).then(|| Cause::new(CauseKind::OutboxLate, "Oldest due message waiting", why).since(Some(since)))
 }
 
 fn inbox(relay: &checked::Relay, state: &WorkerState) -> Vec<Cause> {

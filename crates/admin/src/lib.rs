@@ -26,8 +26,10 @@ pub mod diff;
 mod endpoint_id;
 pub mod endpoints;
 pub mod erase;
+pub mod explain;
 mod flow;
 mod health;
+mod late;
 pub mod pause;
 mod privacy;
 pub mod replay;
@@ -38,7 +40,10 @@ mod tail;
 mod transform_test;
 pub mod wait;
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
 
 use axum::{
     Json, Router,
@@ -61,6 +66,7 @@ pub use crate::{
     admin::AdminAuth,
     cause_log::{CauseLog, watch_causes},
     console::{ConsoleAccess, LoginSecrets, Rates},
+    late::LateMessages,
     startup_router::StartupRouter,
 };
 
@@ -121,6 +127,10 @@ pub struct ManagementParts {
     pub tail: Tail,
     /// Since when each cause lasts. [`watch_causes`] maintains it.
     pub cause_log: CauseLog,
+    /// Which messages are late. [`watch_causes`] maintains it.
+    pub late: LateMessages,
+    /// Records in the database what holds back this worker's messages, by Destination.
+    pub share_obstacles: Arc<dyn Fn(BTreeMap<String, String>) + Send + Sync>,
     /// Authentication of the admin API. `None` accepts everyone, which only `admin.insecure` may do. Without
     /// `relay.admin` there is no admin API, whatever this contains.
     pub admin_auth: Option<AdminAuth>,

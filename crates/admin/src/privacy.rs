@@ -34,7 +34,7 @@ pub(crate) fn public_parts(parts: &ManagementParts) -> ManagementParts {
         }
         state
     };
-    ManagementParts { state: Arc::new(state), ..parts.clone() }
+    ManagementParts { state: Arc::new(state), late: parts.late.without_user_data(), ..parts.clone() }
 }
 
 /// The error of an outcome, such as `attempts: HTTP 500`.

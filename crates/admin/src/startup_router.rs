@@ -68,6 +68,7 @@ impl Waiting {
             reason: self.why.clone(),
             for_seconds: Some(self.since.elapsed().as_secs_f64().floor()),
             components: vec![self.component().to_owned()],
+            messages: Vec::new(),
             name: None,
         };
         let failing = (kind != CauseKind::RolloutBlocked).then(|| self.why.clone());
@@ -91,6 +92,7 @@ fn starting(step: Option<String>) -> impl IntoResponse {
         reason,
         for_seconds: None,
         components: vec!["process".to_owned()],
+        messages: Vec::new(),
         name: None,
     };
     let version = env!("CARGO_PKG_VERSION").to_owned();

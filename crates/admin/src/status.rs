@@ -23,6 +23,7 @@ pub(crate) async fn status(parts: &ManagementParts, database: &DatabaseCheck, co
     let unreachable = database.run().await.err();
     if count && unreachable.is_none() {
         (parts.count_backlog)().await;
+        parts.late.refresh(&(parts.state)()).await;
     }
     let state = (parts.state)();
     let mut causes = causes::find(parts, &state, unreachable.as_ref());
@@ -69,7 +70,7 @@ pub(crate) async fn status(parts: &ManagementParts, database: &DatabaseCheck, co
     }
 }
 
-fn cause(cause: &Cause) -> queuebox_api::status::Cause {
+pub(crate) fn cause(cause: &Cause) -> queuebox_api::status::Cause {
     queuebox_api::status::Cause {
         kind: cause.kind,
         name: cause.name.clone(),
@@ -77,6 +78,7 @@ fn cause(cause: &Cause) -> queuebox_api::status::Cause {
         reason: cause.why.clone(),
         for_seconds: cause.lasted().map(rounded),
         components: cause.components.clone(),
+        messages: cause.messages.clone(),
     }
 }
 

@@ -164,6 +164,8 @@ impl World {
             readiness: seen,
             tail: Tail::default(),
             cause_log: CauseLog::default(),
+            late: LateMessages::default(),
+            share_obstacles: Arc::new(drop),
             admin_auth: None,
             console: ConsoleAccess::default(),
             rates: Rates::default(),

@@ -9,7 +9,8 @@ use std::{
 use axum::Router;
 use futures::FutureExt as _;
 use queuebox_admin::{
-    AdminAuth, CaptureStatus, CauseLog, ConsoleAccess, ManagementParts, Rates, Readiness, SourceStatus, watch_causes,
+    AdminAuth, CaptureStatus, CauseLog, ConsoleAccess, LateMessages, ManagementParts, Rates, Readiness, SourceStatus,
+    watch_causes,
 };
 use queuebox_api::{
     SecretResolver,
@@ -84,6 +85,11 @@ pub fn router(parts: Parts) -> (Router, watch::Sender<Readiness>) {
             state.migration = parts.migration.as_ref().and_then(|migration| migration.borrow().describe());
             state
         }),
+        late: LateMessages::default(),
+        share_obstacles: {
+            let worker = worker.clone();
+            Arc::new(move |obstacles| worker.share_obstacles(obstacles))
+        },
         count_backlog: Arc::new(move || {
             let worker = worker.clone();
             async move { worker.count_backlog(COUNT_MAX).await }.boxed()

@@ -15,6 +15,9 @@ const SUPERVISOR: &str = "queuebox-supervisor";
 /// What tests may use in addition, in every crate.
 const FOR_TESTS: [&str; 2] = ["queuebox-testkit", "queuebox-conformance"];
 
+/// The simulation judges the engine together with the operator's autoscaler, and with the causes that users see.
+const IN_SIMULATION: [&str; 3] = ["queuebox-admin", "queuebox-api", "queuebox-operator"];
+
 /// Crates that may use everything, because they put the parts together: the binary, the benchmarks and the end-to-end tests.
 /// `features` has no code, and only names the others.
 const COMPOSERS: [&str; 4] = ["queuebox", "queuebox-bench", "queuebox-features", "queuebox-tests"];
@@ -142,8 +145,7 @@ fn violations(package: &Package) -> Vec<String> {
         let name = dependency.name.as_str();
         let allowed = match dependency.path {
             Some(_) if dependency.for_tests() && FOR_TESTS.contains(&name) => true,
-            // The simulation judges the engine together with the operator's autoscaler.
-            Some(_) if dependency.for_tests() && (krate, name) == ("queuebox-engine", "queuebox-operator") => true,
+            Some(_) if dependency.for_tests() && krate == "queuebox-engine" && IN_SIMULATION.contains(&name) => true,
             Some(_) => composes || seen.contains(name),
             None => foreign_allowed(krate, name, dependency.for_tests()),
         };

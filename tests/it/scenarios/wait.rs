@@ -55,7 +55,7 @@ async fn wait_returns_when_earlier_messages_are_delivered(kind: Kind) {
     says(wait("--timeout 1h").await, "1", "HTTP 500");
     world.db.insert(OutboxRow::new("order.paid", 4).key("ada")).await;
     says(wait("--key ada --destination receiver --timeout 1h").await, "0", "delivered");
-    says(wait("--topic order.paid --timeout 0s").await, "1", "blocks its key");
+    says(wait("--topic order.paid --timeout 0s").await, "1", "of its key. That message became a dead letter");
     world.finish().await;
 }
 

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use queuebox_api::status::CauseKind;
 use queuebox_core::{
-    ports::pull::{Messages, PullBacklog},
+    ports::{
+        Scope,
+        pull::{Messages, PullBacklog},
+    },
     redact::redact,
 };
 use tokio::time::Instant;
@@ -32,7 +35,10 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
     if let Some(id) = retrying.example {
         let error = last_error(backlog).unwrap_or_else(|| "none is stored".to_owned());
         let why = format!("{} retrying; the last error of message {id}: {error}", retrying.count);
-        found.push(Cause::new(CauseKind::HandlerFailing, format!("Handler of source {source} failing"), why));
+        found.push(
+            Cause::new(CauseKind::HandlerFailing, format!("Handler of source {source} failing"), why)
+                .naming(Scope::Inbox, [id]),
+        );
     }
     if age(running) >= SLOW {
         let why = format!(
@@ -41,7 +47,8 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
         );
         found.push(
             Cause::new(CauseKind::HandlerSlow, format!("Handler of source {source} running"), why)
-                .since(since(running)),
+                .since(since(running))
+                .naming(Scope::Inbox, running.example),
         );
     }
     if age(abandoned) >= LATE {
@@ -51,13 +58,17 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
             abandoned.count,
             oldest(abandoned)
         );
-        found.push(Cause::new(CauseKind::InboxAbandoned, what, why).since(since(abandoned)));
+        found.push(
+            Cause::new(CauseKind::InboxAbandoned, what, why)
+                .since(since(abandoned))
+                .naming(Scope::Inbox, abandoned.example),
+        );
     }
     if let Some(id) = blocking.example {
         let what = format!("Aggregates of source {source} blocked by dead letters");
         let why =
             format!("{} blocked; replay, correct or discard dead letter {id} (1 of {})", held.count, blocking.count);
-        found.push(Cause::new(CauseKind::AggregatesHeld, what, why));
+        found.push(Cause::new(CauseKind::AggregatesHeld, what, why).naming(Scope::Inbox, [id]));
     }
     if age(due) >= LATE {
         let why = match running.count {
@@ -69,7 +80,9 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
             ),
         };
         let what = format!("Inbox messages of source {source} not collected");
-        found.push(Cause::new(CauseKind::InboxNotCollected, what, why).since(since(due)));
+        found.push(
+            Cause::new(CauseKind::InboxNotCollected, what, why).since(since(due)).naming(Scope::Inbox, due.example),
+        );
     }
     found.into_iter().map(|cause| cause.about(source)).collect()
 }

@@ -1,6 +1,7 @@
 //! The cause for messages that wait for a dead letter of their key.
 
 use queuebox_api::status::CauseKind;
+use queuebox_core::ports::Scope;
 use queuebox_engine::worker::{ExpiredHolders, HeldKey, HeldKeys};
 
 use super::Cause;
@@ -16,7 +17,9 @@ pub(super) fn keys_held(held: &HeldKeys) -> Option<Cause> {
     let why = format!(
         "{blocked}; `queuebox dead-letters show` names a key, and `replay`, `correct` or `discard` releases it{by_code}"
     );
-    Some(Cause::new(CauseKind::KeysHeld, "Keys blocked by dead letters", why))
+    let expired = held.expired.filter(|_| held.first.is_empty()).map(|it| it.example);
+    let dead_letters = held.first.iter().map(|it| it.dead_letter).chain(expired);
+    Some(Cause::new(CauseKind::KeysHeld, "Keys blocked by dead letters", why).naming(Scope::Outbox, dead_letters))
 }
 
 fn expired(ExpiredHolders { messages, example }: ExpiredHolders) -> String {

@@ -1,6 +1,7 @@
 //! The causes for messages whose endpoints cannot be read, or that have none.
 
 use queuebox_api::status::CauseKind;
+use queuebox_core::ports::Scope;
 use queuebox_engine::outbox::LookupState;
 
 use super::Cause;
@@ -13,13 +14,14 @@ pub(super) fn causes(state: &LookupState) -> impl Iterator<Item = Cause> {
             "message {id} waits, and other tenants go on. The worker's log has the tenant or endpoint, and the error"
         );
         Cause::new(CauseKind::EndpointsUnreadable, format!("Destination {name} unable to read an endpoint"), why)
+            .naming(Scope::Outbox, [id])
     });
     let unmatched = state.without_subscriber.map(|id| {
         let why = format!(
             "none of this worker's messages of the last hour matched an endpoint. Compare the tenant and topic of message {id} \
              with the table"
         );
-        Cause::new(CauseKind::NoSubscribers, format!("Destination {name} finds no subscriber"), why).counted()
+        Cause::new(CauseKind::NoSubscribers, format!("Destination {name} finds no subscriber"), why).naming(Scope::Outbox, [id]).counted()
     });
     unreadable.into_iter().chain(unmatched).map(move |cause| cause.about(name))
 }

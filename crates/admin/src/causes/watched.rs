@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use queuebox_api::{checked, status::CauseKind};
-use queuebox_core::ports::schema::{Hazard, HazardKind};
+use queuebox_core::ports::{
+    Scope,
+    schema::{Hazard, HazardKind},
+};
 use queuebox_engine::{
     rejected_webhooks::Rejections,
     worker::{
@@ -96,7 +99,8 @@ pub(super) fn outbox_stalled(state: &WorkerState) -> Option<Cause> {
         );
         (why, Some(stall.since))
     };
-    Some(Cause::new(CauseKind::OutboxStalled, "Delivery stalled", why).since(since).down(&["outbox-poller"]))
+    let cause = Cause::new(CauseKind::OutboxStalled, "Delivery stalled", why).since(since).down(&["outbox-poller"]);
+    Some(cause.naming(Scope::Outbox, state.outbox_stall.as_ref().map(|stall| stall.message)))
 }
 
 pub(super) fn forwarding_stalled(state: &WorkerState) -> Option<Cause> {

@@ -132,11 +132,12 @@ pub(super) async fn show(
     let began = Instant::now();
     let log = timeout(LOG_PATIENCE, read_log(&console, &endpoint, asked.before)).await.ok().transpose()?;
     let (is_slow, title) = (began.elapsed() > SLOW, format!("Endpoint {}", short(&endpoint.id, 60)));
-    let (_, causes) = crate::causes::now(&console.parts, &console.database).await;
+    let (state, causes) = crate::causes::now(&console.parts, &console.database).await;
+    let obstacles = crate::causes::late::obstacles(&console.parts.relay, &state, &causes);
     let content = html! {
         header.title { h1 { (title) } (state_badge(&endpoint)) span.muted { (since(&endpoint)) } }
         @if let Err(why) = &found { p { (why) } }
-        @if let Some(cause) = super::message::holding(&causes, &[&destination.name]) { p.error { "Its messages wait: " (prose(&cause.message())) "." } }
+        @if let Some(obstacle) = obstacles.at(&[&destination.name]) { p.error { "Its messages wait: " (prose(obstacle)) "." } }
         (facts(&endpoint, log.as_ref().and_then(|log| log.last.as_ref())))
         @if endpoint.disabled_for().is_some() {
             p { "It gets no requests. Let your application set its " code { "disabled_at" } " to " code { "NULL" } ", then send what it missed." }

@@ -1,6 +1,6 @@
 //! One message: where it came from, where it goes, and what happens next.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashMap, sync::Arc};
 
 use axum::{
     Extension,
@@ -8,14 +8,11 @@ use axum::{
     response::Html,
 };
 use maud::{Markup, html};
-use queuebox_api::{checked::Route, status::CauseKind};
+use queuebox_api::checked::Route;
 use queuebox_core::{
     Uuid,
-    message::{Consumption, Format, State as MessageState},
-    ports::{
-        Scope,
-        history::{HistoryRow, Search},
-    },
+    message::{Format, State as MessageState},
+    ports::{Scope, history::HistoryRow},
 };
 use serde_json::Value;
 
@@ -24,17 +21,21 @@ use super::{
     access::Visitor,
     endpoints::Names,
     format::{clock, short, when},
-    page::{Page, Problem, Section, message_path, name, prose, reason, state_badge, table_name},
+    page::{Page, Problem, Section, message_path, name, reason, state_badge, table_name},
 };
 use crate::{
-    causes::{self, Cause},
+    causes,
+    explain::{self, Diagnosis, Explainer, inbox_id},
     replay::{self, Entry},
 };
 
 /// Characters of a payload that a page shows.
 const PAYLOAD_SHOWN: usize = 100_000;
-/// Rows among which the outbox row of a received message is looked for.
-const FORWARDED_WINDOW: u32 = 10_000;
+/// The most rows whose wait a page explains. Each further copy has that on its own page.
+const EXPLAINED_MAX: usize = 20;
+
+/// The diagnoses of the rows that are not delivered, by their ids.
+type Diagnoses = HashMap<Uuid, Diagnosis>;
 
 /// A message through both tables.
 struct Journey {
@@ -65,7 +66,7 @@ pub(super) async fn show(
         )));
     };
     let journey = follow(&console, table, &entry).await?;
-    let (_, causes) = causes::now(&console.parts, &console.database).await;
+    let diagnoses = diagnose(&console, &journey, id).await?;
     let row = &entry.entry.row;
     let name = name(row);
     let columns = journey
@@ -91,8 +92,8 @@ pub(super) async fn show(
         section {
             h2 { "Path" }
             ol.path {
-                @if let Some(received) = &journey.received { (received_step(received, row.id)) }
-                @for sent in &journey.sent { (outbox_steps(&console, sent, row.id, &causes, &names)) }
+                @if let Some(received) = &journey.received { (received_step(received, row.id, &diagnoses)) }
+                @for sent in &journey.sent { (outbox_steps(&console, sent, row.id, &diagnoses, &names)) }
             }
             @if journey.is_cut {
                 p.muted.note {
@@ -115,7 +116,8 @@ pub(super) async fn show(
 async fn follow(console: &Console, table: Scope, entry: &Entry) -> Result<Journey, Problem> {
     let history = console.parts.history.as_ref();
     if table == Scope::Inbox {
-        return follow_received(console, entry).await;
+        let (sent, is_cut) = explain::forwarded(history, &entry.entry.row).await?;
+        return Ok(Journey { received: Some(entry.clone()), sent, is_cut });
     }
     let parent = match entry.entry.row.parent_id {
         Some(parent) => replay::show(history, Scope::Outbox, parent).await?,
@@ -129,31 +131,34 @@ async fn follow(console: &Console, table: Scope, entry: &Entry) -> Result<Journe
     Ok(Journey { received, sent: vec![sent], is_cut: false })
 }
 
-/// Looks for the id of a received message among the newest rows of the outbox, which have it in a header.
-async fn follow_received(console: &Console, entry: &Entry) -> Result<Journey, Problem> {
-    let (history, row) = (console.parts.history.as_ref(), &entry.entry.row);
-    let mut journey = Journey { received: Some(entry.clone()), sent: Vec::new(), is_cut: false };
-    if row.state != MessageState::Processed {
-        return Ok(journey);
+async fn diagnose(console: &Console, journey: &Journey, shown: Uuid) -> Result<Diagnoses, Problem> {
+    let (state, causes) = causes::now(&console.parts, &console.database).await;
+    let obstacles = &causes::late::obstacles(&console.parts.relay, &state, &causes);
+    let explainer = Explainer { history: console.parts.history.as_ref(), relay: &console.parts.relay, obstacles };
+    let mut rows = Vec::from_iter(journey.received.iter().map(|it| (Scope::Inbox, &it.entry.row)));
+    for sent in &journey.sent {
+        rows.push((Scope::Outbox, &sent.entry.row));
+        rows.extend(sent.children.iter().map(|child| (Scope::Outbox, &child.0)));
     }
-    let search = Search { text: row.id.to_string(), window: FORWARDED_WINDOW, limit: 10, ..Search::default() };
-    let found = history.search(Scope::Outbox, &search).await?;
-    // The copies have that header too, and may be so many that their original is not among the results.
-    let mut originals: Vec<Uuid> = found.rows.iter().map(|it| it.parent_id.unwrap_or(it.id)).collect();
-    let mut seen = HashSet::new();
-    originals.retain(|id| seen.insert(*id));
-    for id in originals {
-        let original = replay::show(history, Scope::Outbox, id).await?;
-        journey.sent.extend(original.filter(|it| it.entry.row.parent_id.is_none() && inbox_id(it) == Some(row.id)));
+    rows.retain(|(_, row)| replay::is_unfinished(row));
+    rows.sort_by_key(|(_, row)| row.id != shown);
+    let mut diagnoses = Diagnoses::new();
+    for (table, row) in rows.into_iter().take(EXPLAINED_MAX) {
+        diagnoses.extend(explainer.row(table, row.id).await?.map(|it| (row.id, it)));
     }
-    journey.is_cut = journey.sent.is_empty() && found.next.is_some() && row.consumption == Some(Consumption::Push);
-    Ok(journey)
+    Ok(diagnoses)
 }
 
-/// The inbox row that an outbox row was made of.
-fn inbox_id(entry: &Entry) -> Option<Uuid> {
-    let headers: Value = serde_json::from_str(&entry.entry.headers).ok()?;
-    Uuid::parse_str(headers.get("x-inbox-id")?.as_str()?).ok()
+/// Why a row waits, or else the error with which it has ended.
+fn why(row: &HistoryRow, diagnoses: &Diagnoses) -> Markup {
+    html! {
+        @if let Some(diagnosis) = diagnoses.get(&row.id) {
+            p.explanation { (diagnosis.explanation()) }
+            @if let Some(first) = &diagnosis.blocker {
+                p { a href=(message_path(first.table(), first.message.row.id)) { "See the message that blocks it" } }
+            }
+        } @else if let Some(error) = &row.last_error { p.why { (reason(error)) } }
+    }
 }
 
 fn facts(table: Scope, row: &HistoryRow, trace_parent: Option<&str>) -> Markup {
@@ -171,7 +176,7 @@ fn facts(table: Scope, row: &HistoryRow, trace_parent: Option<&str>) -> Markup {
     }
 }
 
-fn received_step(entry: &Entry, shown: Uuid) -> Markup {
+fn received_step(entry: &Entry, shown: Uuid, diagnoses: &Diagnoses) -> Markup {
     let row = &entry.entry.row;
     let source = row.source.as_deref().unwrap_or_default();
     html! {
@@ -181,12 +186,12 @@ fn received_step(entry: &Entry, shown: Uuid) -> Markup {
                 (state_badge(row))
             }
             p.muted { (when(row.created_at_us)) @if let Some(key) = &row.idempotency_key { ", idempotency key " code { (short(key, 80)) } } }
-            @if let Some(error) = &row.last_error { p.why { (reason(error)) } }
+            (why(row, diagnoses))
         }
     }
 }
 
-fn outbox_steps(console: &Console, entry: &Entry, shown: Uuid, causes: &[Cause], names: &Names) -> Markup {
+fn outbox_steps(console: &Console, entry: &Entry, shown: Uuid, diagnoses: &Diagnoses, names: &Names) -> Markup {
     let row = &entry.entry.row;
     let is_expanded = !entry.children.is_empty() || row.is_copied();
     html! {
@@ -194,12 +199,12 @@ fn outbox_steps(console: &Console, entry: &Entry, shown: Uuid, causes: &[Cause],
             div.step { (named(Scope::Outbox, row, shown, &html! { "In the outbox as " strong { (row.topic.as_deref().unwrap_or_default()) } })) }
             p.muted { (when(row.created_at_us)) @if is_expanded { ", one message for each destination" } }
         }
-        @if !is_expanded { (delivery(console, row, shown, causes, names)) }
-        @for child in &entry.children { (delivery(console, &child.0, shown, causes, names)) }
+        @if !is_expanded { (delivery(console, row, shown, diagnoses, names)) }
+        @for child in &entry.children { (delivery(console, &child.0, shown, diagnoses, names)) }
     }
 }
 
-fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause], names: &Names) -> Markup {
+fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, diagnoses: &Diagnoses, names: &Names) -> Markup {
     let destinations = replay::destinations(row, &console.parts.relay.routes);
     let to = match destinations.as_slice() {
         [] if replay::is_conditional(row, &console.parts.relay.routes) => {
@@ -208,14 +213,6 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause], 
         [] => "no destination".to_owned(),
         all => all.join(", "),
     };
-    let attempts_max = row.max_attempts.unwrap_or(console.parts.relay.max_attempts(row.destination.as_deref()));
-    let is_due = row.scheduled_at_us <= jiff::Timestamp::now().as_microsecond();
-    let keeps_order = !console
-        .parts
-        .relay
-        .destinations
-        .iter()
-        .any(|it| it.name == to && it.endpoints().is_some_and(|from| !from.is_ordered));
     html! {
         li.(step_class(row, &console.parts.relay.routes)) {
             div.step {
@@ -225,31 +222,13 @@ fn delivery(console: &Console, row: &HistoryRow, shown: Uuid, causes: &[Cause], 
             }
             @match row.state {
                 MessageState::Sent => p.muted { @if let Some(at) = row.finished_at_us { (when(at)) } @if row.attempt > 0 { ", after " (super::format::count(row.attempt.unsigned_abs().into(), "failed attempt")) } },
-                MessageState::Pending | MessageState::Processing => {
-                    @if row.attempt > 0 { p.muted { (row.attempt) " of " (attempts_max) " attempts failed." } }
-                    @if !is_due { p { @if row.attempt == 0 && row.crashes == 0 { "Scheduled. It is sent " } @else { "Next attempt " } (when(row.scheduled_at_us)) "." } }
-                    @else if let Some(cause) = holding(causes, &destinations) { p { "It waits: " (prose(&cause.message())) "." } }
-                    @else { p.muted { "Due now." @if keeps_order { " Earlier messages of its key go first." } } }
-                },
+                MessageState::Pending | MessageState::Processing => {},
                 _ if replay::is_stopped(row, &console.parts.relay.routes) => p.muted { "Stopped" @if let Some(at) = row.finished_at_us { " " (when(at)) } "." },
                 _ => p.muted { "Given up after " (super::format::count(row.attempt.unsigned_abs().into(), "attempt")) @if let Some(at) = row.finished_at_us { ", " (when(at)) } ". It is not tried again by itself." },
             }
-            @if let (Some(error), true) = (&row.last_error, row.state != MessageState::Sent || row.is_erased() || row.is_dropped()) { p.why { (reason(error)) } }
+            @if row.state != MessageState::Sent || row.is_erased() || row.is_dropped() { (why(row, diagnoses)) }
         }
     }
-}
-
-/// What keeps all messages for one of these destinations waiting.
-pub(super) fn holding<'a>(causes: &'a [Cause], destinations: &[&str]) -> Option<&'a Cause> {
-    let holds = |name: &String| {
-        name == "database"
-            || name == "outbox-poller"
-            || destinations.iter().any(|to| *name == format!("destination.{to}"))
-    };
-    let kinds = [CauseKind::DestinationPaused, CauseKind::DestinationThrottled];
-    causes.iter().find(|cause| {
-        cause.is_timed && (cause.components.iter().any(holds) || destinations.iter().any(|to| cause.is(&kinds, to)))
-    })
 }
 
 /// A step of the path; the message that the page shows needs no link.

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::replay::RequestError;
 
+pub(super) use crate::replay::table_name;
 pub(super) use queuebox_pages::{HOME, Tone, badge, document, prose};
 
 /// The entries of the menu.
@@ -200,10 +201,6 @@ pub(super) fn reason(error: &str) -> Markup {
 /// What a message is called in a list.
 pub(super) fn name(row: &HistoryRow) -> &str {
     row.topic.as_deref().or(row.event_type.as_deref()).or(row.source.as_deref()).unwrap_or("(no topic)")
-}
-
-pub(super) fn table_name(table: Scope) -> &'static str {
-    if table == Scope::Outbox { "outbox" } else { "inbox" }
 }
 
 /// Where one message is shown.

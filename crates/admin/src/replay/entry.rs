@@ -148,7 +148,7 @@ pub async fn show(history: &dyn MessageHistory, table: Scope, id: Uuid) -> Resul
 
 /// Every child of a parent, oldest first. There is one for each destination of a route, so they fit in memory.
 /// A copy whose endpoints were looked up later, as after a correction of its tenant, is replaced by its own copies.
-pub(super) async fn children(history: &dyn MessageHistory, parent: Uuid) -> Result<Vec<HistoryRow>, Fault> {
+pub(crate) async fn children(history: &dyn MessageHistory, parent: Uuid) -> Result<Vec<HistoryRow>, Fault> {
     let mut all = Vec::new();
     for child in direct_children(history, parent).await? {
         let copies = if child.is_copied() { direct_children(history, child.id).await? } else { Vec::new() };

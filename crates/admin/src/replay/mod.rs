@@ -43,11 +43,11 @@ pub use self::{
 };
 pub(crate) use self::{
     cancelling::outlast_reads,
-    entry::shown_headers,
+    entry::{children, shown_headers},
     matching::{Matcher, NO_DESTINATION},
     request::unknown_field,
     retrying::{is_retrying, is_unfinished},
-    routing::{destinations, is_conditional, is_stopped},
+    routing::{destinations, is_conditional, is_stopped, may_reach},
     webhooks::is_refused_webhook,
 };
 
@@ -76,7 +76,7 @@ pub enum RequestError {
     },
 }
 
-fn table_name(table: Scope) -> &'static str {
+pub(crate) fn table_name(table: Scope) -> &'static str {
     if table == Scope::Outbox { "outbox" } else { "inbox" }
 }
 

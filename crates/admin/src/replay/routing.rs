@@ -50,7 +50,7 @@ pub(super) fn is_expired_holder(row: &HistoryRow, routes: &[Route]) -> bool {
 }
 
 /// Whether a worker could send a row to a destination that passes `test`, whatever the conditions say.
-pub(super) fn may_reach(row: &HistoryRow, routes: &[Route], test: impl Fn(&Route, &String) -> bool) -> bool {
+pub(crate) fn may_reach(row: &HistoryRow, routes: &[Route], test: impl Fn(&Route, &String) -> bool) -> bool {
     let passes = |name: &String| routes.iter().any(|route| test(route, name));
     if let Some(column) = row.destination.as_deref().filter(|_| row.parent_id.is_some() || row.endpoint().is_some()) {
         return passes(&current_name(routes, column).to_owned());

@@ -2,22 +2,18 @@
 
 use std::time::Duration;
 
-use queuebox_api::{
-    checked::{Relay, current_name},
-    value::format_duration,
-};
+use queuebox_api::{checked::Relay, value::format_duration};
 use queuebox_core::{
-    message::{DeadCode, State},
+    message::DeadCode,
     ports::{
         MessageHistory, Pauses, Scope,
         history::{Direction, HistoryFilter, HistoryRow},
     },
     redact::redact,
-    settings::OnDeadLetter,
 };
-use queuebox_engine::transform::iso_8601;
 
-use super::{Group, is_pull, may_reach, rows};
+use super::{Group, rows};
+use crate::explain::{Explainer, Obstacles};
 
 /// Groups that a message names.
 const NAMED_MAX: usize = 5;
@@ -63,54 +59,15 @@ pub(super) async fn timed_out(
     timeout: Duration,
     open: &[Group],
 ) -> String {
-    let by_users = pauses.pauses().await.unwrap_or_default().into_iter().filter(|pause| pause.is_paused);
-    let by_manifest = relay.destinations.iter().filter(|known| known.settings.paused).map(|known| known.name.clone());
-    let paused: Vec<String> =
-        by_users.map(|pause| current_name(&relay.routes, &pause.destination).to_owned()).chain(by_manifest).collect();
+    let obstacles = &Obstacles::new(relay, &pauses.pauses().await.unwrap_or_default());
+    let explainer = Explainer { history, relay, obstacles };
     let mut text = format!("{} not delivered after {}:", messages(rows(open)), format_duration(timeout));
     for group in largest(open) {
-        let reason = match example(history, group).await {
-            Some(row) => reason(history, relay, &paused, group, &row).await,
-            None => None,
-        };
+        let diagnosis = explainer.row(group.0, group.1.example).await.ok().flatten();
+        let reason = diagnosis.filter(|it| it.shows_a_reason()).map(|it| it.explanation());
         text += &line(group, reason.as_deref().unwrap_or("check that a worker runs, and see queuebox explain"));
     }
     text
-}
-
-async fn reason(
-    history: &dyn MessageHistory,
-    relay: &Relay,
-    paused: &[String],
-    (table, group): &Group,
-    row: &HistoryRow,
-) -> Option<String> {
-    let goes_to = |name: &String| match (&row.destination, &row.topic) {
-        (Some(routed), _) => current_name(&relay.routes, routed) == current_name(&relay.routes, name),
-        (None, topic) => *table == Scope::Outbox && topic.as_ref().is_some_and(|topic| may_reach(relay, topic, name)),
-    };
-    if group.is_scheduled {
-        return Some(format!("scheduled for {}", iso_8601(row.scheduled_at_us)));
-    }
-    if let Some(name) = paused.iter().find(|name| goes_to(name)) {
-        return Some(format!("destination {name} is paused"));
-    }
-    if let Some(error) = &row.last_error {
-        return Some(format!("the last attempt failed: {}", redact(error)));
-    }
-    if is_pull(*table, group) {
-        return Some(format!("no handler of source {} has finished it", row.source.as_deref().unwrap_or_default()));
-    }
-    let key = row.key.clone().filter(|key| !key.is_empty())?;
-    relay
-        .destinations
-        .iter()
-        .find(|known| known.settings.on_dead_letter == OnDeadLetter::HoldKey && goes_to(&known.name))?;
-    let filter = HistoryFilter { states: vec![State::Dead], key: Some(key), ..HistoryFilter::default() };
-    let dead = history.page(Scope::Outbox, &filter, Direction::OldestFirst, None, 100).await.ok()?;
-    let holds = |dead: &&HistoryRow| dead.sequence < row.sequence && dead.destination.as_ref().is_none_or(goes_to);
-    let may_hold = |dead: &&HistoryRow| !dead.code().is_some_and(DeadCode::blocks_nothing);
-    Some(format!("dead letter {} blocks its key", dead.iter().filter(may_hold).find(holds)?.id))
 }
 
 fn largest(groups: &[Group]) -> Vec<&Group> {

@@ -20,6 +20,25 @@ pub struct Cause {
     pub for_seconds: Option<f64>,
     /// The components of `/health/ready` that are down because of it.
     pub components: Vec<String>,
+    /// Some of the messages behind it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub messages: Vec<NamedMessage>,
+}
+
+/// A message that a cause names. Its sentences have keys and whole errors only for callers with a login.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NamedMessage {
+    /// `outbox` or `inbox`.
+    pub table: String,
+    /// Its id.
+    pub id: String,
+    /// Which message it is, and where it goes.
+    pub title: Option<String>,
+    /// What it waits for, and since when.
+    pub explanation: Option<String>,
+    /// The commands that end its wait.
+    pub advice: Option<String>,
 }
 
 impl Cause {
@@ -142,6 +161,8 @@ pub enum CauseKind {
     RoutesOutdated,
     /// Messages could start, and none does.
     OutboxStalled,
+    /// Single messages keep failing at a Destination.
+    MessagesFailing,
     /// A due message has waited for a while, but the outbox is not stalled.
     OutboxLate,
     /// Messages wait for a dead letter of their key.

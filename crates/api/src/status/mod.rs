@@ -5,7 +5,7 @@
 //! - Readers decide by kinds, states and numbers. Sentences are only shown.
 //! - Reader and worker may be of different releases. So a missing field has its default, an unknown field is ignored,
 //!   and an unknown kind or state is `Unknown`.
-//! - It contains no secret, payload or key.
+//! - It contains no secret or payload, and keys only for callers with a login.
 //!
 //! Ages are seconds.
 
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::flow::{GroupStatus, WindowStatus};
 pub use self::{
-    cause::{Cause, CauseKind},
+    cause::{Cause, CauseKind, NamedMessage},
     comparison::{CONFIRMED_AFTER, Comparison, Connector, Failure, RunningWorker},
     earlier::mentions_refused_login,
 };

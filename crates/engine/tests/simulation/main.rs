@@ -10,6 +10,7 @@ mod bad_days;
 mod batches;
 mod database;
 mod endpoints;
+mod explanations;
 mod faults;
 mod flow;
 mod freshness;

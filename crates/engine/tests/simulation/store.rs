@@ -289,11 +289,13 @@ impl Outbox for Line {
     async fn outbox_backlog(&self, _: u64) -> Result<OutboxBacklog, Fault> {
         let (now, tables) = (self.database.now(), self.database.lock());
         let pending = tables.rows.values().filter(|row| matches!(row.state, State::Pending | State::Processing));
+        let oldest_pending_age_us = pending.clone().map(|row| (now - row.created_at).max(0)).max().unwrap_or_default();
         let oldest_due_age_us = pending.map(|row| (now - row.scheduled_at).max(0)).max().unwrap_or_default();
         let count = |state| tables.rows.values().filter(|row| row.state == state).count() as u64;
         Ok(OutboxBacklog {
             pending: count(State::Pending) + count(State::Processing),
             dead: count(State::Dead),
+            oldest_pending_age_us,
             oldest_due_age_us,
             ..OutboxBacklog::default()
         })

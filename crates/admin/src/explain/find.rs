@@ -1,0 +1,133 @@
+//! Finds the rows that an id or a key stands for, in both tables.
+
+use std::{cmp::Reverse, collections::HashSet};
+
+use queuebox_core::{
+    Uuid,
+    message::State,
+    ports::{
+        MessageHistory, Scope,
+        history::{HistoryRow, Search},
+        waiting::{ROWS_MAX, WaitingQuery},
+    },
+};
+use serde_json::Value;
+
+use super::{Diagnosis, Explainer, is_pull, own_reason, table_of};
+use crate::replay::{self, Entry, RequestError};
+
+/// No index has the keys of finished messages, so only this many of the newest rows of each table are searched.
+pub const FINISHED_SEARCHED: u32 = 2_000;
+/// Rows among which the outbox row of a received message is looked for.
+const FORWARDED_WINDOW: u32 = 10_000;
+/// The most messages of a key that are explained.
+const EXPLAINED_MAX: usize = 10;
+
+/// What has become of the messages of a key.
+#[derive(Debug, Default)]
+pub struct KeyReport {
+    /// The number of those that wait or are in progress.
+    pub waiting: usize,
+    /// The number of its dead letters.
+    pub dead_letters: usize,
+    /// There may be more than were counted.
+    pub is_cut: bool,
+    /// The first of them for each destination and reason. If there are none, the newest finished one.
+    pub messages: Vec<Diagnosis>,
+}
+
+impl Explainer<'_> {
+    /// Explains the message with this id, then the rows that were made of it: its outbox row, and its copies.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn id(&self, id: Uuid) -> Result<Vec<Diagnosis>, RequestError> {
+        let received = self.row(Scope::Inbox, id).await?;
+        let originals = match &received {
+            Some(it) => forwarded(self.history, &it.message.row).await?.0.iter().map(|it| it.entry.row.id).collect(),
+            None => vec![id],
+        };
+        let mut found = Vec::from_iter(received);
+        for original in originals {
+            let copies = replay::children(self.history, original).await?;
+            for id in std::iter::once(original).chain(copies.iter().map(|copy| copy.id)) {
+                found.extend(self.row(Scope::Outbox, id).await?);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Explains the messages with this key or aggregate id.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn key(&self, key: &str) -> Result<KeyReport, RequestError> {
+        let mut rows = self.history.waiting_rows(WaitingQuery::Key(key)).await?;
+        for source in &self.relay.sources {
+            rows.extend(self.history.waiting_rows(WaitingQuery::Aggregate { source: &source.name, id: key }).await?);
+        }
+        let dead_letters = rows.iter().filter(|it| it.row.state == State::Dead).count();
+        let waiting = rows.len() - dead_letters;
+        let mut report = KeyReport { waiting, dead_letters, is_cut: rows.len() >= ROWS_MAX, messages: Vec::new() };
+        if rows.is_empty()
+            && let Some(row) = self.newest_of(key).await?
+        {
+            report.messages.extend(self.row(table_of(&row), row.id).await?);
+        }
+        let mut kinds = HashSet::new();
+        rows.retain(|it| kinds.insert((it.row.source.clone(), it.row.destination.clone(), own_reason(it))));
+        rows.sort_by_key(|it| it.row.state == State::Dead);
+        for row in rows.into_iter().take(EXPLAINED_MAX) {
+            let first = self.diagnose(row).await?.first().clone();
+            if report.messages.iter().all(|it| it.message.row.id != first.message.row.id) {
+                report.messages.push(first);
+            }
+        }
+        Ok(report)
+    }
+
+    async fn newest_of(&self, key: &str) -> Result<Option<HistoryRow>, RequestError> {
+        let search = Search { window: FINISHED_SEARCHED, limit: FINISHED_SEARCHED, ..Search::default() };
+        let (outbox, inbox) =
+            tokio::try_join!(self.history.search(Scope::Outbox, &search), self.history.search(Scope::Inbox, &search))?;
+        let rows = outbox.rows.into_iter().chain(inbox.rows);
+        let of_key = rows.filter(|row| row.key.as_deref() == Some(key) && !row.is_copied());
+        Ok(of_key.min_by_key(|row| Reverse(row.created_at_us)))
+    }
+}
+
+/// Looks for the outbox rows of a received message, which have its id in a header. Also returns whether none was found
+/// because only a part of the table was read.
+pub(crate) async fn forwarded(
+    history: &dyn MessageHistory,
+    received: &HistoryRow,
+) -> Result<(Vec<Entry>, bool), RequestError> {
+    let mut entries = Vec::new();
+    if received.state != State::Processed || is_pull(received) {
+        return Ok((entries, false));
+    }
+    // A message that is stuck soon falls behind the newest rows.
+    for states in [Vec::new(), vec![State::Pending, State::Processing], vec![State::Dead]] {
+        let search =
+            Search { text: received.id.to_string(), states, window: FORWARDED_WINDOW, limit: 10, ..Search::default() };
+        let found = history.search(Scope::Outbox, &search).await?;
+        // The copies have that header too, and may be so many that their original is not among the results.
+        let mut originals: Vec<Uuid> = found.rows.iter().map(|it| it.parent_id.unwrap_or(it.id)).collect();
+        let mut seen = HashSet::new();
+        originals.retain(|id| seen.insert(*id));
+        for id in originals {
+            let original = replay::show(history, Scope::Outbox, id).await?;
+            entries.extend(original.filter(|it| it.entry.row.parent_id.is_none() && inbox_id(it) == Some(received.id)));
+        }
+        if !entries.is_empty() || (search.states.is_empty() && found.next.is_none()) {
+            return Ok((entries, false));
+        }
+    }
+    Ok((entries, true))
+}
+
+/// The inbox row that an outbox row was made of.
+pub(crate) fn inbox_id(entry: &Entry) -> Option<Uuid> {
+    let headers: Value = serde_json::from_str(&entry.entry.headers).ok()?;
+    Uuid::parse_str(headers.get("x-inbox-id")?.as_str()?).ok()
+}

@@ -1,0 +1,136 @@
+//! What keeps a message waiting although it is due, and the first of its key.
+
+use std::collections::BTreeMap;
+
+use queuebox_api::{
+    checked::{Relay, current_name},
+    status::{Cause, CauseKind},
+};
+use queuebox_core::{
+    Fault,
+    ports::{Scope, Store, history::HistoryRow, pauses::Pause},
+};
+use queuebox_engine::worker::health::recorded_obstacles;
+
+use super::{is_pull, table_of};
+
+/// The causes that hold back due messages of the Destination that they name.
+pub(crate) const DESTINATION_HOLDS: [CauseKind; 8] = [
+    CauseKind::DestinationPaused,
+    CauseKind::DestinationUnavailable,
+    CauseKind::DestinationBreakerOpen,
+    CauseKind::DestinationThrottled,
+    CauseKind::DestinationSlowed,
+    CauseKind::DestinationSilent,
+    CauseKind::GroupsHeld,
+    CauseKind::EndpointsUnreadable,
+];
+
+/// Whether a cause can hold back due messages of any Destination.
+pub(crate) fn stops_outbox(kind: CauseKind) -> bool {
+    stops_worker(kind)
+        || matches!(
+            kind,
+            CauseKind::ClaimedElsewhere
+                | CauseKind::OutboxRowsRefused
+                | CauseKind::OutboxStalled
+                | CauseKind::RoutesOutdated
+        )
+}
+
+fn stops_forwarding(kind: CauseKind) -> bool {
+    stops_worker(kind)
+        || matches!(kind, CauseKind::ForwardingFailing | CauseKind::ForwardingStalled | CauseKind::InboxRowsRefused)
+}
+
+fn stops_worker(kind: CauseKind) -> bool {
+    matches!(
+        kind,
+        CauseKind::WorkerStarting
+            | CauseKind::WorkerNotRegistered
+            | CauseKind::DatabaseUnavailable
+            | CauseKind::DatabaseFailing
+            | CauseKind::DatabaseBlocked
+            | CauseKind::RowsHidden
+            | CauseKind::WaitingForLanes
+    )
+}
+
+/// Sentences about what is in the way. The first one that is added for a place stays.
+#[derive(Debug, Clone, Default)]
+pub struct Obstacles {
+    outbox: Option<String>,
+    forwarding: Option<String>,
+    by_destination: BTreeMap<String, String>,
+    by_source: BTreeMap<String, String>,
+}
+
+impl Obstacles {
+    /// Finds those that the manifests and the pauses of users show.
+    pub fn new(relay: &Relay, pauses: &[Pause]) -> Self {
+        let mut found = Self::default();
+        for pause in pauses.iter().filter(|pause| pause.is_paused) {
+            let (name, by) = (current_name(&relay.routes, &pause.destination), &pause.changed_by);
+            let why = format!("destination {name} is paused by {by}; `queuebox resume {name}` ends that");
+            found.by_destination.insert(name.to_owned(), why);
+        }
+        for name in relay.destinations.iter().filter(|it| it.settings.paused).map(|it| &it.name) {
+            found.by_destination.insert(name.clone(), format!("destination {name} is paused by spec.paused"));
+        }
+        if relay.inbox.forwarding.is_none() {
+            found.forwarding = Some("inbox.forwarding.enabled is false".to_owned());
+        }
+        found
+    }
+
+    /// Also finds those that workers have recorded in the database. `causes` are those of a worker that has responded.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn read(store: &dyn Store, relay: &Relay, causes: &[Cause]) -> Result<Self, Fault> {
+        let survey = store.survey(Scope::Outbox).await?;
+        let mut found = Self::new(relay, &store.pauses().await?);
+        found.add(causes, recorded_obstacles(&survey));
+        if !survey.workers.iter().any(|worker| worker.live) {
+            for place in [&mut found.outbox, &mut found.forwarding] {
+                place.get_or_insert_with(|| "no worker is running".to_owned());
+            }
+        }
+        Ok(found)
+    }
+
+    /// Adds the causes of one worker, and what any worker has found for a Destination.
+    pub(crate) fn add(&mut self, causes: &[Cause], by_destination: BTreeMap<String, String>) {
+        for cause in causes {
+            let sentence = || cause.message.clone();
+            if stops_outbox(cause.kind) {
+                self.outbox.get_or_insert_with(sentence);
+            }
+            if stops_forwarding(cause.kind) {
+                self.forwarding.get_or_insert_with(sentence);
+            }
+            let Some(name) = cause.name.clone() else { continue };
+            if DESTINATION_HOLDS.contains(&cause.kind) {
+                self.by_destination.entry(name).or_insert_with(sentence);
+            } else if cause.kind == CauseKind::InboxSourceUnknown {
+                self.by_source.entry(name).or_insert_with(sentence);
+            }
+        }
+        for (name, sentence) in by_destination {
+            self.by_destination.entry(name).or_insert(sentence);
+        }
+    }
+
+    pub(super) fn of(&self, row: &HistoryRow, destinations: &[&str]) -> Option<&String> {
+        match table_of(row) {
+            Scope::Inbox if is_pull(row) => None,
+            Scope::Inbox => self.by_source.get(row.source.as_ref()?).or(self.forwarding.as_ref()),
+            Scope::Outbox => self.at(destinations),
+        }
+    }
+
+    /// Returns what holds back the messages of one of these Destinations.
+    pub(crate) fn at(&self, destinations: &[&str]) -> Option<&String> {
+        destinations.iter().find_map(|name| self.by_destination.get(*name)).or(self.outbox.as_ref())
+    }
+}
