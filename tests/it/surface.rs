@@ -136,6 +136,8 @@ async fn commands(world: &World, worker: &Worker, rows: &Rows, found: &mut Found
         ("trigger --list", file.clone()),
         ("status", file.clone()),
         ("explain", file.clone()),
+        ("explain --id", format!("{} {file}", rows.dead)),
+        ("explain --key", format!("ada {file}")),
         ("probe", worker.management_url("/readyz")),
         ("dead-letters list", file.clone()),
         ("dead-letters list --table inbox", file.clone()),

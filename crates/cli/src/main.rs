@@ -95,7 +95,7 @@ enum Command {
     /// Show the state of a running worker: backlog, sources, destinations, database.
     Status(status::Options),
     /// Explain what is blocking messages, root cause first.
-    Explain(status::Options),
+    Explain(status::explain::Options),
     /// Follow deliveries as they happen.
     Tail(tail::Options),
     /// Send a request to a URL, such as /readyz of a worker. Succeeds if the response is 2xx.
@@ -153,7 +153,7 @@ async fn run() -> anyhow::Result<()> {
         Command::Wait(options) => wait::run(&options).await,
         Command::Erase(options) => erase::run(&options).await,
         Command::Status(options) => status::status(&options).await,
-        Command::Explain(options) => status::explain(&options).await,
+        Command::Explain(options) => Box::pin(status::explain::run(&options)).await,
         Command::Tail(options) => tail::run(&options).await,
         Command::Probe(options) => status::probe(&options).await,
         Command::Doctor(options) => doctor::run(&options).await,

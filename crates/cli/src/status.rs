@@ -1,19 +1,19 @@
 //! `queuebox status`, `explain` and `probe`: what a running worker reports on its management port, for users, and for
 //! images without another HTTP client. The worker finds the causes, and these commands print them.
 //!
-//! Invariant: they only read, and only need access to the port.
+//! Invariant: they only read. They need only the port, except to explain one message or key.
 
 mod admin_api;
 mod endpoints;
+pub mod explain;
 mod groups;
-mod handler_errors;
 
 use std::{fmt::Write as _, time::Duration};
 
 use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
-use queuebox_api::status::{Backlog, CauseKind, DestinationState, PullBacklog, WorkerStatus};
+use queuebox_api::status::{Backlog, CauseKind, DestinationState, WorkerStatus};
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -36,7 +36,7 @@ pub struct Options {
     given: Given,
 
     /// Management port of a worker. Default: the port in the manifests, or 9090, on this machine.
-    #[arg(long, value_name = "URL", conflicts_with_all = ["files", "config"])]
+    #[arg(long, value_name = "URL")]
     url: Option<String>,
 
     /// Output format.
@@ -90,42 +90,8 @@ pub async fn status(options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs `queuebox explain`: what keeps messages from moving, causes before their effects.
-///
-/// # Errors
-/// The worker cannot be reached.
-pub async fn explain(options: &Options) -> anyhow::Result<()> {
-    let (base, loaded) = base(options)?;
-    let (status, _) = read_with_errors(&base, loaded.as_ref()).await?;
-    match options.output {
-        Output::Json => print_json(&causes(&status).collect::<Vec<_>>())?,
-        Output::Text => {
-            // With manifests, the errors of handlers are read from the database and printed next.
-            let hidden = if loaded.is_some() { "see below" } else { PullBacklog::HIDDEN };
-            out!("{}{}", explanation(&status).replace(PullBacklog::HIDDEN, hidden), handlers(&status));
-        }
-    }
-    if let (Output::Text, Some(loaded)) = (options.output, &loaded) {
-        match Box::pin(handler_errors::lines(&status, loaded)).await {
-            Ok(lines) => out!("{lines}"),
-            Err(error) => eprintln!("cannot read the errors of handlers: {error:#}"),
-        }
-        match Box::pin(tokio::time::timeout(ANSWER_MAX, endpoints::lines(loaded))).await {
-            Ok(Ok(lines)) => out!("{lines}"),
-            Ok(Err(error)) => eprintln!("cannot name the endpoints: {error:#}"),
-            Err(_) => eprintln!("cannot name the endpoints: the database does not respond"),
-        }
-        match groups::lines(loaded).await {
-            Ok(lines) => out!("{lines}"),
-            Err(error) => eprintln!("cannot name the groups: {error:#}"),
-        }
-    }
-    Ok(())
-}
-
 fn explanation(status: &WorkerStatus) -> String {
-    let numbered = causes(status).enumerate().map(|(index, cause)| format!("{}. {cause}.\n", index + 1));
-    let numbered: String = numbered.collect();
+    let numbered: String = status.causes.iter().enumerate().map(explain::numbered).collect();
     match status.backlog.as_ref().map(|backlog| &backlog.outbox) {
         _ if !numbered.is_empty() => numbered,
         Some(outbox) if outbox.oldest_due_age_seconds > 0.0 => {
@@ -165,20 +131,24 @@ pub fn address(url: &str) -> Result<String, WrongUsage> {
 
 /// The management port of the selected worker, and its manifests if they are given.
 fn base(options: &Options) -> anyhow::Result<(String, Option<Loaded>)> {
-    Ok(match &options.url {
-        Some(url) => (address(url)?, None),
-        None if options.given.files.is_empty() && options.given.config.is_none() => (USUAL_URL.to_owned(), None),
-        None => manifests::load(&options.given).map(|loaded| (loaded.management_url(), Some(loaded)))?,
-    })
+    let has_manifests = !options.given.files.is_empty() || options.given.config.is_some();
+    let loaded = has_manifests.then(|| manifests::load(&options.given)).transpose()?;
+    let url = match (&options.url, &loaded) {
+        (Some(url), _) => address(url)?,
+        (None, Some(loaded)) => loaded.management_url(),
+        (None, None) => USUAL_URL.to_owned(),
+    };
+    Ok((url, loaded))
 }
 
 /// Like [`read`], with the whole errors if the caller may use the admin API.
 async fn read_with_errors(base: &str, loaded: Option<&Loaded>) -> anyhow::Result<(WorkerStatus, Value)> {
-    let public = read(base).await?;
+    let public = read(&format!("{base}/status?count=now")).await?;
     let destinations = &public.0.destinations;
     if destinations.iter().all(|it| it.last_error.is_none() && it.state != DestinationState::Down)
-        && handler_errors::hidden(&public.0).is_empty()
-        && public.0.causes.iter().all(|cause| cause.kind != CauseKind::WebhooksRefused)
+        && public.0.causes.iter().all(|cause| {
+            cause.messages.is_empty() && !matches!(cause.kind, CauseKind::WebhooksRefused | CauseKind::HandlerFailing)
+        })
     {
         return Ok(public);
     }
@@ -193,9 +163,8 @@ async fn read_with_errors(base: &str, loaded: Option<&Loaded>) -> anyhow::Result
 }
 
 /// The status, and the whole response, which has more if the worker is of a later release.
-async fn read(base: &str) -> anyhow::Result<(WorkerStatus, Value)> {
-    let url = format!("{base}/status?count=now");
-    let answer = get(&url)
+async fn read(url: &str) -> anyhow::Result<(WorkerStatus, Value)> {
+    let answer = get(url)
         .await
         .map_err(|error| anyhow!("{error}; check that the worker is running, or use --url with its management port"))?;
     let status = answer.status();

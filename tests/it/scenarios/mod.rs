@@ -11,6 +11,7 @@ mod conditions;
 mod endpoints;
 mod erase;
 mod expiry;
+mod explain;
 mod fan_out;
 mod hold_key;
 mod inbound;

@@ -1,9 +1,8 @@
 //! The part of `queuebox explain` that names customers' endpoints. It needs the database, and so the manifests.
 
 use queuebox_admin::endpoints::{self, Summary};
-use queuebox_catalog::open_store;
 
-use super::duration;
+use super::{duration, explain::open};
 use crate::manifests::Loaded;
 
 const NAMED_MAX: usize = 10;
@@ -13,9 +12,7 @@ pub async fn lines(loaded: &Loaded) -> anyhow::Result<String> {
     if loaded.relay.destinations.iter().all(|destination| destination.endpoints().is_none()) {
         return Ok(String::new());
     }
-    loaded.needs_database()?;
-    let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
-    store.check().await?;
+    let store = open(loaded).await?;
     let found = endpoints::troubled(store.as_ref(), &loaded.relay, NAMED_MAX).await?;
     let more = found.has_more.then(|| "The console lists further endpoints.\n".to_owned());
     Ok(found.failing.iter().chain(&found.disabled).map(line).chain(more).collect())

@@ -7,12 +7,12 @@ use super::{admin_api, duration};
 use crate::manifests::Loaded;
 
 /// One line for each of the groups that fail or wait most. Empty if the manifests have no groups or no admin API.
-pub async fn lines(loaded: &Loaded) -> anyhow::Result<String> {
+pub async fn lines(base: &str, loaded: &Loaded) -> anyhow::Result<String> {
     let has_groups = loaded.relay.destinations.iter().any(|destination| destination.settings.group_by.is_some());
     if loaded.relay.admin.is_none() || !has_groups {
         return Ok(String::new());
     }
-    let response = admin_api::get(&loaded.management_url(), "fairness", Some(loaded)).await?;
+    let response = admin_api::get(base, "fairness", Some(loaded)).await?;
     Ok(Vec::<GroupStatus>::deserialize(&response["groups"])?.iter().map(line).collect())
 }
 

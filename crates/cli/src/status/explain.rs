@@ -1,0 +1,177 @@
+//! `queuebox explain`: why the messages of a Relay wait, or one message, or those of one key.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::{Context as _, bail};
+use clap::{Args, builder::NonEmptyStringValueParser};
+use queuebox_admin::explain::{Diagnosis, Explainer, FINISHED_SEARCHED, KeyReport, Obstacles};
+use queuebox_api::status::{Cause, NamedMessage, PullBacklog, WorkerStatus};
+use queuebox_catalog::open_store;
+use queuebox_core::{
+    Uuid,
+    ports::{Scope, Store},
+};
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::{ANSWER_MAX, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors};
+use crate::{
+    manifests::{Loaded, WrongUsage},
+    output::{Output, print_json},
+};
+
+/// How long the explanation of one message waits for a worker, which it can do without.
+const WORKER_PATIENCE: Duration = Duration::from_secs(1);
+
+/// `queuebox explain`.
+#[derive(Debug, Args)]
+#[group(skip)]
+pub struct Options {
+    #[command(flatten)]
+    common: super::Options,
+
+    /// Explain the message with this ID, in either table. Needs the manifests, but no worker.
+    #[arg(long, value_name = "UUID", conflicts_with = "key")]
+    id: Option<Uuid>,
+
+    /// Explain the messages with this key or aggregate ID. Needs the manifests, but no worker.
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    key: Option<String>,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// The worker or the database cannot be reached, or there is no message with the id.
+pub async fn run(options: &Options) -> anyhow::Result<()> {
+    let (base, loaded) = base(&options.common)?;
+    let output = options.common.output;
+    if options.id.is_none() && options.key.is_none() {
+        return Box::pin(explain_relay(&base, loaded.as_ref(), output)).await;
+    }
+    let Some(loaded) = loaded else {
+        bail!(WrongUsage("--id and --key read the database: name the manifests with -f".to_owned()));
+    };
+    let (store, causes) = tokio::join!(open(&loaded), causes_of_worker(&base, &loaded));
+    let store = store?;
+    if let (Err(error), Some(_)) = (&causes, &options.common.url) {
+        eprintln!("using only the database: {error:#}");
+    }
+    let obstacles = &Obstacles::read(store.as_ref(), &loaded.relay, &causes.unwrap_or_default()).await?;
+    let explainer = Explainer { history: store.as_ref(), relay: &loaded.relay, obstacles };
+    if let Some(id) = options.id {
+        print_message(id, &explainer.id(id).await?, output)?;
+    } else if let Some(key) = &options.key {
+        print_key(key, &explainer.key(key).await?, output)?;
+    }
+    Ok(())
+}
+
+pub(super) async fn open(loaded: &Loaded) -> anyhow::Result<Arc<dyn Store>> {
+    loaded.needs_database()?;
+    let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
+    store.check().await.context("cannot use the database")?;
+    Ok(store)
+}
+
+async fn causes_of_worker(base: &str, loaded: &Loaded) -> anyhow::Result<Vec<Cause>> {
+    let response = timeout(WORKER_PATIENCE, read(&format!("{base}/status"))).await;
+    let (status, _) = response.with_context(|| format!("no response from {base}"))??;
+    match status.relay {
+        Some(relay) if relay.name != loaded.relay.name => bail!("{base} is a worker of Relay {}", relay.name),
+        _ => Ok(status.causes),
+    }
+}
+
+fn print_message(id: Uuid, found: &[Diagnosis], output: Output) -> anyhow::Result<()> {
+    if found.is_empty() {
+        bail!(
+            "there is no message {id} in the outbox or the inbox: its transaction has not committed, or it was \
+             deleted after its delivery"
+        );
+    }
+    match output {
+        Output::Json => print_json(&json!({ "messages": Vec::from_iter(found.iter().map(Diagnosis::to_json)) }))?,
+        Output::Text => out!("{}", paragraphs(found)),
+    }
+    Ok(())
+}
+
+fn print_key(key: &str, report: &KeyReport, output: Output) -> anyhow::Result<()> {
+    let KeyReport { waiting, dead_letters, is_cut, messages } = report;
+    if output == Output::Json {
+        let messages = Vec::from_iter(messages.iter().map(Diagnosis::to_json));
+        print_json(
+            &json!({ "waiting": waiting, "deadLetters": dead_letters, "hasMore": is_cut, "messages": messages }),
+        )?;
+        return Ok(());
+    }
+    let at_least = if *is_cut { "at least " } else { "" };
+    outln!("Key {key:?}: {at_least}{waiting} waiting, {dead_letters} dead.");
+    if messages.is_empty() {
+        outln!("The newest {FINISHED_SEARCHED} messages of each table don't have this key. The console searches all.");
+    }
+    out!("{}", paragraphs(messages));
+    Ok(())
+}
+
+fn paragraphs(messages: &[Diagnosis]) -> String {
+    messages.iter().filter_map(|it| paragraph(&it.named(), "", true)).collect()
+}
+
+fn paragraph(message: &NamedMessage, indent: &str, has_advice: bool) -> Option<String> {
+    let advice = message.advice.as_ref().filter(|_| has_advice).map(|advice| format!("{indent}  {advice}\n"));
+    let (title, explanation) = (message.title.as_ref()?, message.explanation.as_ref()?);
+    Some(format!("{indent}{title}\n{indent}  {explanation}\n{}", advice.unwrap_or_default()))
+}
+
+/// Prints a cause with the messages that it names. The advice for the first one fits the others too.
+pub(super) fn numbered((index, cause): (usize, &Cause)) -> String {
+    let messages = cause.messages.iter().enumerate().filter_map(|(place, it)| paragraph(it, "   ", place == 0));
+    format!("{}. {}.\n{}", index + 1, cause.message, messages.collect::<String>())
+}
+
+async fn explain_relay(base: &str, loaded: Option<&Loaded>, output: Output) -> anyhow::Result<()> {
+    let (mut status, _) = read_with_errors(base, loaded).await?;
+    if output == Output::Json {
+        print_json(&causes(&status).collect::<Vec<_>>())?;
+        return Ok(());
+    }
+    if let Some(loaded) = loaded {
+        optional("read the messages", describe_messages(&mut status, loaded)).await;
+    }
+    out!("{}{}", explanation(&status), handlers(&status));
+    if let Some(loaded) = loaded {
+        out!("{}", optional("name the endpoints", endpoints::lines(loaded)).await);
+        out!("{}", optional("name the groups", groups::lines(base, loaded)).await);
+    } else if status.causes.iter().any(|cause| !cause.messages.is_empty()) {
+        outln!("For keys and whole errors, name the manifests with -f. The worker's log has the errors too.");
+    }
+    Ok(())
+}
+
+/// Runs a step that the explanation can do without, and reports its failure.
+async fn optional<T: Default>(what: &str, step: impl Future<Output = anyhow::Result<T>>) -> T {
+    let result = Box::pin(timeout(ANSWER_MAX, step)).await.context("no response in time").flatten();
+    result.inspect_err(|error| eprintln!("cannot {what}: {error:#}")).unwrap_or_default()
+}
+
+/// Reads the keys and errors of the named messages from the database, which needs no login at the worker.
+async fn describe_messages(status: &mut WorkerStatus, loaded: &Loaded) -> anyhow::Result<()> {
+    if status.causes.iter().all(|cause| cause.messages.is_empty()) {
+        return Ok(());
+    }
+    let store = open(loaded).await?;
+    let obstacles = &Obstacles::read(store.as_ref(), &loaded.relay, &status.causes).await?;
+    let explainer = Explainer { history: store.as_ref(), relay: &loaded.relay, obstacles };
+    for cause in &mut status.causes {
+        for named in &mut cause.messages {
+            let table = if named.table == "inbox" { Scope::Inbox } else { Scope::Outbox };
+            if let Some(diagnosis) = explainer.row(table, named.id.parse()?).await? {
+                *named = diagnosis.named();
+                cause.message = cause.message.replace(PullBacklog::HIDDEN, "see below");
+            }
+        }
+    }
+    Ok(())
+}
