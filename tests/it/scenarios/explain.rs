@@ -44,6 +44,10 @@ async fn failing_messages_are_named_behind_many_scheduled_ones(kind: Kind) {
     let public = worker.get("/status").await.body;
     assert!(public.contains("HTTP 500") && !public.contains("sku") && !public.contains("key \\\"ada"), "{public}");
     assert_eq!(worker.get("/health/ready").await.status, 200);
+    assert_says(
+        &worker.get("/console").await.body,
+        &[&format!("/console/messages/outbox/{poison}"), "no &lt;b&gt;sku"],
+    );
     let page = worker.get(&format!("/console/messages/outbox/{}", behind[1])).await.body;
     assert_says(&page, &[&facts[..], &["no &lt;b&gt;sku", &format!("/console/messages/outbox/{poison}")]].concat());
 

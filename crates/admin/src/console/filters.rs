@@ -3,11 +3,12 @@
 use maud::{Markup, html};
 use queuebox_api::checked::Route;
 use queuebox_core::{
-    message::State,
+    message::{Consumption, State},
     ports::{
         Scope,
         history::{EndpointFilter, HistoryFilter, HistoryRow},
     },
+    settings::OnSent,
 };
 
 use super::{
@@ -20,7 +21,8 @@ use crate::{
     replay::{Filter, Matcher, Request, Verb},
 };
 
-pub(super) const NAMES: [&str; 6] = ["topic", "key", "destination", "endpoint", "createdAfter", "createdBefore"];
+pub(super) const NAMES: [&str; 7] =
+    ["topic", "key", "source", "destination", "endpoint", "createdAfter", "createdBefore"];
 
 /// Rows of each table that one search looks at.
 pub(super) const WINDOW: u32 = 10_000;
@@ -29,18 +31,23 @@ const ENDPOINT_WINDOW: u32 = 1_000;
 
 pub(super) struct Filters<'a> {
     filter: Filter,
+    /// The other filters are those of the outbox.
+    source: Option<String>,
     routes: &'a [Route],
+    keeps_sent: bool,
 }
 
 impl<'a> Filters<'a> {
     pub fn parse(console: &'a Console, pairs: &Pairs) -> Result<Self, Problem> {
-        let own = pairs.iter().filter(|(name, _)| NAMES.contains(&name.as_str()));
+        let own = pairs.iter().filter(|(name, _)| NAMES.contains(&name.as_str()) && name != "source");
         let fields =
             own.map(|(name, it)| (name.clone(), if name.starts_with("created") { in_utc(it) } else { it.clone() }));
         let fields = admin::fields_of(fields).map_err(|failure| Problem::invalid(failure.error))?;
         Ok(Self {
             filter: Request::parse(Scope::Outbox, Verb::List, &fields)?.filter,
+            source: value(pairs, "source").map(str::to_owned),
             routes: &console.parts.relay.routes,
+            keeps_sent: console.parts.relay.outbox.on_sent != OnSent::Delete,
         })
     }
 
@@ -49,7 +56,13 @@ impl<'a> Filters<'a> {
     }
 
     pub fn is_given(&self) -> bool {
-        self.filter.is_given()
+        self.filter.is_given() || self.source.is_some()
+    }
+
+    /// Whether other rows of a list stand for this one: its copies, or the outbox row of a received message.
+    pub fn is_listed_elsewhere(&self, row: &HistoryRow) -> bool {
+        let is_forwarded = row.state == State::Processed && row.consumption == Some(Consumption::Push);
+        row.is_copied() || (is_forwarded && self.keeps_sent && self.source.is_none())
     }
 
     pub fn endpoint(&self) -> Option<EndpointFilter> {
@@ -61,9 +74,12 @@ impl<'a> Filters<'a> {
         if self.filter.endpoint.is_some() { ENDPOINT_WINDOW } else { WINDOW }
     }
 
-    /// Received messages have no destination.
+    /// Received messages have no destination, and the others have no source.
     pub fn may_match(&self, table: Scope) -> bool {
-        table == Scope::Outbox || (self.filter.destination.is_none() && self.filter.endpoint.is_none())
+        match table {
+            Scope::Outbox => self.source.is_none(),
+            Scope::Inbox => self.filter.destination.is_none() && self.filter.endpoint.is_none(),
+        }
     }
 
     /// Whether a search of the whole table can skip rows. The database knows neither patterns nor routes.
@@ -73,34 +89,44 @@ impl<'a> Filters<'a> {
     }
 
     pub fn in_database(&self, states: Vec<State>) -> HistoryFilter {
-        self.matcher().in_database(states)
+        HistoryFilter { sources: Vec::from_iter(self.source.clone()), ..self.matcher().in_database(states) }
     }
 
     pub fn matches(&self, row: &HistoryRow) -> bool {
         self.filter.created_after_us.is_none_or(|after| row.created_at_us > after)
             && self.filter.created_before_us.is_none_or(|before| row.created_at_us < before)
+            && (self.source.is_none() || self.source == row.source)
             && self.matcher().matches(row)
     }
 }
 
 pub(super) fn form(console: &Console, pairs: &Pairs) -> Markup {
-    let chosen = value(pairs, "destination");
-    let mut destinations: Vec<&str> = console.parts.relay.destinations.iter().map(|it| it.name.as_str()).collect();
-    destinations.extend(chosen.filter(|name| !destinations.contains(name)));
+    let relay = &console.parts.relay;
     html! {
         form.filters.compact action="/console/messages" {
             @for name in ["q", "state"] { @if let Some(value) = value(pairs, name) { input type="hidden" name=(name) value=(value); } }
             label { "Topic" input type="text" name="topic" value=[value(pairs, "topic")] placeholder="order.*"; }
             label { "Key" input type="text" name="key" value=[value(pairs, "key")]; }
-            label { "Destination" select name="destination" {
-                option value="" { "All" }
-                @for name in destinations { option value=(name) selected[chosen == Some(name)] { (name) } }
-            } }
+            (choice("Source", "source", relay.sources.iter().map(|it| it.name.as_str()).collect(), pairs))
+            (choice("Destination", "destination", relay.destinations.iter().map(|it| it.name.as_str()).collect(), pairs))
             @if console.has_endpoints() { label { "Endpoint" input type="text" name="endpoint" value=[value(pairs, "endpoint")]; } }
             @for (name, title) in [("createdAfter", "Created after (UTC)"), ("createdBefore", "Created before (UTC)")] {
                 label.time { (title) input type="datetime-local" name=(name) value=[value(pairs, name).map(|it| it.trim_end_matches('Z'))]; }
             }
             button type="submit" { "Filter" }
+        }
+    }
+}
+
+fn choice<'a>(title: &str, field: &str, mut names: Vec<&'a str>, pairs: &'a Pairs) -> Markup {
+    let chosen = value(pairs, field);
+    names.extend(chosen.filter(|name| !names.contains(name)));
+    html! {
+        @if !names.is_empty() {
+            label { (title) select name=(field) {
+                option value="" { "All" }
+                @for name in names { option value=(name) selected[chosen == Some(name)] { (name) } }
+            } }
         }
     }
 }

@@ -112,11 +112,12 @@ impl<'a> Asked<'a> {
         }
     }
 
-    /// The first rows of a result that are in the tab and match the filters. In a list, copies stand for their original.
-    fn narrow(&self, found: SearchResult) -> SearchResult {
-        let is_search = !self.get("q").is_empty();
-        let is_shown =
-            |row: &HistoryRow| self.tab.has(row) && self.filters.matches(row) && (is_search || !row.is_copied());
+    /// The first rows of a result that are in the tab and match the filters. Unless `shows_all`, it leaves out the rows
+    /// that others stand for.
+    fn narrow(&self, found: SearchResult, shows_all: bool) -> SearchResult {
+        let is_shown = |row: &HistoryRow| {
+            self.tab.has(row) && self.filters.matches(row) && (shows_all || !self.filters.is_listed_elsewhere(row))
+        };
         let rows = found.places.into_iter().zip(found.rows).filter(|(_, row)| is_shown(row));
         let first = SearchResult::of(&Search { limit: SHOWN, ..Search::default() }, rows.collect(), found.next);
         SearchResult { is_unordered: found.is_unordered, ..first }
@@ -144,6 +145,12 @@ impl Found {
         rows.extend(inbox);
         rows
     }
+}
+
+/// The address of a tab of the list, with up to one filter.
+pub(super) fn list_path(tab: &str, filter: Option<(&str, &str)>) -> String {
+    let pairs = [("state", tab)].into_iter().chain(filter).map(|(name, it)| (name.to_owned(), it.to_owned()));
+    format!("/console/messages?{}", super::query(&pairs.collect()))
 }
 
 /// `GET /console/messages`.
@@ -175,7 +182,9 @@ pub(super) async fn show(
             asked.pairs.push(("by".to_owned(), "key".to_owned()));
         }
     }
-    let found = Found { outbox: asked.narrow(found.outbox), inbox: asked.narrow(found.inbox) };
+    // A search may match only the received message, as one for its idempotency key does.
+    let inbox = asked.narrow(found.inbox, !text.is_empty() && found.outbox.rows.is_empty());
+    let found = Found { outbox: asked.narrow(found.outbox, !text.is_empty()), inbox };
     let is_by_key = asked.way() == Way::Key;
     // A count of the newest rows would not fit to what a search has found.
     let is_list = text.is_empty() && asked.get("by").is_empty();
@@ -188,12 +197,12 @@ pub(super) async fn show(
         (endpoints)
         nav.tabs aria-label="State" {
             @for ((tab, word, title), count) in TABS.iter().zip(&counts.tabs) {
-                a href=(asked.link(&[("state", word)])) aria-current=[(asked.tab == *tab).then_some("true")] { (title) " " small { (count) } }
+                a href=(asked.link(&[("state", word)])) aria-current=[asked.tab.includes(*tab).then_some("true")] { (title) " " small { (count) } }
             }
         }
         (filters::form(&console, &asked.pairs))
         @if !has_endpoints && !asked.get("endpoint").is_empty() { (endpoints::found(&console, asked.get("endpoint")).await.0) }
-        @if matches!(asked.tab, Tab::Waiting | Tab::Scheduled | Tab::Retrying) { p { a.button href="/console/cancel" { "Cancel waiting messages…" } } }
+        @if Tab::Unfinished.includes(asked.tab) { p { a.button href="/console/cancel" { "Cancel waiting messages…" } } }
         @if is_by_key { p.muted { a href=(asked.link(&[("by", "text")])) { "Look for it as a text instead" } } }
         @if has_endpoints { p.muted { a href=(asked.link(&[("by", "key")])) { "Look for it as a key instead" } } }
         @if is_key_unknown {

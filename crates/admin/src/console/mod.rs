@@ -45,6 +45,7 @@ mod repair;
 mod retrying;
 mod tabs;
 mod ticked;
+mod verdict;
 
 #[cfg(test)]
 mod tests;

@@ -22,7 +22,8 @@ use super::{
     Console,
     access::Visitor,
     format::{count, counted, duration, number},
-    page::{Page, Section, Tone, badge, prose},
+    messages::list_path,
+    page::{Page, Section, Tone, badge},
     rates::{Published, SLOTS, last_minute},
 };
 use crate::{
@@ -38,6 +39,7 @@ pub(super) async fn show(
     extract::State(console): extract::State<Arc<Console>>,
     Extension(visitor): Extension<Visitor>,
 ) -> Html<String> {
+    console.parts.late.refresh(&(console.parts.state)()).await;
     let (state, causes) = causes::now(&console.parts, &console.database).await;
     let waiting = waiting(&console, &state).await;
     let mut groups = crate::flow::groups(&state);
@@ -47,7 +49,7 @@ pub(super) async fn show(
     });
     let failing_endpoints = super::endpoints::section(&console).await;
     let content = html! {
-        (verdict(&console, &state, &causes, waiting.as_ref()))
+        (super::verdict::section(&console, &state, &causes, waiting.as_ref().and_then(Waiting::total)))
         (figures(&console, &state, waiting.as_ref()))
         (destinations(&console, &visitor, &state, &causes, waiting.as_ref()))
         (failing_endpoints)
@@ -59,53 +61,6 @@ pub(super) async fn show(
         }
     };
     Page::new("Overview", Section::Overview, content).live().show(&console, &visitor)
-}
-
-fn verdict(console: &Console, state: &WorkerState, causes: &[Cause], waiting: Option<&Waiting>) -> Markup {
-    // Dead letters are counts: they need somebody, and hold nothing up.
-    let (holding, counted): (Vec<&Cause>, Vec<&Cause>) = causes.iter().partition(|cause| cause.is_timed);
-    let is_down = holding.iter().any(|cause| !cause.components.is_empty());
-    let due = state.backlog.outbox.oldest_due_age_us > 0;
-    let needed = counted.iter().filter(|cause| cause.kind != CauseKind::DeadLetters || state.backlog.has_failures());
-    let (tone, title) = match (holding.len(), needed.count()) {
-        (0, 0) if due => ("good", "Messages are being delivered".to_owned()),
-        (0, 0) => ("good", "Nothing is blocking messages".to_owned()),
-        (0, _) => ("warning", "Messages are moving, and some need you".to_owned()),
-        (1, _) => (if is_down { "bad" } else { "warning" }, "One thing keeps messages from moving".to_owned()),
-        (several, _) => {
-            (if is_down { "bad" } else { "warning" }, format!("{several} things keep messages from moving"))
-        }
-    };
-    let for_failing =
-        state.backlog.held.for_failing_endpoints.min(waiting.and_then(Waiting::total).unwrap_or(u64::MAX));
-    let database = &console.parts.relay.database.server;
-    let address = causes::address(database).map(|address| format!(" {address}")).unwrap_or_default();
-    html! {
-        section.verdict.(tone) aria-live="polite" {
-            h1 { span.dot aria-hidden="true" {} (title) }
-            @if holding.is_empty() {
-                p.muted { "Relay " (console.parts.relay.name) " on " (database.kind()) (address) ", " (count(state.lease.workers.max(1) as u64, "worker")) }
-            } @else {
-                ol.causes { @for cause in &holding { li { (sentence(cause)) } } }
-            }
-            @for held in &state.backlog.held.first {
-                p { a href={ "/console/messages/outbox/" (held.dead_letter) } { "See the dead letter that blocks " (held.key) } }
-            }
-            @for cause in counted.iter().filter(|cause| cause.kind != CauseKind::DeadLetters) {
-                @if cause.kind == CauseKind::EndpointsFailing { p { "Customers' endpoints that fail have " (count(for_failing, "waiting message")) ". The others go on." } }
-                @else { p { (prose(&cause.message())) "." } }
-            }
-            @if counted.iter().any(|cause| cause.kind == CauseKind::DeadLetters) { p { a href="/console/dead-letters" { "See why messages are dead letters, and send them again" } } }
-        }
-    }
-}
-
-fn sentence(cause: &Cause) -> Markup {
-    html! {
-        strong { (cause.what) }
-        @if let Some(lasted) = cause.lasted() { " for " (causes::words(lasted)) }
-        span.why { (prose(&cause.why)) }
-    }
 }
 
 fn figures(console: &Console, state: &WorkerState, waiting: Option<&Waiting>) -> Markup {
@@ -124,10 +79,13 @@ fn figures(console: &Console, state: &WorkerState, waiting: Option<&Waiting>) ->
     let oldest = Duration::from_micros(u64::try_from(backlog.outbox.oldest_due_age_us).unwrap_or_default()).as_secs();
     html! {
         dl.figures {
-            div { dt { "Waiting" } dd { (waiting.and_then(Waiting::total).map_or_else(|| figure(state, backlog.outbox.pending), number)) } }
-            div { dt { "Oldest due for" } dd { @if backlog.outbox.oldest_due_age_us > 0 { (duration(oldest)) } @else { "–" } } }
-            div { dt { "Delivered, last minute" } dd { (number(minute.delivered)) @if minute.failed > 0 { small.bad { (number(minute.failed)) " failed" } } } }
-            div { dt { a href="/console/dead-letters" { "Dead letters" } } dd.bad[backlog.has_failures()] { (figure(state, backlog.outbox.dead + inbox_dead)) } }
+            div { dt { "Waiting" } dd { a href=(list_path("unfinished", Some(("inbox", "end")))) { (waiting.and_then(Waiting::total).map_or_else(|| figure(state, backlog.outbox.pending), number)) } } }
+            div { dt { "Oldest due for" } dd { @if backlog.outbox.oldest_due_age_us > 0 { a href=(list_path("waiting", None)) { (duration(oldest)) } } @else { "–" } } }
+            div { dt { "Delivered, last minute" } dd {
+                a href=(list_path("done", None)) { (number(minute.delivered)) }
+                @if minute.failed > 0 { small.bad { a href=(list_path("retrying", None)) { (count(minute.failed, "failed attempt")) } } }
+            } }
+            div { dt { "Dead letters" } dd.bad[backlog.has_failures()] { a href="/console/dead-letters" { (figure(state, backlog.outbox.dead + inbox_dead)) } } }
         }
     }
 }
@@ -211,12 +169,13 @@ fn destinations(
         ];
         let is_named = causes.iter().any(|cause| cause.is(&kinds, &destination.name));
         let reason = seen.filter(|_| !is_named).and_then(causes::failures).map(|why| redact(&why)).or(slowdown);
+        let path = |tab| list_path(tab, Some(("destination", &destination.name)));
         html! {
             tr {
                 th scope="row" { (destination.name) span.kind { (destination.connector.kind()) } }
                 td { (badge(tone, word)) }
-                td.number data-label="Waiting" { (waiting.and_then(|it| it.shown_for(&destination.name)).as_deref().unwrap_or("–")) }
-                td.number data-label="Last minute" { (number(minute.delivered)) }
+                td.number data-label="Waiting" { a href=(path("unfinished")) { (waiting.and_then(|it| it.shown_for(&destination.name)).as_deref().unwrap_or("–")) } }
+                td.number data-label="Last minute" { a href=(path("done")) { (number(minute.delivered)) } }
                 td.chart { (chart(&slots)) }
                 td.change { (super::pause::button(visitor, destination, seen)) }
             }
@@ -244,6 +203,7 @@ fn destinations(
 fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
     let line = |source: &SourceStatus| {
         let is = |kind| causes.iter().any(|cause| cause.is(&[kind], &source.name));
+        let path = |tab| list_path(tab, Some(("source", &source.name)));
         let outcomes = source.outcomes();
         let (tone, word) = match source.state {
             SourceState::Paused => (Tone::Quiet, "Paused"),
@@ -258,10 +218,10 @@ fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
             tr {
                 th scope="row" { (source.name) span.kind { (source.kind) } }
                 td { (badge(tone, word)) }
-                td.number data-label="Last arrival" { @if let Some(seconds) = source.last_arrival_seconds_ago { (duration(seconds)) " ago" } @else { "–" } }
+                td.number data-label="Last arrival" { @if let Some(seconds) = source.last_arrival_seconds_ago { a href=(path("")) { (duration(seconds)) " ago" } } @else { "–" } }
                 td.number data-label="At the broker" { @if let Some(lag) = source.lag { (number(lag)) } @else { "–" } }
-                td.number data-label="Waiting" { (figure(state, pending)) }
-                td.number data-label="Dead letters" { (figure(state, dead)) }
+                td.number data-label="Waiting" { a href=(path("unfinished")) { (figure(state, pending)) } }
+                td.number data-label="Dead letters" { a href="/console/dead-letters" { (figure(state, dead)) } }
             }
             @if !outcomes.is_empty() { tr.reason { td colspan="6" { "Since this worker started: " (outcomes) } } }
         }

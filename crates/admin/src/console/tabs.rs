@@ -18,6 +18,8 @@ const COUNTED: u32 = 1_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tab {
     All,
+    /// The next three together, as the overview counts them. It has no tab of its own.
+    Unfinished,
     Waiting,
     Scheduled,
     Retrying,
@@ -33,7 +35,7 @@ pub(super) const TABS: [(Tab, &str, &str); 8] = [
     (Tab::Waiting, "waiting", "Waiting"),
     (Tab::Scheduled, "scheduled", "Scheduled"),
     (Tab::Retrying, "retrying", "Retrying"),
-    (Tab::Dead, "dead", "Failed"),
+    (Tab::Dead, "dead", "Given up"),
     (Tab::Cancelled, "cancelled", "Cancelled"),
     (Tab::Expired, "expired", "Expired"),
     (Tab::Done, "done", "Done"),
@@ -41,6 +43,9 @@ pub(super) const TABS: [(Tab, &str, &str); 8] = [
 
 impl Tab {
     pub fn parse(word: &str) -> Result<Self, Problem> {
+        if word == "unfinished" {
+            return Ok(Self::Unfinished);
+        }
         TABS.iter().find(|it| it.1 == word).map(|it| it.0).ok_or_else(|| Problem::invalid("There is no such state."))
     }
 
@@ -48,7 +53,9 @@ impl Tab {
     pub fn states(self, table: Scope) -> Vec<State> {
         match self {
             Self::All => Vec::new(),
-            Self::Waiting | Self::Scheduled | Self::Retrying => vec![State::Pending, State::Processing],
+            Self::Unfinished | Self::Waiting | Self::Scheduled | Self::Retrying => {
+                vec![State::Pending, State::Processing]
+            }
             Self::Dead | Self::Cancelled | Self::Expired => vec![State::Dead],
             Self::Done => vec![if table == Scope::Outbox { State::Sent } else { State::Processed }],
         }
@@ -64,7 +71,12 @@ impl Tab {
             _ if is_scheduled(row) => Self::Scheduled,
             _ => Self::Waiting,
         };
-        self == Self::All || self == own
+        self == Self::All || self.includes(own)
+    }
+
+    /// Whether `tab` is this one, or one of its three parts.
+    pub fn includes(self, tab: Self) -> bool {
+        self == tab || (self == Self::Unfinished && matches!(tab, Self::Waiting | Self::Scheduled | Self::Retrying))
     }
 }
 
@@ -77,7 +89,7 @@ pub(super) struct Counts {
     pub dead_letters: Option<u64>,
 }
 
-/// Counts the rows that the tabs list, where copies stand for their original.
+/// Counts the rows that the tabs list.
 pub(super) async fn counts(console: &Console, filters: &Filters<'_>) -> Result<Counts, Problem> {
     let mut counts = [(0, false); TABS.len()];
     let mut dead_letters = (!filters.is_given()).then_some(0);
@@ -89,7 +101,7 @@ pub(super) async fn counts(console: &Console, filters: &Filters<'_>) -> Result<C
             let window = if filters.is_given() || kind == Tab::Dead { filters.window() } else { COUNTED };
             let search = Search { states: kind.states(table), window, limit: window, ..Search::default() };
             let mut found = lookup::newest(console, table, filters, &search).await?;
-            found.rows.retain(|row| filters.matches(row) && !row.is_copied());
+            found.rows.retain(|row| filters.matches(row) && !filters.is_listed_elsewhere(row));
             for ((tab, ..), (rows, is_cut)) in TABS.iter().zip(&mut counts) {
                 *rows += found.rows.iter().filter(|row| tab.has(row)).count() as u64;
                 *is_cut |= found.next.is_some() && (*tab == Tab::All || tab.states(table) == search.states);

@@ -30,7 +30,7 @@ pub use self::{
 };
 pub(crate) use self::{
     find::{forwarded, inbox_id},
-    obstacles::{DESTINATION_HOLDS, stops_outbox},
+    obstacles::{DESTINATION_HOLDS, stops_forwarding, stops_outbox},
     queue::queue_of,
     sentences::public_error,
 };

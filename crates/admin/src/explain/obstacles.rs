@@ -38,7 +38,8 @@ pub(crate) fn stops_outbox(kind: CauseKind) -> bool {
         )
 }
 
-fn stops_forwarding(kind: CauseKind) -> bool {
+/// Whether a cause can keep received messages from reaching the outbox.
+pub(crate) fn stops_forwarding(kind: CauseKind) -> bool {
     stops_worker(kind)
         || matches!(kind, CauseKind::ForwardingFailing | CauseKind::ForwardingStalled | CauseKind::InboxRowsRefused)
 }

@@ -21,12 +21,12 @@ async fn stopped_messages_have_their_own_tabs_and_do_not_look_like_failures() {
     let world = open();
     world.add([dead(1, "cancelled: by ada"), dead(2, "expired: late"), dead(3, "expired: late")]);
     for path in ["/console/messages", "/console/dead-letters", &format!("/console/messages/outbox/{}", id(2))] {
-        let page = get(&world, path).await.2;
+        let page = get(&world, path).await.2.replace("Given up <small>0<", "an empty tab");
         assert!(!["badge bad", "Fix the cause", "Given up"].iter().any(|it| page.contains(it)), "{page}");
     }
     let page = get(&world, "/console/messages?state=expired").await.2;
     assert_eq!(lines(&page), 2);
-    for tab in ["All <small>3<", "Failed <small>0<", "Cancelled <small>1<", "Expired <small>2<"] {
+    for tab in ["All <small>3<", "Given up <small>0<", "Cancelled <small>1<", "Expired <small>2<"] {
         assert!(page.contains(tab), "{tab}: {page}");
     }
 }
@@ -111,7 +111,7 @@ async fn filters_and_previews_for_an_endpoint_read_no_rows_of_others() {
 
     let page = get(&world, "/console/messages?endpoint=7").await.2;
     assert!(lines(&page) == 6 && !page.contains("Look further back"), "{page}");
-    for tab in ["All <small>6<", "Failed <small>3<", "Done <small>2<"] {
+    for tab in ["All <small>6<", "Given up <small>3<", "Done <small>2<"] {
         assert!(page.contains(tab), "{tab}: {page}");
     }
     let preview = get(&world, "/console/dead-letters/replay?destination=customers&endpoint=7").await.2;
@@ -176,9 +176,12 @@ async fn the_counts_of_one_page_agree_while_the_last_count_of_the_worker_is_old(
     world.add([outbox_row(4, State::Pending, "a"), outbox_row(5, State::Processing, "a")]);
     let in_menu = r#"Dead letters <span class="count">3<"#;
     for (path, texts) in [
-        ("/console/messages", [in_menu, "Failed <small>2<", "Cancelled <small>1<"]),
+        ("/console/messages", [in_menu, "Given up <small>2<", "Cancelled <small>1<"]),
         ("/console/dead-letters", [in_menu, "Not delivered <small>2<", "Cancelled or expired <small>1<"]),
-        ("/console", ["<dt>Waiting</dt><dd>2<", r#"data-label="Waiting">2<"#, r#"data-label="Waiting">0<"#]),
+        (
+            "/console",
+            ["inbox=end\">2<", "unfinished&amp;destination=hook\">2<", "unfinished&amp;destination=events\">0<"],
+        ),
     ] {
         let page = get(&world, path).await.2;
         assert!(texts.iter().all(|text| page.contains(text)) && !page.contains('`'), "{path}: {page}");
@@ -202,4 +205,24 @@ async fn a_received_message_says_that_its_outbox_row_was_not_looked_for_everywhe
     assert!(!get(&world, &path).await.2.contains("is not shown"));
     world.add((2..600).map(|n| outbox_row(n, State::Sent, "a")));
     assert!(get(&world, &path).await.2.contains("Its way through the outbox is not shown"));
+}
+
+#[tokio::test]
+async fn a_forwarded_webhook_is_listed_once_and_the_overview_leads_to_its_lists() {
+    let world = open();
+    world.memory.add(Scope::Inbox, crate::memory::inbox_row(1, State::Processed, "stripe", "none"));
+    world.add([outbox_row(2, State::Pending, "payments")]);
+    let listed = async |path: &str| {
+        let page = get(&world, path).await.2;
+        [1, 2].map(|number| page.contains(&id(number).to_string()))
+    };
+    assert_eq!(listed("/console/messages").await, [false, true]);
+    assert_eq!(listed("/console/messages?source=stripe").await, [true, false]);
+    assert_eq!(listed("/console/messages?q=k1").await, [true, false]);
+    let overview = get(&world, "/console").await.2;
+    for (filter, has_it) in [("&inbox=end", true), ("&destination=hook", true), ("&destination=events", false)] {
+        let path = format!("/console/messages?state=unfinished{filter}");
+        assert!(overview.contains(&format!("href=\"{}\"", path.replace('&', "&amp;"))), "{overview}");
+        assert_eq!(listed(&path).await, [false, has_it]);
+    }
 }
