@@ -46,6 +46,8 @@ nameReference:
       - {group: queuebox.io, kind: Relay, path: spec/admin/auth/standardWebhooks/secretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/admin/auth/stripe/previousSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/admin/auth/stripe/secretFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Relay, path: spec/admin/readOnly/previousTokenFrom/secretKeyRef/name}
+      - {group: queuebox.io, kind: Relay, path: spec/admin/readOnly/tokenFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/mysql/oauth2/clientAssertionFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/mysql/oauth2/clientSecretFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/database/mysql/passwordFrom/secretKeyRef/name}

@@ -41,7 +41,19 @@ use crate::{
 
 /// Checks the credentials of a request over its headers and its body as received. The error names the check that
 /// failed, never a credential.
-pub type AdminAuth = Arc<dyn Fn(&HeaderMap, &[u8]) -> Result<(), String> + Send + Sync>;
+pub type AdminAuth = Arc<dyn Fn(&HeaderMap, &[u8]) -> Result<Role, String> + Send + Sync>;
+
+/// What a caller may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Everything, with the credentials of `admin.auth`.
+    Admin,
+    /// Only look, with the token of `admin.readOnly`.
+    ReadOnly,
+}
+
+/// The refusal of a change by a caller who may only look.
+pub(crate) const READ_ONLY: &str = "This token is read-only. Changes need the credentials of Relay.spec.admin.auth.";
 
 /// Time limit for receiving a body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -162,7 +174,11 @@ async fn let_in(admin: &Admin, request: HttpRequest) -> Result<HttpRequest, Fail
         }
     }
     if let Some(auth) = &admin.auth {
-        auth(&head.headers, &body).map_err(|refusal| Failure::new(StatusCode::UNAUTHORIZED, refusal))?;
+        let role = auth(&head.headers, &body).map_err(|refusal| Failure::new(StatusCode::UNAUTHORIZED, refusal))?;
+        let only_reads = head.method.is_safe() || head.uri.path() == "/wait";
+        if role == Role::ReadOnly && !only_reads {
+            return Err(Failure::new(StatusCode::FORBIDDEN, READ_ONLY));
+        }
     }
     if head.method == Method::POST && head.uri.query().is_some_and(|query| !query.is_empty()) {
         return Err(Failure::invalid("a POST accepts no parameters; use fields of the body instead"));

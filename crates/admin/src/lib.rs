@@ -63,7 +63,7 @@ use tokio::sync::watch;
 
 use crate::{admin::Admin, answer::Failure, database_check::DatabaseCheck, transform_test::TransformTest};
 pub use crate::{
-    admin::AdminAuth,
+    admin::{AdminAuth, Role},
     cause_log::{CauseLog, watch_causes},
     console::{ConsoleAccess, LoginSecrets, Rates},
     late::LateMessages,

@@ -514,7 +514,7 @@ fn with_token(world: &mut World) {
     world.parts.admin_auth = Some(Arc::new(|headers, body| {
         let is_right =
             headers.get(header::AUTHORIZATION).is_some_and(|token| token == "Bearer right") && body != b"bad";
-        if is_right { Ok(()) } else { Err("bearer token does not match".to_owned()) }
+        if is_right { Ok(Role::Admin) } else { Err("bearer token does not match".to_owned()) }
     }));
 }
 

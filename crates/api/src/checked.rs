@@ -447,6 +447,8 @@ pub struct Http {
 pub struct Admin {
     /// Who may use it; `None` = anyone (`insecure: true`).
     pub auth: Option<InboundAuth>,
+    /// The bearer token of those who may only read.
+    pub read_only: Option<Accepted>,
     /// Longest time of a tested transform.
     pub max_transform_timeout: Duration,
     /// Largest request in bytes.

@@ -9,8 +9,8 @@ use std::{
 use axum::Router;
 use futures::FutureExt as _;
 use queuebox_admin::{
-    AdminAuth, CaptureStatus, CauseLog, ConsoleAccess, LateMessages, ManagementParts, Rates, Readiness, SourceStatus,
-    watch_causes,
+    AdminAuth, CaptureStatus, CauseLog, ConsoleAccess, LateMessages, ManagementParts, Rates, Readiness, Role,
+    SourceStatus, watch_causes,
 };
 use queuebox_api::{
     SecretResolver,
@@ -161,13 +161,20 @@ fn sources(
     }
 }
 
-/// The check of `admin.auth`.
+/// The check of `admin.auth` and `admin.readOnly`.
 pub fn admin_auth(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Option<AdminAuth> {
-    let auth = relay.admin.as_ref()?.auth.as_ref()?;
-    let authenticator = Authenticator::new(inbound_auth(auth, secrets));
+    let admin = relay.admin.as_ref()?;
+    let authenticator = |auth: &checked::InboundAuth| Authenticator::new(inbound_auth(auth, secrets));
+    let full = authenticator(admin.auth.as_ref()?);
+    let read_only = admin.read_only.clone().map(|token| authenticator(&checked::InboundAuth::Bearer(token)));
     Some(Arc::new(move |headers, body| {
         // Signatures are valid for a limited time. Only here the local clock matters (contract 10.1).
-        authenticator.check(headers, body, jiff::Timestamp::now()).map_err(|error| error.to_string())
+        let check = |it: &Authenticator| it.check(headers, body, jiff::Timestamp::now());
+        match check(&full) {
+            Ok(()) => Ok(Role::Admin),
+            Err(_) if read_only.as_ref().is_some_and(|it| check(it).is_ok()) => Ok(Role::ReadOnly),
+            Err(error) => Err(error.to_string()),
+        }
     }))
 }
 
@@ -177,17 +184,30 @@ pub fn console_access(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>,
     let Some(admin) = &relay.admin else {
         return if is_private { ConsoleAccess::Open } else { ConsoleAccess::Off };
     };
-    let accepted = match &admin.auth {
+    let full = match &admin.auth {
         None => return ConsoleAccess::Open,
         Some(checked::InboundAuth::Bearer(secret) | checked::InboundAuth::ApiKey { key: secret, .. }) => {
-            [Some(secret.current.clone()), secret.previous.clone()].into_iter().flatten().collect()
+            Some(secret.clone())
         }
         // These requests are signed, so there is no password that a user could enter.
-        Some(_) => Vec::new(),
+        Some(_) => None,
     };
-    let secrets = secrets.clone();
+    let full_tokens = tokens(full.as_ref(), secrets);
+    if tokens(admin.read_only.as_ref(), secrets).iter().any(|token| full_tokens.contains(token)) {
+        tracing::warn!("admin.readOnly has the same value as admin.auth, so its users may change everything");
+    }
+    let (roles, secrets) = ([(full, Role::Admin), (admin.read_only.clone(), Role::ReadOnly)], secrets.clone());
     ConsoleAccess::Login(Arc::new(move || {
-        let current = accepted.iter().filter(|reference| !secrets.is_deleted(reference));
-        current.filter_map(|reference| Some(secrets.resolve(reference).ok()?.expose().to_owned())).collect()
+        let all = roles
+            .iter()
+            .flat_map(|(accepted, role)| tokens(accepted.as_ref(), &secrets).into_iter().map(|it| (it, *role)));
+        all.collect()
     }))
+}
+
+/// The present values of a secret and of its predecessor.
+fn tokens(accepted: Option<&checked::Accepted>, secrets: &Arc<dyn SecretResolver>) -> Vec<String> {
+    let references = accepted.into_iter().flat_map(|it| std::iter::once(&it.current).chain(&it.previous));
+    let current = references.filter(|reference| !secrets.is_deleted(reference));
+    current.filter_map(|reference| Some(secrets.resolve(reference).ok()?.expose().to_owned())).collect()
 }

@@ -126,3 +126,25 @@ on_sqlserver!(
     a_webhook_is_followed_to_the_dead_letter_that_holds_its_copy,
     pulled_messages_are_explained_without_a_worker
 );
+
+#[tokio::test]
+async fn the_read_only_token_may_look_but_not_change_on_sqlite() {
+    let token = |name| json!({ "tokenFrom": { "env": name } });
+    let admin = json!({ "insecure": null, "auth": { "bearer": token("ADMIN") }, "readOnly": token("SUPPORT") });
+    let world = World::on(Kind::Sqlite).await.relay(json!({ "admin": admin }));
+    let world = world.env("ADMIN", "of-admins").env("SUPPORT", "of-support");
+    let (worker, client) = (world.start().await, reqwest::Client::new());
+    for (method, path, token, status) in [
+        ("GET", "/admin/outbox", "of-support", 200),
+        ("GET", "/console", "of-support", 200),
+        ("GET", "/admin/outbox", "wrong", 401),
+        ("POST", "/admin/wait", "of-support", 200),
+        ("POST", "/admin/erase", "of-support", 403),
+        ("POST", "/admin/destinations/receiver/pause", "of-support", 403),
+        ("POST", "/admin/destinations/receiver/pause", "of-admins", 200),
+    ] {
+        let request = client.request(method.parse().unwrap(), worker.management_url(path)).bearer_auth(token);
+        assert_eq!(request.send().await.unwrap().status(), status, "{method} {path} with {token}");
+    }
+    world.finish().await;
+}

@@ -578,6 +578,72 @@ spec:
                     type: string
                     pattern: >-
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                  readOnly:
+                    description: >-
+                      A bearer token that may use the console and the admin API, but change nothing.
+                      Requires auth.
+                    type: object
+                    properties:
+                      previousTokenFrom:
+                        description: Previous token. It is accepted too while this field is set.
+                        x-kubernetes-validations:
+                        - message: set exactly one of secretKeyRef, env, file
+                          rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                        properties:
+                          env:
+                            type: string
+                            maxLength: 253
+                            minLength: 1
+                          file:
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
+                          secretKeyRef:
+                            required:
+                            - key
+                            - name
+                            type: object
+                            properties:
+                              key:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              name:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                        type: object
+                      tokenFrom:
+                        description: The token.
+                        properties:
+                          env:
+                            type: string
+                            maxLength: 253
+                            minLength: 1
+                          file:
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
+                          secretKeyRef:
+                            required:
+                            - key
+                            - name
+                            type: object
+                            properties:
+                              key:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                              name:
+                                type: string
+                                maxLength: 253
+                                minLength: 1
+                        type: object
+                        x-kubernetes-validations:
+                        - message: set exactly one of secretKeyRef, env, file
+                          rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
+                    required:
+                    - tokenFrom
                   showPayloads:
                     description: Shows payloads of messages. Default true.
                     type: boolean

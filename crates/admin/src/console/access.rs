@@ -1,6 +1,6 @@
 //! Who may use the console, and their sessions (contract 12.7).
 //!
-//! A session holds no credential: it is signed with the secret of `admin.auth`, so that every worker of the Relay
+//! A session holds no credential: it is signed with the secret that opened it, so that every worker of the Relay
 //! accepts it and it ends when the secret is changed.
 
 use std::sync::Arc;
@@ -12,8 +12,10 @@ use axum::{
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
-/// The secrets that open a session at this moment.
-pub type LoginSecrets = Arc<dyn Fn() -> Vec<String> + Send + Sync>;
+use crate::Role;
+
+/// The secrets that open a session at this moment, each with its role. The first one that fits decides.
+pub type LoginSecrets = Arc<dyn Fn() -> Vec<(String, Role)> + Send + Sync>;
 
 /// Who may open the console.
 #[derive(Clone, Default)]
@@ -41,6 +43,13 @@ pub(super) struct Visitor {
     pub form_token: String,
     /// By a login, which can be ended.
     pub has_session: bool,
+    pub role: Role,
+}
+
+impl Visitor {
+    pub fn may_change(&self) -> bool {
+        self.role == Role::Admin
+    }
 }
 
 /// Browsers say where a request began. One that does not say it is no browser, and has the admin API.
@@ -66,26 +75,28 @@ fn now() -> i64 {
 }
 
 /// The cookie of a new session, if `entered` is one of the secrets.
-pub(super) fn open_session(entered: &str, secrets: &[String]) -> Option<String> {
+pub(super) fn open_session(entered: &str, secrets: &[(String, Role)]) -> Option<String> {
     let ends_at = now() + SESSION_SECONDS;
     let sealed = seal(entered, ends_at)?.finalize().into_bytes();
-    let is_known =
-        |secret: &String| !secret.is_empty() && seal(secret, ends_at).is_some_and(|mac| mac.verify(&sealed).is_ok());
+    let is_known = |(secret, _): &(String, Role)| {
+        !secret.is_empty() && seal(secret, ends_at).is_some_and(|mac| mac.verify(&sealed).is_ok())
+    };
     let hex: String = sealed.iter().map(|byte| format!("{byte:02x}")).collect();
     secrets.iter().any(is_known).then(|| format!("{ends_at}.{hex}"))
 }
 
-pub(super) fn has_session(headers: &HeaderMap, secrets: &[String]) -> bool {
+/// Returns the role of a valid session.
+pub(super) fn session_role(headers: &HeaderMap, secrets: &[(String, Role)]) -> Option<Role> {
     let sealed = || {
         let (ends_at, hex) = cookie(headers, SESSION)?.split_once('.')?;
         let ends_at = ends_at.parse().ok().filter(|ends_at| *ends_at > now())?;
         let byte = |index| u8::from_str_radix(hex.get(index..index + 2)?, 16).ok();
         Some((ends_at, (0..hex.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>()?))
     };
-    let Some((ends_at, bytes)) = sealed() else { return false };
-    secrets
-        .iter()
-        .any(|secret| !secret.is_empty() && seal(secret, ends_at).is_some_and(|mac| mac.verify_slice(&bytes).is_ok()))
+    let (ends_at, bytes) = sealed()?;
+    let fits =
+        |secret: &str| !secret.is_empty() && seal(secret, ends_at).is_some_and(|mac| mac.verify_slice(&bytes).is_ok());
+    secrets.iter().find(|(secret, _)| fits(secret)).map(|(_, role)| *role)
 }
 
 pub(super) fn with_session(response: Response, session: Option<&str>) -> Response {

@@ -66,8 +66,8 @@ pub(super) async fn show(
             @if outbox.groups.iter().chain(&inbox.groups).any(|group| !group.is_stopped) {
                 p.muted { "QueueBox has given up on these. Fix the cause, then send them again." }
             }
-            (table(Scope::Outbox, &outbox, &asked, &names))
-            (table(Scope::Inbox, &inbox, &asked, &names))
+            (table(&visitor, Scope::Outbox, &outbox, &asked, &names))
+            (table(&visitor, Scope::Inbox, &inbox, &asked, &names))
         }
     };
     let page = Page::new("Dead letters", Section::DeadLetters, content);
@@ -75,7 +75,7 @@ pub(super) async fn show(
     Ok(Page { is_live: !asked.all, dead_letters, ..page }.show(&console, &visitor))
 }
 
-fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
+fn table(visitor: &Visitor, table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
     let (stopped, failed): (Vec<_>, Vec<_>) = found.groups.iter().partition(|group| group.is_stopped);
     html! {
         @if !found.groups.is_empty() {
@@ -87,12 +87,12 @@ fn table(table: Scope, found: &Groups, asked: &Asked, names: &Names) -> Markup {
                         @if !asked.all { a href="/console/dead-letters?all=true" { "Include the older ones" } }
                     }
                 }
-                @if !found.totals.is_empty() { (totals(table, found)) }
-                @for group in &failed { (card(table, group, names)) }
+                @if !found.totals.is_empty() { (totals(visitor, table, found)) }
+                @for group in &failed { (card(visitor, table, group, names)) }
                 @if !stopped.is_empty() {
                     h2 { @if table == Scope::Outbox { "Cancelled or expired" } @else { "Received and cancelled, or doubtful repeats" } " " (sum(&stopped, found)) }
                     p.muted { "These were stopped, and have not failed. They are sent again only if you choose their group." }
-                    @for group in &stopped { (card(table, group, names)) }
+                    @for group in &stopped { (card(visitor, table, group, names)) }
                 }
                 @if found.others() > 0 {
                     p.muted.note { (count(found.others(), "message")) " more in smaller groups. They appear when these are gone." }
@@ -121,7 +121,7 @@ fn link(verb: &str, table: Scope, to: Option<&str>, group: Option<&Group>) -> St
     format!("/console/dead-letters/{verb}?{}", super::query(&pairs))
 }
 
-fn totals(table: Scope, found: &Groups) -> Markup {
+fn totals(visitor: &Visitor, table: Scope, found: &Groups) -> Markup {
     html! {
         ul.totals {
             @for (to, rows) in found.totals.iter().take(GROUPS_MAX) {
@@ -129,7 +129,7 @@ fn totals(table: Scope, found: &Groups) -> Markup {
                     strong { @if to == replay::NO_DESTINATION { "No destination" } @else { (short(to, 80)) } }
                     span.count { (number(*rows)) @if found.has_more { "+" } }
                     span.actions {
-                        a.button.small href=(link("replay", table, Some(to), None)) { "Send all again…" }
+                        @if visitor.may_change() { a.button.small href=(link("replay", table, Some(to), None)) { "Send all again…" } }
                         a.button.small href=(link("export", table, Some(to), None)) { "Export all" }
                     }
                 }
@@ -138,7 +138,7 @@ fn totals(table: Scope, found: &Groups) -> Markup {
     }
 }
 
-fn card(table: Scope, group: &Group, names: &Names) -> Markup {
+fn card(visitor: &Visitor, table: Scope, group: &Group, names: &Names) -> Markup {
     let (endpoints, others) = group.main_endpoints();
     let to = group.to.as_deref().or((table == Scope::Outbox).then_some(replay::NO_DESTINATION));
     let link = |verb: &str| link(verb, table, to, Some(group));
@@ -160,8 +160,10 @@ fn card(table: Scope, group: &Group, names: &Names) -> Markup {
                 @if clock(group.oldest_us) == clock(group.newest_us) { "created " (when(group.newest_us)) } @else { "created " (when(group.oldest_us)) " to " (when(group.newest_us)) }
             }
             div.actions {
-                a.button href=(link("replay")) { "Send again…" }
-                a.button href=(link("discard")) { "Discard…" }
+                @if visitor.may_change() {
+                    a.button href=(link("replay")) { "Send again…" }
+                    a.button href=(link("discard")) { "Discard…" }
+                }
                 a.button href=(link("export")) { "Export" }
             }
         }

@@ -145,7 +145,7 @@ pub(super) async fn show(
         @if let Some(due) = asked.due { p role="status" { (count(due, "message")) " made due." } }
         section {
             h2 { "Deliveries" }
-            @if let Some(log) = &log { (deliveries(&endpoint, log, asked.before.is_some())) }
+            @if let Some(log) = &log { (deliveries(&visitor, &endpoint, log, asked.before.is_some())) }
             @if is_slow { p.muted.note { "The database is slow to find them. Create the index of the delivery log, which " code { "queuebox generate endpoints" } " prints." } }
         }
     };
@@ -179,20 +179,22 @@ fn actions(visitor: &Visitor, endpoint: &Summary) -> Markup {
     let filter = format!("destination={}&endpoint={}", encoded(&endpoint.destination), encoded(&endpoint.id));
     html! {
         div.actions {
-            form method="post" action="/console/endpoint" {
-                input type="hidden" name="token" value=(visitor.form_token);
-                input type="hidden" name="destination" value=(endpoint.destination);
-                input type="hidden" name="id" value=(endpoint.id);
-                button.primary[endpoint.failing.is_some()] type="submit" { "Try now" }
+            @if visitor.may_change() {
+                form method="post" action="/console/endpoint" {
+                    input type="hidden" name="token" value=(visitor.form_token);
+                    input type="hidden" name="destination" value=(endpoint.destination);
+                    input type="hidden" name="id" value=(endpoint.id);
+                    button.primary[endpoint.failing.is_some()] type="submit" { "Try now" }
+                }
+                a.button href={ "/console/dead-letters/replay?" (filter) } { "Send what it missed…" }
             }
-            a.button href={ "/console/dead-letters/replay?" (filter) } { "Send what it missed…" }
             a href={ "/console/messages?state=dead&" (filter) } { "Its dead letters" }
             a href={ "/console/live?" (filter) } { "Watch it live" }
         }
     }
 }
 
-fn deliveries(endpoint: &Summary, log: &Log, is_later_page: bool) -> Markup {
+fn deliveries(visitor: &Visitor, endpoint: &Summary, log: &Log, is_later_page: bool) -> Markup {
     let rows: Vec<_> = log.rows.iter().map(|row| (Scope::Outbox, row)).collect();
     let details = |row: &HistoryRow| {
         let attempts = Attempt::all_of(log.attempts.get(&row.id).map_or("", String::as_str));
@@ -209,7 +211,7 @@ fn deliveries(endpoint: &Summary, log: &Log, is_later_page: bool) -> Markup {
     };
     html! {
         @if rows.is_empty() { div.empty { p { @if is_later_page { "There are no older ones." } @else { "There are none." } } p.muted { "Retention may have deleted them." } } }
-        @else { (list::table(&rows, true, details)) }
+        @else { (list::table(&rows, visitor.may_change(), details)) }
         @if let Some(sequence) = log.rows.last().filter(|_| log.rows.len() == SHOWN).and_then(|row| row.sequence) {
             p.note { a href={ (path(&endpoint.destination, &endpoint.id)) "&before=" (sequence) } { "Look further back" } }
         }

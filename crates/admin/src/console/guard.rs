@@ -2,11 +2,12 @@
 //!
 //! Invariants:
 //! - Nothing but the login page and the files of the pages is answered before the caller is known.
-//! - A change needs a page of this origin, and the token of a form that this browser was given.
+//! - A change needs the role for it, a page of this origin, and the token of a form that this browser was given.
 
 use std::{net::SocketAddr, sync::Arc};
 
 use axum::{
+    Extension,
     extract::{ConnectInfo, Request, State},
     http::{HeaderMap, Method},
     middleware::Next,
@@ -16,11 +17,11 @@ use queuebox_core::Uuid;
 
 use super::{
     Console,
-    access::{ConsoleAccess, SESSION_SECONDS, Visitor, cookie, has_session, is_same_origin, with_cookie},
+    access::{ConsoleAccess, SESSION_SECONDS, Visitor, cookie, is_same_origin, session_role, with_cookie},
     login,
     page::Problem,
 };
-use crate::admin::AdminAuth;
+use crate::admin::{READ_ONLY, Role};
 
 /// The cookie with the token of forms.
 const FORM: &str = "queuebox-form";
@@ -47,32 +48,38 @@ fn admit(console: &Console, request: &Request, form_token: String) -> Result<Vis
     }
     let peer = request.extensions().get::<ConnectInfo<SocketAddr>>();
     let from = peer.map(|peer| format!(" from {}", peer.0)).unwrap_or_default();
-    let visitor =
-        |name: String, has_session| Visitor { name: format!("console, {name}{from}"), form_token, has_session };
-    match (&console.access, &console.parts.admin_auth) {
-        (ConsoleAccess::Open, _) if !queuebox_pages::is_asked_locally(headers) => {
+    let (name, has_session, role) = match &console.access {
+        ConsoleAccess::Open if !queuebox_pages::is_asked_locally(headers) => {
             let why = "Without admin.auth the console answers to localhost and to IP addresses only, and never behind a proxy.";
-            Err(Box::new(Problem::forbidden(why).into_response()))
+            return Err(Box::new(Problem::forbidden(why).into_response()));
         }
-        (ConsoleAccess::Open, _) => Ok(visitor("no login".to_owned(), false)),
-        (ConsoleAccess::Login(secrets), _) if has_session(headers, &secrets()) => {
-            Ok(visitor("logged in".to_owned(), true))
-        }
-        (ConsoleAccess::Login(_), Some(auth)) if is_let_in(auth, headers) => Ok(visitor(user_of_proxy(headers), false)),
-        _ => Err(Box::new(login::ask(console, request))),
-    }
+        ConsoleAccess::Open => ("no login".to_owned(), false, Role::Admin),
+        ConsoleAccess::Login(secrets) => match (session_role(headers, &secrets()), role_by_proxy(console, headers)) {
+            (Some(role), _) => ("logged in".to_owned(), true, role),
+            (None, Some(role)) => (user_of_proxy(headers, role), false, role),
+            (None, None) => return Err(Box::new(login::ask(console, request))),
+        },
+        ConsoleAccess::Off => return Err(Box::new(login::ask(console, request))),
+    };
+    Ok(Visitor { name: format!("console, {name}{from}"), form_token, has_session, role })
 }
 
-/// A proxy in front adds the credentials of `admin.auth` to each request. A signature would be one over an empty body.
-fn is_let_in(auth: &AdminAuth, headers: &HeaderMap) -> bool {
-    auth(headers, &[]).is_ok()
+/// A proxy in front adds credentials to each request. A signature would be one over an empty body.
+fn role_by_proxy(console: &Console, headers: &HeaderMap) -> Option<Role> {
+    console.parts.admin_auth.as_ref()?(headers, &[]).ok()
+}
+
+/// Refuses the pages that change something, or that prepare a change, to a visitor who may only look.
+pub(super) async fn for_admins(Extension(visitor): Extension<Visitor>, request: Request, next: Next) -> Response {
+    if visitor.may_change() { next.run(request).await } else { Problem::forbidden(READ_ONLY).into_response() }
 }
 
 /// A client that knows the credentials may say for whom it asks.
-fn user_of_proxy(headers: &HeaderMap) -> String {
+fn user_of_proxy(headers: &HeaderMap, role: Role) -> String {
     let names = ["x-forwarded-email", "x-forwarded-user", "x-auth-request-email", "x-auth-request-user"];
     let name = names.iter().find_map(|name| headers.get(*name)?.to_str().ok());
-    name.map_or_else(|| "admin.auth".to_owned(), |name| format!("user {name:?}"))
+    let field = if role == Role::Admin { "admin.auth" } else { "admin.readOnly" };
+    name.map_or_else(|| field.to_owned(), |name| format!("user {name:?}"))
 }
 
 /// The token of a form is that of this browser.

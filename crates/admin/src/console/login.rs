@@ -48,7 +48,7 @@ fn form(console: &Console, back: &str, is_refused: bool) -> Html<String> {
                         label for="secret" { "Token" }
                         input #secret type="password" name="secret" autocomplete="current-password" required autofocus
                             aria-describedby="secret-help";
-                        p #secret-help .muted { "The secret that " code { "Relay.spec.admin.auth" } " names." }
+                        p #secret-help .muted { "The secret that " code { "Relay.spec.admin.auth" } " or " code { "readOnly" } " names." }
                         @if is_refused { p.error role="alert" { "This token is not accepted." } }
                         button.primary type="submit" { "Log in" }
                     }

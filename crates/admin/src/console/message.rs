@@ -84,10 +84,12 @@ pub(super) async fn show(
             (state_badge(row))
         }
         (facts(table, row, entry.entry.trace_parent.as_deref()))
-        (super::repair::of_message(&visitor, table, row))
-        (super::retrying::actions(&visitor, table, &entry))
-        @if entry.children.iter().map(|child| &child.0).chain([row]).any(super::edit::is_scheduled) {
-            div.actions { a.button href={ (message_path(table, id)) "/cancel" } { "Cancel…" } }
+        @if visitor.may_change() {
+            (super::repair::of_message(&visitor, table, row))
+            (super::retrying::actions(&visitor, table, &entry))
+            @if entry.children.iter().map(|child| &child.0).chain([row]).any(super::edit::is_scheduled) {
+                div.actions { a.button href={ (message_path(table, id)) "/cancel" } { "Cancel…" } }
+            }
         }
         section {
             h2 { "Path" }
@@ -108,7 +110,7 @@ pub(super) async fn show(
         (super::attempts::section(&console, "Failed attempts", &entry))
         (payload(&console, &entry))
         (headers(&entry))
-        (super::erase::link(row))
+        @if visitor.may_change() { (super::erase::link(row)) }
     };
     Ok(Page::new(&short(name, 60), Section::Messages, content).live().show(&console, &visitor))
 }

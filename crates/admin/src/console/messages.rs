@@ -202,7 +202,7 @@ pub(super) async fn show(
         }
         (filters::form(&console, &asked.pairs))
         @if !has_endpoints && !asked.get("endpoint").is_empty() { (endpoints::found(&console, asked.get("endpoint")).await.0) }
-        @if Tab::Unfinished.includes(asked.tab) { p { a.button href="/console/cancel" { "Cancel waiting messages…" } } }
+        @if visitor.may_change() && Tab::Unfinished.includes(asked.tab) { p { a.button href="/console/cancel" { "Cancel waiting messages…" } } }
         @if is_by_key { p.muted { a href=(asked.link(&[("by", "text")])) { "Look for it as a text instead" } } }
         @if has_endpoints { p.muted { a href=(asked.link(&[("by", "key")])) { "Look for it as a key instead" } } }
         @if is_key_unknown {
@@ -211,7 +211,7 @@ pub(super) async fn show(
                 a href=(asked.link(&[("by", "key")])) { "Search all messages for this key" }
             }
         }
-        (results(&console, &asked, &found).await)
+        (results(&console, &visitor, &asked, &found).await)
     };
     let page =
         Page { search: &text, dead_letters: counts.dead_letters, ..Page::new("Messages", Section::Messages, content) };
@@ -261,7 +261,7 @@ fn next(table: Scope, found: &SearchResult) -> String {
     found.next.map_or_else(|| END.to_owned(), |(place, _)| Cursor::new(table, place).to_string())
 }
 
-async fn results(console: &Console, asked: &Asked<'_>, found: &Found) -> Markup {
+async fn results(console: &Console, visitor: &Visitor, asked: &Asked<'_>, found: &Found) -> Markup {
     let rows = found.merged();
     let next = [next(Scope::Outbox, &found.outbox), next(Scope::Inbox, &found.inbox)];
     // Up to here both tables have been looked at.
@@ -279,7 +279,7 @@ async fn results(console: &Console, asked: &Asked<'_>, found: &Found) -> Markup 
         }
         @if rows.is_empty() { (nothing(console, asked, searched_to.is_some())) }
         @else {
-            (list::with_ways(console, &rows, true).await)
+            (list::with_ways(console, &rows, visitor.may_change()).await)
         }
         @if let Some(searched_to) = searched_to {
             p.muted.note {

@@ -102,10 +102,7 @@ fn query(pairs: &Pairs) -> String {
 pub(crate) fn router(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) -> Router {
     let access = parts.console.clone();
     let console = Arc::new(Console { parts, database, access });
-    let pages = Router::new()
-        .route(HOME, get(overview::show))
-        .route("/console/messages", get(messages::show))
-        .route("/console/messages/{table}/{id}", get(message::show))
+    let changes = Router::new()
         .route(
             "/console/messages/{table}/{id}/correct",
             get(edit::correction_form)
@@ -115,15 +112,21 @@ pub(crate) fn router(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) 
         .route("/console/messages/{table}/{id}/cancel", get(edit::confirm_cancel).post(edit::cancel))
         .route("/console/messages/{table}/{id}/try-now", post(retrying::try_now))
         .route("/console/messages/{table}/{id}/give-up", get(retrying::confirm).post(retrying::give_up))
-        .route("/console/dead-letters", get(dead_letters::show))
-        .route("/console/dead-letters/export", get(repair::export))
         .route("/console/dead-letters/{verb}", get(repair::preview).post(repair::act))
         .route("/console/dead-letters/{verb}/done", get(repair::result))
         .route("/console/destinations/{name}/{verb}", post(pause::act))
         .route("/console/ticked", get(ticked::preview).post(ticked::act))
-        .route("/console/endpoint", get(endpoint::show).post(endpoint::try_now))
+        .route("/console/endpoint", post(endpoint::try_now))
         .route("/console/cancel", get(cancel::preview).post(cancel::act))
         .route("/console/erase", get(erase::preview).post(erase::act))
+        .route_layer(middleware::from_fn(guard::for_admins));
+    let pages = changes
+        .route(HOME, get(overview::show))
+        .route("/console/messages", get(messages::show))
+        .route("/console/messages/{table}/{id}", get(message::show))
+        .route("/console/dead-letters", get(dead_letters::show))
+        .route("/console/dead-letters/export", get(repair::export))
+        .route("/console/endpoint", get(endpoint::show))
         .route("/console/live", get(live::show))
         .route("/console/live/events", get(live::events))
         .route("/console/logout", post(login::log_out))

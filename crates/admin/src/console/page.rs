@@ -77,6 +77,7 @@ impl Page<'_> {
                     input type="search" name="q" value=(self.search) placeholder={ "Find a message" @if console.has_endpoints() { " or tenant" } }
                         aria-label={ "Find a message by id, key, topic or a word of its payload" @if console.has_endpoints() { ", or an endpoint by tenant or id" } };
                 }
+                @if !visitor.may_change() { (badge(Tone::Quiet, "Read-only")) }
                 @if visitor.has_session {
                     form.logout method="post" action="/console/logout" { button.quiet type="submit" { "Log out" } }
                 }

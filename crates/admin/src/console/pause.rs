@@ -57,7 +57,7 @@ pub(super) fn button(visitor: &Visitor, destination: &checked::Destination, seen
     let is_paused = seen.is_some_and(|seen| seen.pause.is_some());
     let (verb, word) = if is_paused { ("resume", "Resume") } else { ("pause", "Pause") };
     html! {
-        @if is_paused || !destination.settings.paused {
+        @if visitor.may_change() && (is_paused || !destination.settings.paused) {
             form method="post" action={ "/console/destinations/" (destination.name) "/" (verb) } {
                 input type="hidden" name="token" value=(visitor.form_token);
                 button.small type="submit" aria-label={ (word) " " (destination.name) } { (word) }

@@ -1,5 +1,6 @@
 mod dead_letters;
 mod lists;
+mod read_only;
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -13,6 +14,7 @@ use tower::ServiceExt as _;
 
 use super::ConsoleAccess;
 use crate::{
+    Role,
     memory::{id, inbox_row, outbox_row},
     tests::World,
 };
@@ -28,10 +30,10 @@ fn open() -> World {
 /// Bearer tokens, as `admin.auth` checks them.
 fn closed() -> World {
     let mut world = World::new();
-    world.parts.console = ConsoleAccess::Login(Arc::new(|| vec![SECRET.to_owned()]));
+    world.parts.console = ConsoleAccess::Login(Arc::new(|| vec![(SECRET.to_owned(), Role::Admin)]));
     world.parts.admin_auth = Some(Arc::new(|headers, _| {
         let is_known = headers.get(header::AUTHORIZATION).is_some_and(|value| value == &format!("Bearer {SECRET}"));
-        is_known.then_some(()).ok_or_else(|| "wrong".to_owned())
+        is_known.then_some(Role::Admin).ok_or_else(|| "wrong".to_owned())
     }));
     world
 }
@@ -211,7 +213,7 @@ async fn a_login_opens_a_session_without_the_secret() {
     let later = format!("queuebox-session={}.{seal}", ends_at.parse::<i64>().unwrap() + 1);
     assert_eq!(send(&world, ask(later), "").await.0, StatusCode::UNAUTHORIZED);
     let mut rotated = closed();
-    rotated.parts.console = ConsoleAccess::Login(Arc::new(|| vec!["another".to_owned()]));
+    rotated.parts.console = ConsoleAccess::Login(Arc::new(|| vec![("another".to_owned(), Role::Admin)]));
     assert_eq!(send(&rotated, ask(session), "").await.0, StatusCode::UNAUTHORIZED);
 }
 

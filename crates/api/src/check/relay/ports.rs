@@ -66,8 +66,18 @@ pub(super) fn admin(case: &Case<'_>, spec: Option<&AdminSpec>) -> Option<Admin> 
     if enabled && spec.auth.is_none() && !spec.insecure.unwrap_or(false) {
         case.error_with_hint("spec.admin.auth", "required", "set it, or insecure: true for local tests");
     }
+    let at = "spec.admin.readOnly";
+    let read_only =
+        spec.read_only.as_ref().map(|it| case.accepted(at, "token", &it.token_from, it.previous_token_from.as_ref()));
+    if read_only.is_some() && spec.auth.is_none() {
+        case.error_with_hint(at, "requires spec.admin.auth", "set it, or everyone may change messages");
+    }
+    if read_only.is_some() && !enabled {
+        case.warning(at, "has no effect without spec.admin.enabled: true");
+    }
     enabled.then(|| Admin {
         auth,
+        read_only,
         max_transform_timeout: duration(spec.max_transform_timeout, SECOND),
         max_payload_bytes: spec.max_payload_size.map_or(64 << 10, |size| size.0),
         show_payloads: spec.show_payloads.unwrap_or(true),

@@ -6,7 +6,7 @@ use serde_with::skip_serializing_none;
 
 use crate::{
     crd::{exactly_one, rule},
-    spec::auth::InboundAuthSpec,
+    spec::auth::{BearerSpec, InboundAuthSpec},
     value::{DurationText, POSITIVE_DURATION_PATTERN, POSITIVE_SIZE_PATTERN, SizeText},
 };
 
@@ -58,6 +58,8 @@ pub struct AdminSpec {
     #[schemars(extend("x-kubernetes-validations" =
         exactly_one(&["bearer", "apiKey", "hmac", "standardWebhooks", "stripe", "github"])))]
     pub auth: Option<InboundAuthSpec>,
+    /// A bearer token that may use the console and the admin API, but change nothing. Requires auth.
+    pub read_only: Option<BearerSpec>,
     /// Longest time that testing a transform may take. Default 1s.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub max_transform_timeout: Option<DurationText>,
