@@ -170,6 +170,11 @@ pub fn router(parts: ManagementParts) -> Router {
     let whole_status = status_route(parts.clone(), database.clone());
     if !matches!(parts.console, ConsoleAccess::Off) {
         router = router.merge(console::router(parts, database));
+    } else {
+        let why = "The console is off, because other machines can reach this port. To turn it on, set \
+                   Relay.spec.admin.enabled to true, and name a secret in Relay.spec.admin.auth.bearer.tokenFrom";
+        let off = get(move || async move { Failure::new(StatusCode::NOT_FOUND, why) });
+        router = router.route("/", off.clone()).route("/console", off);
     }
     if let Some(admin) = admin {
         if admin.auth.is_none() {

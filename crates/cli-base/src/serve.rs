@@ -286,7 +286,9 @@ impl Server {
         let pollers = start_pollers(sources.brokers, &worker, &stop_polling, &mut tasks);
         tasks.push(worker.share_history(relay.sources.iter().map(|it| it.name.clone()).collect(), &stop_polling));
 
-        let rejected = worker.rejected_webhooks();
+        let base_path = sources.port.base_path.trim_end_matches('/');
+        let paths = Vec::from_iter(sources.http.iter().map(|it| format!("{base_path}{}", it.route.settings.path)));
+        let rejected = worker.rejected_webhooks().with_paths(&paths);
         sources.http.iter().for_each(|source| rejected.add_source(&source.route.name));
         let activities = metrics.sources.clone();
         sources.port.on_rejected = Arc::new(move |it| {

@@ -39,11 +39,19 @@ type SourceAndStatus = (Option<String>, u16);
 pub struct RejectedWebhooks {
     counter: IntCounterVec,
     recent: Arc<Mutex<BTreeMap<SourceAndStatus, Rejections>>>,
+    /// The paths of all Sources. Only the log has them, because a path may serve as a secret.
+    paths: Arc<str>,
 }
 
 impl RejectedWebhooks {
     pub(crate) fn new(counter: IntCounterVec) -> Self {
-        Self { counter, recent: Arc::default() }
+        Self { counter, recent: Arc::default(), paths: Arc::default() }
+    }
+
+    /// Names these paths in the log when a request has none of them.
+    #[must_use]
+    pub fn with_paths(self, paths: &[String]) -> Self {
+        Self { paths: paths.join(", ").into(), ..self }
     }
 
     /// Starts the series of an HTTP source.
@@ -57,7 +65,8 @@ impl RejectedWebhooks {
     pub fn record(&self, source: Option<&str>, status: u16, reason: &str) {
         self.counter.with_label_values(&[source.unwrap_or_default(), &status.to_string()]).inc();
         if let Some(count) = self.remember(source, status, reason) {
-            tracing::warn!(source, status, count, "webhook rejected: {reason}");
+            let paths = (status == 404).then_some(&*self.paths);
+            tracing::warn!(source, status, count, paths, "webhook rejected: {reason}");
         }
     }
 

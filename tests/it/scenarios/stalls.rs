@@ -144,6 +144,7 @@ async fn rejected_webhooks_are_counted_logged_and_named_on_mysql() {
     assert!(worker.get("/console").await.body.contains(parts[0]));
     assert_eq!(worker.get("/health/ready").await.status, 200, "a stranger can't make a worker unhealthy");
     worker.process.wait_output("webhook rejected: no Source has the path", PATIENCE).await;
+    worker.process.wait_output("paths=\"/inbox/", PATIENCE).await;
     let log = worker.process.output();
     assert!((1..=3).contains(&log.matches("compare spec.http.auth").count()), "one line a minute:\n{log}");
     world.finish().await;

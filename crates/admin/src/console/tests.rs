@@ -70,6 +70,7 @@ async fn there_is_no_console_unless_it_is_turned_on() {
     for path in ["/", "/console", "/console/console.css", "/console/login"] {
         assert_eq!(get(&world, path).await.0, StatusCode::NOT_FOUND, "{path}");
     }
+    assert!(get(&world, "/").await.2.contains("Relay.spec.admin.auth.bearer.tokenFrom"));
 }
 
 #[tokio::test]

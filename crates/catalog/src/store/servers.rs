@@ -242,6 +242,7 @@ fn target(login: &checked::DatabaseLogin, secrets: &Arc<dyn SecretResolver>) -> 
         },
         password: optional(password, secrets),
         tls: Tls::default(),
+        is_from_url: false,
     })
 }
 

@@ -241,14 +241,10 @@ pub async fn check_endpoints(relay: &Relay, store: &dyn Store) -> Result<Vec<Str
     Ok(problems)
 }
 
-/// The store names the fields of a login. With a URL, all of them are in one field, and `awsIam` has no password.
+/// The store names the fields of a login, but `awsIam` has no password.
 fn add_field_hint(relay: &Relay, mut fault: Fault) -> Fault {
     if let Some(fix) = token_login_fix(relay, &fault) {
         fault.detail += &format!("; {fix}");
-    }
-    let DatabaseServer::Postgres(server) = &relay.database.server else { return fault };
-    if fault.code == FaultCode::Login && matches!(server.login, DatabaseLogin::Url(_)) {
-        fault.detail += "; the credentials are in Relay.spec.database.postgres.urlFrom";
     }
     fault
 }

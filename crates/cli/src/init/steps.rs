@@ -56,9 +56,11 @@ fn prepare_destination(choices: &Choices) -> Option<Step> {
         _ => None,
     };
     let create = match choices.destination {
-        Destination::Kafka => Some("Create the topic events in Kafka."),
-        Destination::Rabbitmq => Some("Create the topic exchange events in RabbitMQ, and bind a queue to it with #."),
-        Destination::Nats => Some("Create a stream for the subjects events.> in NATS."),
+        Destination::Kafka => Some("Create the topic \"events\" in Kafka."),
+        Destination::Rabbitmq => {
+            Some("Create the topic exchange \"events\" in RabbitMQ, and bind a queue to it with \"#\".")
+        }
+        Destination::Nats => Some("Create a stream for the subjects \"events.>\" in NATS."),
         Destination::Http | Destination::Sqs | Destination::Sns | Destination::Pubsub => None,
     };
     let sentences: Vec<&str> = replace.as_deref().into_iter().chain(create).collect();

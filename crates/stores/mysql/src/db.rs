@@ -231,13 +231,14 @@ fn advice(error: &sqlx::Error, target: &Target) -> String {
     let (database, username) = (&target.database, target.username.current().unwrap_or_default());
     let is_plain_socket = target.host.starts_with('/') && target.tls.mode == TlsMode::Disable;
     match number(error) {
-        Some(1049) => format!("; create it (CREATE DATABASE `{database}`), or correct {fields}.database"),
-        Some(1045) if is_plain_socket => {
-            format!("; correct {fields}.username or passwordFrom. If they are right, this user needs TLS: {USE_TLS}")
-        }
-        Some(1045 | 1698) => format!(
-            "; correct {fields}.username or passwordFrom, or give the user that password (ALTER USER '{username}' IDENTIFIED BY '…')"
+        Some(1049) => format!(
+            "; create it (CREATE DATABASE `{database}`), or correct {}",
+            target.setting(fields, "its name", "database")
         ),
+        Some(1045) if is_plain_socket => {
+            format!("{}. If that is right, this user needs TLS: {USE_TLS}", target.login_advice(fields))
+        }
+        Some(1045 | 1698) => target.login_advice(fields),
         Some(1044) => format!("; GRANT ALL ON `{database}`.* TO '{username}'"),
         Some(1130) => format!("; let the user in from here (CREATE USER '{username}'@'%' IDENTIFIED BY '…')"),
         Some(_) => String::new(),
@@ -249,7 +250,7 @@ fn advice(error: &sqlx::Error, target: &Target) -> String {
             format!("; set {fields}.tls.caFrom to the authority of the server's certificate, which must name this host")
         }
         None if matches!(error, sqlx::Error::Tls(_)) => format!("; look at {fields}.tls"),
-        None => format!("; is it running, and are {fields}.host and port (or urlFrom) right?"),
+        None => target.address_advice(fields),
     }
 }
 

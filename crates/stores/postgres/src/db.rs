@@ -208,7 +208,7 @@ impl Db {
                 Some("08P01" | "0A000" | "XX000") if self.config.pooler == Pooler::None => {
                     "; if a connection pooler is in the way, remove Relay.spec.database.pooler".to_owned()
                 }
-                _ => advice(&error, database, &username) + self.hosts.advice().as_str(),
+                _ => advice(&error, self.hosts.current(), &username) + self.hosts.advice().as_str(),
             },
             error: Box::new(error),
         }
@@ -301,22 +301,25 @@ fn may_refuse_settings(error: &Error) -> bool {
 }
 
 /// The statement or the field that lets the next try succeed.
-fn advice(error: &sqlx::Error, database: &str, username: &str) -> String {
+fn advice(error: &sqlx::Error, target: &Target, username: &str) -> String {
+    let database = &target.database;
     let fields = "Relay.spec.database.postgres";
     match queuebox_sql::errors::code(error).as_deref() {
-        Some("3D000") => format!("; create it (CREATE DATABASE \"{database}\"), or correct {fields}.database"),
-        Some("28P01") => format!(
-            "; correct {fields}.username or passwordFrom, or give the role that password (ALTER ROLE \"{username}\" PASSWORD '…')"
+        Some("3D000") => format!(
+            "; create it (CREATE DATABASE \"{database}\"), or correct {}",
+            target.setting(fields, "its name", "database")
         ),
+        Some("28P01") => target.login_advice(fields),
         Some("28000") => format!(
-            "; create the role (CREATE ROLE \"{username}\" LOGIN PASSWORD '…'), allow it in pg_hba.conf, or correct {fields}.username"
+            "; create the role (CREATE ROLE \"{username}\" LOGIN PASSWORD '…'), allow it in pg_hba.conf, or correct {}",
+            target.setting(fields, "the login", "username")
         ),
         Some("42501") => format!("; GRANT CONNECT ON DATABASE \"{database}\" TO \"{username}\""),
         Some(_) => String::new(),
         None if matches!(error, sqlx::Error::Tls(_)) || error.to_string().contains("invalid peer certificate") => {
             format!("; check {fields}.tls")
         }
-        None => format!("; check that it is running, and {fields}.host and port (or urlFrom)"),
+        None => target.address_advice(fields),
     }
 }
 

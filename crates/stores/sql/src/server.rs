@@ -47,6 +47,8 @@ pub struct Target {
     pub password: Option<Secret>,
     /// TLS.
     pub tls: Tls,
+    /// The manifest has a URL instead of fields for the parts.
+    pub is_from_url: bool,
 }
 
 /// What a new connection needs to know and must not keep.
@@ -65,6 +67,21 @@ pub struct Credentials {
 }
 
 impl Target {
+    /// Says where the manifest has a `part` of the connection: in its URL, or in these `fields` of the `block`.
+    pub fn setting(&self, block: &str, part: &str, fields: &str) -> String {
+        if self.is_from_url { format!("{part} in the URL of {block}.urlFrom") } else { format!("{block}.{fields}") }
+    }
+
+    /// The advice after a refused password. It does not suggest a new password, which would lock the application out.
+    pub fn login_advice(&self, block: &str) -> String {
+        format!("; correct {}", self.setting(block, "the login", "username or passwordFrom"))
+    }
+
+    /// The advice for a server that does not respond.
+    pub fn address_advice(&self, block: &str) -> String {
+        format!("; check that it is running, and {}", self.setting(block, "the address", "host and port"))
+    }
+
     /// Reads all secrets as they are now. The error names the field and the reference.
     pub fn credentials(&self) -> Result<Credentials, String> {
         let read = |what: &str, secret: Option<&Secret>| match secret {

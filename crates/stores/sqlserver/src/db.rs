@@ -229,7 +229,7 @@ impl Connector for Server {
         }
         let connected = Box::pin(self.log_in(&credentials)).await.map_err(|error| {
             let username = credentials.username.as_deref().unwrap_or_default();
-            let mut advice = advice(&error, &target.database, username);
+            let mut advice = advice(&error, target, username);
             if self.config.is_strict && error.code().is_none() {
                 advice.push_str(
                     " (encrypt=strict needs SQL Server 2022 or Azure SQL; set encrypt=true for older servers)",
@@ -371,17 +371,17 @@ fn settings(statement_timeout: Duration) -> String {
 }
 
 /// The statement or the field that lets the next try succeed.
-fn advice(error: &Driver, database: &str, username: &str) -> String {
+fn advice(error: &Driver, target: &Target, username: &str) -> String {
+    let database = &target.database;
     let fields = "Relay.spec.database.sqlserver";
     match error.code() {
         Some(911 | 4060) => {
             format!(
-                "; create it (CREATE DATABASE [{database}]) and let the user in (CREATE USER [{username}]), or correct {fields}.database"
+                "; create it (CREATE DATABASE [{database}]) and let the user in (CREATE USER [{username}]), or correct {}",
+                target.setting(fields, "its name", "database")
             )
         }
-        Some(18456) => format!(
-            "; correct {fields}.username or passwordFrom, or give the login that password (ALTER LOGIN [{username}] WITH PASSWORD = '…')"
-        ),
+        Some(18456) => target.login_advice(fields),
         Some(18450..=18452) => {
             "; QueueBox logs in with user and password; allow it on the server (mixed authentication mode)".to_owned()
         }
@@ -398,7 +398,7 @@ fn advice(error: &Driver, database: &str, username: &str) -> String {
             Driver::Protocol(_) => {
                 format!("; look at {fields}.tls.mode: one side demands encryption that the other one does not offer")
             }
-            _ => format!("; is it running, and are {fields}.host and port (or urlFrom) right?"),
+            _ => target.address_advice(fields),
         },
     }
 }

@@ -88,7 +88,7 @@ impl Answer {
                 format!("{reason}; compare spec.http.auth of the Source with the sender's settings").into()
             }
             Self::NotFound => {
-                "no Source has the path; it must be inbox.basePath followed by spec.http.path of a Source".into()
+                "no Source has the path; compare the sender's URL with the paths in the worker's log".into()
             }
             Self::OtherMethod => "the method is not POST".into(),
             Self::TimedOut => "the body did not arrive within inbox.bodyTimeout".into(),

@@ -97,8 +97,8 @@ impl Dispatcher {
     pub(super) fn report_availability(&mut self, index: usize, held_because: Option<String>, now: Instant) {
         let destination = self.name(index);
         match held_because {
-            Some(reason) => tracing::warn!(destination, "pausing destination: {reason}"),
-            None => tracing::info!(destination, "resuming destination"),
+            Some(reason) => tracing::warn!(destination, "destination unavailable, its messages wait: {reason}"),
+            None => tracing::info!(destination, "destination available again"),
         }
         self.pace.look_now(now);
         self.show_state(now);

@@ -189,7 +189,16 @@ fn target(host: String, port: u16, username: String, password: Option<String>) -
         return Err(UrlError::Missing("user name; QueueBox logs in with a name and a password"));
     }
     let (username, password) = (Secret::fixed(username), password.map(Secret::fixed));
-    Ok(Target { host, port, other_hosts: Vec::new(), database: String::new(), username, password, tls: Tls::default() })
+    Ok(Target {
+        is_from_url: true,
+        host,
+        port,
+        other_hosts: Vec::new(),
+        database: String::new(),
+        username,
+        password,
+        tls: Tls::default(),
+    })
 }
 
 fn is_password(key: &str) -> bool {
