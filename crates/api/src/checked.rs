@@ -157,6 +157,8 @@ pub enum DatabaseServer {
         path: String,
         /// How long a statement waits for another writer.
         busy_timeout: Duration,
+        /// The manifest names no database at all.
+        is_default: bool,
     },
 }
 

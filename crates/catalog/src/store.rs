@@ -31,7 +31,7 @@ pub struct Opened {
 /// # Errors
 /// A database that cannot be configured (an unreadable URL, a file that cannot be made).
 pub async fn open_store(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Result<Opened, Fault> {
-    if let checked::DatabaseServer::Sqlite { path, busy_timeout } = &relay.database.server {
+    if let checked::DatabaseServer::Sqlite { path, busy_timeout, .. } = &relay.database.server {
         let store = Arc::new(queuebox_sqlite::open(sqlite(relay, path.into(), *busy_timeout)?).await?);
         return Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings: Vec::new() });
     }
@@ -50,7 +50,7 @@ pub async fn open_store_to_read(
     relay: &checked::Relay,
     secrets: &Arc<dyn SecretResolver>,
 ) -> Result<Arc<dyn Store>, Fault> {
-    let checked::DatabaseServer::Sqlite { path, busy_timeout } = &relay.database.server else {
+    let checked::DatabaseServer::Sqlite { path, busy_timeout, .. } = &relay.database.server else {
         return Ok(open_store(relay, secrets).await?.store);
     };
     let config = SqliteConfig { is_read_only: true, ..sqlite(relay, path.into(), *busy_timeout)? };

@@ -81,6 +81,9 @@ pub fn router(parts: Parts) -> (Router, watch::Sender<Readiness>) {
             // Each scrape takes a snapshot first.
             log_dropped.inc_by(crate::log::newly_dropped());
             let mut state = parts.worker.state();
+            for why in state.dispatcher.destinations.iter_mut().filter_map(|it| it.held_because.as_mut()) {
+                *why = crate::container::with_hint(why);
+            }
             state.hazards.extend(parts.shared_inbox.clone());
             state.migration = parts.migration.as_ref().and_then(|migration| migration.borrow().describe());
             state

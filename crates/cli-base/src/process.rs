@@ -2,7 +2,7 @@
 
 use std::{process::ExitCode, time::Duration};
 
-use crate::{log, manifests, output};
+use crate::{container, log, manifests, output};
 
 /// How long the end of the process waits for running threads.
 const THREADS_MAX: Duration = Duration::from_secs(1);
@@ -50,7 +50,10 @@ fn exit_code(outcome: anyhow::Result<()>) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(error) => {
-            log::finish(&format!("queuebox: {}\n", output::printable(&without_secrets(&chain(&error)))));
+            log::finish(&format!(
+                "queuebox: {}\n",
+                output::printable(&without_secrets(&container::with_hint(&chain(&error))))
+            ));
             ExitCode::from(if error.is::<manifests::WrongUsage>() { 2 } else { 1 })
         }
     }

@@ -60,6 +60,8 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
     }
     fit_into_memory(&mut loaded);
     let has_address = options.address.is_some() || loaded.relay.http.address.is_some();
+    database::log_local_file(&loaded.relay);
+    let (relay, secrets) = (loaded.relay.clone(), loaded.secrets.clone());
     let mut signals = Signals::new()?;
     let (mut server, ports) = Box::pin(start(loaded, options, &mut signals)).await?;
     if !has_address && ports.data.ip().is_loopback() {
@@ -73,9 +75,10 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
         tracing::info!("console: http://{}/console", ports.management);
     }
     tracing::info!(
-        "ready: inbox on http://{}, health and metrics on http://{}; stop with Ctrl-C",
+        "ready: inbox on http://{}, health and metrics on http://{}; database {}; stop with Ctrl-C",
         ports.data,
-        ports.management
+        ports.management,
+        database::name(&relay, &secrets)
     );
     loop {
         let prepared = async {

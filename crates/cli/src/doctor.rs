@@ -10,7 +10,7 @@ use std::{fmt::Write as _, sync::Arc, time::Duration};
 use anyhow::bail;
 use clap::Args;
 use futures::future::join_all;
-use queuebox::last_relay;
+use queuebox::{container, last_relay};
 use queuebox_catalog::{BrokerSource, Catalog, open_store};
 use queuebox_core::{
     Fault, FaultCode,
@@ -51,7 +51,12 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let (mut findings, destinations, sources) =
         tokio::join!(database(&loaded), destinations(&loaded), sources(&loaded));
     drop(shown);
+    let vanishing = container::vanishing_database(&loaded.relay);
+    findings.extend(vanishing.map(|(warning, fix)| finding("volume", "warning", &warning, Some(&fix))));
     findings.extend(destinations.into_iter().chain(sources));
+    for finding in findings.iter_mut().filter(|finding| finding.level == "error") {
+        finding.detail = container::with_hint(&finding.detail);
+    }
     match options.output {
         Output::Json => print_json(&findings)?,
         Output::Text => out!("{}", lines(&findings)),

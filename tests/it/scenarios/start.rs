@@ -176,3 +176,18 @@ async fn short_outage_makes_no_dead_letters(kind: Kind) {
 
 crate::support::on_mysql!(short_outage_makes_no_dead_letters);
 on_servers!(renames_exclude_migrations, start_waits_for_the_database, start_gives_up_with_the_field);
+
+#[tokio::test]
+async fn the_start_and_doctor_name_a_file_that_will_vanish_on_sqlite() {
+    let in_memory = tempfile::tempdir_in("/dev/shm").unwrap();
+    let file = in_memory.path().join("queuebox.db");
+    let world =
+        World::with(crate::support::Db::sqlite(&file).await, in_memory).await.relay(json!({ "database": null }));
+    let worker = world.start().await;
+    let warning = format!("{} is kept only in memory", file.display());
+    for line in ["the Relay names no database", &warning, &format!("; database sqlite {};", file.display())] {
+        worker.process.wait_output(line, PATIENCE).await;
+    }
+    assert!(world.printed(&["doctor"]).await.contains(&format!("warning  volume: {warning}")));
+    world.finish().await;
+}

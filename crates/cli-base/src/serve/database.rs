@@ -9,7 +9,7 @@ use queuebox_api::{
     checked::{DatabaseLogin, DatabaseServer, Relay, Source},
     status::CONFIRMED_AFTER,
 };
-use queuebox_catalog::{Opened, open_store};
+use queuebox_catalog::{Opened, database_address, open_store};
 use queuebox_core::{
     Class, Fault, FaultCode,
     message::Consumption,
@@ -27,7 +27,7 @@ use super::{
     migration::{self, Migration},
     rollout::tables::{Finding, TableCheck},
 };
-use crate::last_relay;
+use crate::{container, last_relay};
 
 /// A database that a worker can run on.
 pub(super) struct Usable {
@@ -103,8 +103,29 @@ pub(super) async fn open(
             FaultCode::Busy | FaultCode::Lock => "locked by another process",
             _ => "unavailable",
         };
-        tracing::warn!("database {what}, retrying: {}", fault.detail);
+        tracing::warn!("database {what}, retrying: {}", container::with_hint(&fault.detail));
         tokio::time::sleep(pause).await;
+    }
+}
+
+/// Names the database for the log, without its login.
+pub(super) fn name(relay: &Relay, secrets: &Arc<dyn SecretResolver>) -> String {
+    let place = match &relay.database.server {
+        DatabaseServer::Sqlite { path, .. } => std::path::absolute(path).ok().map(|it| it.display().to_string()),
+        _ => database_address(relay, secrets),
+    };
+    format!("{} {}", relay.database.server.kind(), place.unwrap_or_default())
+}
+
+/// Tells users of a SQLite file that they may not expect, or may lose.
+pub(super) fn log_local_file(relay: &Relay) {
+    if let DatabaseServer::Sqlite { path, is_default: true, .. } = &relay.database.server {
+        tracing::info!(
+            "the Relay names no database, so it uses the local SQLite file {path}; set Relay.spec.database for yours"
+        );
+    }
+    if let Some((warning, fix)) = container::vanishing_database(relay) {
+        tracing::warn!("{warning}; {fix}");
     }
 }
 

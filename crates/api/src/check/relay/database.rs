@@ -109,8 +109,11 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
                 "looks like a connection string, but is used as a file name; set only the path",
             );
         }
-        found =
-            Some(DatabaseServer::Sqlite { path: it.path.clone(), busy_timeout: duration(it.busy_timeout, SECOND * 5) });
+        found = Some(DatabaseServer::Sqlite {
+            path: it.path.clone(),
+            busy_timeout: duration(it.busy_timeout, SECOND * 5),
+            is_default: false,
+        });
     }
     check_tables(case, spec);
     Some(with_defaults(found?, spec))
@@ -118,7 +121,7 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
 
 /// What a local run uses where no database is named.
 fn local_sqlite() -> DatabaseServer {
-    DatabaseServer::Sqlite { path: "./queuebox.db".to_owned(), busy_timeout: SECOND * 5 }
+    DatabaseServer::Sqlite { path: "./queuebox.db".to_owned(), busy_timeout: SECOND * 5, is_default: true }
 }
 
 fn with_defaults(server: DatabaseServer, spec: &DatabaseSpec) -> Database {
