@@ -11,10 +11,12 @@ services:
     command: ["run", "--file", "/etc/queuebox"]
     environment:
       SHOP_DB_PASSWORD: ${SHOP_DB_PASSWORD:-change-me}
+      SHOP_CONSOLE_TOKEN: ${SHOP_CONSOLE_TOKEN:-change-me}
     volumes: ["./manifests:/etc/queuebox:ro"]
     ports:
-      - "8080:8080"            # webhooks
-      - "127.0.0.1:9090:9090"  # health, metrics and status: only for this machine
+      # Only for this machine: the Source has no auth yet, and published ports bypass a firewall such as ufw.
+      - "127.0.0.1:8080:8080"  # webhooks
+      - "127.0.0.1:9090:9090"  # console, health, metrics and status
     healthcheck:
       test: ["CMD", "queuebox", "probe", "http://127.0.0.1:9090/readyz"]
       interval: 5s
@@ -44,6 +46,7 @@ services:
   receiver:
     image: python:3-alpine
     command: ["python3", "-u", "/receiver.py"]
+    init: true
     configs:
       - source: receiver
         target: /receiver.py
@@ -67,4 +70,5 @@ configs:
           def log_message(self, *_):
               pass
 
+      http.server.ThreadingHTTPServer.request_queue_size = 512
       http.server.ThreadingHTTPServer(("", 8099), Receiver).serve_forever()

@@ -14,6 +14,9 @@ spec:
   routes:
     - topics: ["order.**"]
       destinations: [warehouse]
+  admin:
+    enabled: true
+    auth: {bearer: {tokenFrom: {env: SHOP_CONSOLE_TOKEN}}}
   retention:
     outbox: {maxAge: 7d}
     inbox: {maxAge: 30d}
