@@ -14,11 +14,12 @@ use queuebox_core::{
     message::{Consumption, State},
     ports::{
         MessageHistory, Pauses, Scope,
+        cleanup::{Cleanup, CleanupTarget},
         history::{
-            Deleted, Direction, Edit, EndpointFilter, Expansion, HistoryCursor, HistoryEntry, HistoryFilter,
-            HistoryRow, Place, Pruned, Select, Selected,
+            Direction, Edit, EndpointFilter, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Place,
+            Select, Selected,
         },
-        outbox::{DeadOfKey, PruneRule},
+        outbox::DeadOfKey,
         pauses::Pause,
         undelivered::{Undelivered, UndeliveredFilter},
         waiting::{WaitingQuery, WaitingRow},
@@ -320,14 +321,6 @@ impl MessageHistory for Memory {
         unreachable!("tested on real databases")
     }
 
-    async fn date_dead_letters(&self, _: &[Uuid]) -> Result<(), Fault> {
-        unreachable!("tested on real databases")
-    }
-
-    async fn delete_finished(&self, _: Scope, _: State, _: &[Uuid]) -> Result<Deleted, Fault> {
-        unreachable!("tested on real databases")
-    }
-
     async fn first_dead_letters(&self, _: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
         unreachable!("tested on real databases")
     }
@@ -351,7 +344,7 @@ impl MessageHistory for Memory {
         unreachable!("only real databases erase and count")
     }
 
-    async fn prune(&self, _: Scope, _: State, _: PruneRule, _: u32) -> Result<Pruned, Fault> {
-        unreachable!("retention is not part of this crate")
+    fn cleanup(&self, _: CleanupTarget) -> Box<dyn Cleanup + '_> {
+        unreachable!("tested on real databases")
     }
 }

@@ -133,7 +133,7 @@ impl<'a> Catalog<'a> {
                 flush_bytes_max: AdmissionLimits::default().flush_bytes_max.min(insert_max),
                 ..AdmissionLimits::default()
             },
-            retention: retention(&relay.retention),
+            retention: retention(&relay.retention, &relay.database),
             inbox_gauge_interval: relay.inbox.pending_gauge_interval,
             sources: relay.sources.iter().map(|source| (source.name.clone(), source.settings.consumption)).collect(),
             tracer: None,
@@ -176,21 +176,28 @@ impl<'a> Catalog<'a> {
     }
 }
 
-fn retention(retention: &checked::Retention) -> Vec<(Scope, TableRetention)> {
-    let tables = [(Scope::Outbox, &retention.outbox), (Scope::Inbox, &retention.inbox)];
-    tables.into_iter().filter_map(|(scope, table)| Some((scope, table_retention(table.as_ref()?)))).collect()
+fn retention(retention: &checked::Retention, database: &checked::Database) -> Vec<(Scope, TableRetention)> {
+    let outbox = retention.outbox.iter().map(|it| (Scope::Outbox, table_retention(it, &database.outbox_table)));
+    let inbox = retention.inbox.iter().map(|it| (Scope::Inbox, table_retention(it, &database.inbox_table)));
+    outbox.chain(inbox).collect()
 }
 
 /// A thousand years: no database holds times before its calendar.
 const AGE_MAX: Duration = Duration::from_secs(1_000 * 365 * 86_400);
 
-fn table_retention(table: &checked::TableRetention) -> TableRetention {
+fn table_retention(table: &checked::TableRetention, name: &str) -> TableRetention {
     let older = |age: Duration| PruneRule::OlderThan(u64::try_from(age.min(AGE_MAX).as_millis()).unwrap_or(u64::MAX));
     let (rule, dead_rule) = match table.keep {
         checked::Keep::Age { finished, dead } => (finished.map(older), dead.map(older)),
         checked::Keep::Count(count) => (Some(PruneRule::Beyond(count)), Some(PruneRule::Beyond(count))),
     };
-    TableRetention { rule, dead_rule, cleanup_interval: table.cleanup_interval, batch_size: table.batch_size }
+    TableRetention {
+        table_name: name.to_owned(),
+        rule,
+        dead_rule,
+        cleanup_interval: table.cleanup_interval,
+        batch_size: table.batch_size,
+    }
 }
 
 fn optional_transform(
@@ -217,8 +224,10 @@ mod tests {
     fn an_age_that_is_not_given_prunes_nothing() {
         let keep = |finished, dead| {
             let keep = checked::Keep::Age { finished, dead };
-            let kept =
-                table_retention(&checked::TableRetention { keep, cleanup_interval: Duration::ZERO, batch_size: 1 });
+            let kept = table_retention(
+                &checked::TableRetention { keep, cleanup_interval: Duration::ZERO, batch_size: 1 },
+                "outbox",
+            );
             (kept.rule, kept.dead_rule)
         };
         let second = Duration::from_secs(1);

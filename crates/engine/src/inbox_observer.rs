@@ -168,9 +168,9 @@ pub enum InboxEvent<'a> {
     Cleaned {
         /// This table.
         table: Scope,
-        /// How long it took.
-        took: Duration,
-        /// The wall clock's time at the end, microseconds since 1970.
+        /// How long it took, if this worker has just done it.
+        took: Option<Duration>,
+        /// The database's time at the end, microseconds since 1970.
         ended_at_us: i64,
     },
 }

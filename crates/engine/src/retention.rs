@@ -1,41 +1,50 @@
-//! Deletes finished rows that are old enough, or too many (contract 11).
+//! Decides when a table is cleaned up, and by which worker (contract 11). The store does the deleting.
 //!
 //! Invariants:
-//! - Only finished rows go: `sent` and `dead`, `processed` and `dead`.
-//! - A dead letter that holds its key stays.
-//! - A row that cannot be deleted is skipped and named.
-//! - Short steps, each of them the store's; between two of them the database gets as much rest as the last one took.
-//! - Several workers may do this at once; none has to.
+//! - Only the owner of the first lane of the outbox cleans up. All workers show the outcome.
+//! - A restart begins no pass that is not due.
+//! - Between two steps, the database gets as much rest as the last one took.
 
-mod rows;
+mod last_pass;
 
 use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use queuebox_core::{
-    Class, Fault,
+    Fault,
     message::State,
-    ports::{MessageHistory, Scope, Store, outbox::PruneRule},
+    ports::{
+        Inbox, MessageHistory, Record, Scope, Store,
+        cleanup::{Cleanup, CleanupTarget, HoldsKey, Routed, Step},
+        outbox::PruneRule,
+    },
+    redact::redact,
     retry::Backoff,
 };
-use tokio::{sync::watch, time::Instant};
-use tokio_util::sync::CancellationToken;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
 
-use self::rows::{RowPass, Skipped};
+use self::last_pass::{LastPass, rules_of};
 use crate::{
     config::RelayConfig,
     ids::Ids,
     inbox_observer::{InboxEvent, InboxObserver},
+    outbox::routing::Routes,
+    worker::lease_manager::LeaseState,
 };
 
 /// What is kept of one table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableRetention {
+    /// The name of the table in the database.
+    pub table_name: String,
     /// What goes of the finished rows that are not dead; `None` = nothing.
     pub rule: Option<PruneRule>,
     /// What goes of the dead ones: `deadMaxAge`, else the same; `None` = nothing.
     pub dead_rule: Option<PruneRule>,
-    /// Time between two clean-ups; the first is at start.
+    /// Time between two clean-ups.
     pub cleanup_interval: Duration,
     /// The most rows of one transaction.
     pub batch_size: u32,
@@ -69,6 +78,12 @@ const FAILURES_MAX: u32 = 8;
 /// Longest rest between two steps.
 const REST_MAX: Duration = Duration::from_secs(1);
 
+/// How often a worker reads the record while another one should be cleaning up.
+const WATCH_EVERY: Duration = Duration::from_secs(10);
+
+/// Skipped rows whose ids users are told.
+const NAMED: usize = 3;
+
 /// The cleanup of one table. Run it with [`Retention::run`].
 pub struct Retention {
     /// Which table.
@@ -77,100 +92,147 @@ pub struct Retention {
     pub keep: TableRetention,
     /// The finished rows.
     pub history: Arc<dyn MessageHistory>,
+    /// Keeps the record of the last pass.
+    pub records: Arc<dyn Inbox>,
+    /// Says which lanes this worker owns.
+    pub lease: watch::Receiver<LeaseState>,
     /// The clock of the database.
     pub clock: Clock,
     /// The Relay, if dead letters of this table can hold their keys.
     pub holding: Option<Arc<RelayConfig>>,
-    /// Jitter, and the time that is shown.
+    /// Jitter.
     pub ids: Arc<Ids>,
     /// Counts.
     pub observer: Arc<dyn InboxObserver>,
     /// `None` if the last cleanup deleted all that it should.
     pub failure: watch::Sender<Option<CleanupProblem>>,
-    /// Ends it between two steps.
-    pub stop: CancellationToken,
+}
+
+/// The cleanup of each state that has a rule.
+type Cleanups<'a> = Vec<(State, Box<dyn Cleanup + 'a>)>;
+
+/// Why a pass ended early.
+enum Interrupted {
+    /// Another worker is in charge now.
+    Replaced,
+    Failed(Fault),
+}
+
+fn holds_key(relay: Arc<RelayConfig>) -> HoldsKey {
+    let mut routes = Routes::new(relay);
+    Box::new(move |row: &Routed| routes.holding(&row.topic, row.destination.as_deref(), row.is_child).next().is_some())
 }
 
 impl Retention {
-    /// Cleans up now and every `cleanup_interval`, until `stop` is cancelled.
+    /// Runs until it is dropped, which is safe at any moment.
     pub async fn run(self) {
-        while !self.stop.is_cancelled() {
-            let began = Instant::now();
-            match self.clean().await {
-                Ok(skipped) => {
-                    let skipped = skipped.describe(self.table).inspect(|skipped| tracing::warn!("cleanup {skipped}"));
-                    self.failure.send_replace(skipped.map(|detail| CleanupProblem { detail, has_stopped: false }));
-                    self.observer.observe(&InboxEvent::Cleaned {
-                        table: self.table,
-                        took: began.elapsed(),
-                        ended_at_us: self.ids.now_us(),
-                    });
-                }
-                Err(fault) => {
-                    self.failure.send_replace(Some(CleanupProblem { detail: fault.to_string(), has_stopped: true }));
-                    tracing::warn!(%fault, table = ?self.table, "cleanup failed, retrying after cleanupInterval");
-                }
-            }
-            self.rest(self.keep.cleanup_interval).await;
+        let mut cleanups = self.cleanups();
+        loop {
+            let pause = self.clean_if_due(&mut cleanups).await.unwrap_or_else(|fault| {
+                tracing::debug!(%fault, table = self.keep.table_name, "cannot read when the next cleanup is due");
+                WATCH_EVERY.min(self.keep.cleanup_interval)
+            });
+            sleep(pause).await;
         }
     }
 
-    async fn clean(&self) -> Result<Skipped, Fault> {
-        let mut skipped = Skipped::default();
-        let finished = match self.table {
-            Scope::Outbox => State::Sent,
-            Scope::Inbox => State::Processed,
+    fn cleanups(&self) -> Cleanups<'_> {
+        let finished = if self.table == Scope::Outbox { State::Sent } else { State::Processed };
+        let cleanup = |(state, rule): (State, Option<PruneRule>)| {
+            let holds_key = self.holding.clone().filter(|_| state == State::Dead).map(holds_key);
+            let target =
+                CleanupTarget { table: self.table, state, rule: rule?, batch_size: self.keep.batch_size, holds_key };
+            Some((state, self.history.cleanup(target)))
         };
-        for (state, rule) in [(finished, self.keep.rule), (State::Dead, self.keep.dead_rule)] {
-            if let Some(rule) = rule {
-                self.prune(state, rule, &mut skipped).await?;
-            }
-        }
-        Ok(skipped)
+        [(finished, self.keep.rule), (State::Dead, self.keep.dead_rule)].into_iter().filter_map(cleanup).collect()
     }
 
-    /// Step after step until the store says that the pass is over.
-    async fn prune(&self, state: State, rule: PruneRule, skipped: &mut Skipped) -> Result<(), Fault> {
-        let (mut failures, mut backoff) = (0, FAILING_WAITS);
-        let needs_rows = state == State::Dead && (self.holding.is_some() || self.table == Scope::Inbox);
-        let mut pass = needs_rows.then(|| RowPass::new(self, state, rule));
-        while !self.stop.is_cancelled() {
+    /// Returns the time after which to call it again.
+    async fn clean_if_due(&self, cleanups: &mut Cleanups<'_>) -> Result<Duration, Fault> {
+        let record = Record::Cleanup { table: &self.keep.table_name };
+        let mut last = self.records.record(record).await?.as_deref().and_then(LastPass::parse).unwrap_or_default();
+        self.show(&last, None);
+        let due_in = last.due_in(&self.keep, (self.clock)().await?);
+        if !due_in.is_zero() {
+            return Ok(due_in);
+        }
+        if !self.lease.borrow().owns_first_lane {
+            let mut lease = self.lease.clone();
+            let has_ended = matches!(timeout(WATCH_EVERY, lease.wait_for(|it| it.owns_first_lane)).await, Ok(Err(_)));
+            return Ok(if has_ended { WATCH_EVERY } else { Duration::ZERO });
+        }
+        let began = Instant::now();
+        let took = match self.pass(cleanups).await {
+            Ok(problem) => {
+                last = LastPass { ended_at_us: (self.clock)().await?, rules: rules_of(&self.keep), problem };
+                Some(began.elapsed())
+            }
+            Err(Interrupted::Replaced) => return Ok(Duration::ZERO),
+            Err(Interrupted::Failed(fault)) => {
+                tracing::warn!(%fault, table = self.keep.table_name, "cleanup failed, retrying after cleanupInterval");
+                last.problem = Some(CleanupProblem { detail: redact(&fault.to_string()), has_stopped: true });
+                None
+            }
+        };
+        if let Err(fault) = self.records.save_record(record, &last.content()).await {
+            tracing::warn!(%fault, table = self.keep.table_name, "cannot record the cleanup for other workers");
+        }
+        self.show(&last, took);
+        Ok(self.keep.cleanup_interval)
+    }
+
+    fn show(&self, last: &LastPass, took: Option<Duration>) {
+        self.failure.send_replace(last.problem.clone());
+        self.observer.observe(&InboxEvent::Cleaned { table: self.table, took, ended_at_us: last.ended_at_us });
+    }
+
+    /// Returns what it had to skip.
+    async fn pass(&self, cleanups: &mut Cleanups<'_>) -> Result<Option<CleanupProblem>, Interrupted> {
+        let table = if self.table == Scope::Outbox { "outbox" } else { "inbox" };
+        let mut skipped = 0;
+        let mut named = Vec::new();
+        for (state, cleanup) in cleanups {
+            cleanup.abandon_pass();
+            loop {
+                let step = self.step(cleanup.as_mut()).await?;
+                self.observer.observe(&InboxEvent::Deleted { table: self.table, rows: step.deleted });
+                if *state == State::Dead && step.deleted > 0 {
+                    tracing::info!("retention.{table} deleted {} dead letter(s)", step.deleted);
+                }
+                skipped += step.skipped.len();
+                let first = step.skipped.iter().take(NAMED - named.len());
+                named.extend(first.map(|row| format!("{} ({})", row.id, redact(&row.reason))));
+                if step.is_last {
+                    break;
+                }
+            }
+        }
+        if skipped == 0 {
+            return Ok(None);
+        }
+        let such_as = if skipped > NAMED { ", such as" } else { ":" };
+        let detail = format!("cannot delete {skipped} message(s) of the {table}{such_as} {}", named.join(", "));
+        tracing::warn!("cleanup {detail}");
+        Ok(Some(CleanupProblem { detail, has_stopped: false }))
+    }
+
+    /// Takes one step, and repeats it while the database fails.
+    async fn step(&self, cleanup: &mut dyn Cleanup) -> Result<Step, Interrupted> {
+        let mut backoff = FAILING_WAITS;
+        let mut failures = 0;
+        while self.lease.borrow().owns_first_lane {
             let began = Instant::now();
-            let step = match &mut pass {
-                Some(pass) => pass.step(skipped).await,
-                None => self.history.prune(self.table, state, rule, self.keep.batch_size).await,
-            };
-            match step {
+            match cleanup.step().await {
                 Ok(step) => {
-                    (failures, backoff) = (0, FAILING_WAITS);
-                    self.observer.observe(&InboxEvent::Deleted { table: self.table, rows: step.rows });
-                    if !step.more {
-                        return Ok(());
-                    }
-                    self.rest(began.elapsed().min(REST_MAX)).await;
+                    sleep(began.elapsed().min(REST_MAX)).await;
+                    return Ok(step);
                 }
-                Err(fault) => {
-                    failures += 1;
-                    if failures >= FAILURES_MAX {
-                        return Err(fault);
-                    }
-                    // A step of the store that keeps failing may fail because of one row.
-                    if pass.is_none() && (fault.class != Class::Transient || failures > FAILURES_MAX / 2) {
-                        pass = Some(RowPass::new(self, state, rule));
-                    }
-                    // Often a deadlock victim, which is no news.
-                    tracing::debug!(%fault, table = ?self.table, "cleanup step failed, retrying");
-                    self.rest(self.ids.with_rng(|rng| backoff.pause_with(rng))).await;
-                }
+                Err(fault) if failures + 1 >= FAILURES_MAX => return Err(Interrupted::Failed(fault)),
+                Err(fault) => tracing::debug!(%fault, table = self.keep.table_name, "cleanup step failed, retrying"),
             }
+            failures += 1;
+            sleep(self.ids.with_rng(|rng| backoff.pause_with(rng))).await;
         }
-        Ok(())
-    }
-
-    async fn rest(&self, time: Duration) {
-        tokio::select! {
-            () = tokio::time::sleep(time) => {}
-            () = self.stop.cancelled() => {}
-        }
+        Err(Interrupted::Replaced)
     }
 }

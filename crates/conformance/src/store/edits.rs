@@ -7,13 +7,14 @@ use queuebox_core::{
     ports::{
         Scope,
         history::{Edit, HistoryEntry},
-        outbox::{Outcome, Settle},
+        outbox::{Outcome, PruneRule, Settle},
     },
 };
 use serde_json::{Value, json};
 
 use super::{
     Insert, StoreHarness, World,
+    cleanup::{finish_pass, pass, target},
     inbox::{admit_one, message},
 };
 
@@ -129,16 +130,16 @@ pub async fn cancelled_rows_hold_nothing_and_count_as_no_failure<H: StoreHarness
     assert_eq!(Vec::from_iter(expired.iter().map(|it| (it.rows, it.example, it.is_child))), [(1, ids[2], false)]);
     let missed = w.insert(dead("'endpoint_disabled: e'")).await;
     assert_eq!(w.store.cancel(Scope::Outbox, &[missed], "ada").await.unwrap(), [missed]);
-    assert_eq!(w.store.delete_finished(Scope::Outbox, State::Dead, &[]).await.unwrap().rows, 0);
-    assert_eq!(w.store.delete_finished(Scope::Outbox, State::Dead, &ids).await.unwrap().rows, 3);
+    let mut all = target(Scope::Outbox, State::Dead, PruneRule::Beyond(0), 10);
+    all.holds_key = Some(Box::new(|_| true));
+    assert_eq!(finish_pass(w.store.cleanup(all).as_mut()).await, 2, "only the cancelled ones hold no key");
 
     let ids = [admit_one(&w, message("github", "1")).await, admit_one(&w, message("github", "2")).await];
     w.edit("inbox", ids[1], &[("state", "'dead'")]).await;
     assert_eq!(w.store.cancel(Scope::Inbox, &ids, "ada").await.unwrap(), ids[..1]);
     assert_eq!(w.store.count_failed(Scope::Inbox, 9).await.unwrap(), [("github".to_owned(), 1)]);
-    w.store.date_dead_letters(&ids).await.unwrap();
+    assert_eq!(pass(&*w.store, Scope::Inbox, State::Dead, PruneRule::OlderThan(3_600_000)).await, 0);
     assert!(entry(&w, Scope::Inbox, ids[1]).await.row.finished_at_us.is_some());
-    assert_eq!(w.store.delete_finished(Scope::Inbox, State::Dead, &ids).await.unwrap().rows, 2);
 }
 
 /// The age counts from the first due time, not from the creation. A table without the column says what adds it.

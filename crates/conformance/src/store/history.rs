@@ -375,11 +375,12 @@ pub async fn discard_takes_dead_rows_only<H: StoreHarness>() {
 
 /// Steps until one deletes something, or the pass is over; returns how many rows went.
 async fn prune<H: StoreHarness>(w: &World<H>, table: Scope, state: State, rule: PruneRule, batch: u32) -> u64 {
+    let mut cleanup = w.store.cleanup(super::cleanup::target(table, state, rule, batch));
     loop {
-        let step = w.store.prune(table, state, rule, batch).await.unwrap();
-        assert!(step.rows <= u64::from(batch), "a batch is a bound");
-        if step.rows > 0 || !step.more {
-            return step.rows;
+        let step = cleanup.step().await.unwrap();
+        assert!(step.deleted <= u64::from(batch), "a batch is a bound");
+        if step.deleted > 0 || step.is_last {
+            return step.deleted;
         }
     }
 }
@@ -453,7 +454,7 @@ pub async fn prune_of_the_inbox_is_by_receipt<H: StoreHarness>() {
     let mut ids = Vec::new();
     for state in ["pending", "processing", "processed", "dead"] {
         let id = admit_one(&w, message("s", state)).await;
-        w.edit("inbox", id, &[("state", &format!("'{state}'")), ("created_at", &old)]).await;
+        w.edit("inbox", id, &[("state", &format!("'{state}'")), ("created_at", &old), ("processed_at", &old)]).await;
         ids.push(id);
     }
     let fresh = admit_one(&w, message("s", "fresh")).await;
@@ -486,7 +487,8 @@ pub async fn the_end_of_a_row_ends_its_deduplication<H: StoreHarness>() {
     let w = World::<H>::start().await;
     let id = admit_one(&w, NewInboxRow { dead: Some("not_json: e".into()), ..message("s", "k") }).await;
     assert_eq!(w.store.admit(&[message("s", "k")]).await.unwrap(), [Admitted::Duplicate]);
-    w.edit("inbox", id, &[("created_at", &w.h.now_plus(-DAY_US))]).await;
+    let yesterday = w.h.now_plus(-DAY_US);
+    w.edit("inbox", id, &[("created_at", &yesterday), ("processed_at", &yesterday)]).await;
     assert_eq!(prune(&w, Scope::Inbox, State::Dead, PruneRule::OlderThan(HOUR_MS), 10).await, 1);
     admit_one(&w, message("s", "k")).await;
 }

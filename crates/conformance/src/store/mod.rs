@@ -5,6 +5,7 @@
 
 pub mod bytes;
 pub mod claims;
+pub mod cleanup;
 pub mod dead_keys;
 pub mod edits;
 pub mod endpoints;

@@ -87,14 +87,7 @@ pub async fn is_taken_over<H: StoreHarness>(w: &World<H>, case: Case<'_>) {
         [(queue[1].id, Some(case.key))]
     );
 
-    let mut pruned = 0;
-    loop {
-        let step = w.store.prune(Scope::Outbox, State::Sent, PruneRule::Beyond(0), 1).await.unwrap();
-        pruned += step.rows;
-        if !step.more {
-            break;
-        }
-    }
+    let pruned = super::cleanup::pass(&*w.store, Scope::Outbox, State::Sent, PruneRule::Beyond(0)).await;
     assert_eq!((pruned, w.count("events").await), (2, 2), "the old row and the delivered one");
 
     if case.fans_out {

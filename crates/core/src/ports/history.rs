@@ -5,9 +5,10 @@ use async_trait::async_trait;
 use uuid::Uuid;
 
 use super::{
+    cleanup::{Cleanup, CleanupTarget},
     endpoints::Endpoints,
     lanes::Scope,
-    outbox::{Child, DeadOfKey, PruneRule},
+    outbox::{Child, DeadOfKey},
     undelivered::{Undelivered, UndeliveredFilter},
     waiting::{WaitingQuery, WaitingRow},
 };
@@ -225,24 +226,6 @@ impl Selected {
         self.ids.push(place.id);
         self.next = (self.ids.len() >= limit as usize).then_some(place);
     }
-}
-
-/// What a step of [`MessageHistory::prune`] did.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Pruned {
-    /// Rows that went.
-    pub rows: u64,
-    /// The pass is not over: take the next step.
-    pub more: bool,
-}
-
-/// What [`MessageHistory::delete_finished`] did.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Deleted {
-    /// Rows that went.
-    pub rows: u64,
-    /// Rows that a trigger or a policy has kept without an error.
-    pub kept: Vec<Uuid>,
 }
 
 /// Expired messages with keys that a replay would all send the same way.
@@ -497,20 +480,10 @@ pub trait MessageHistory: Send + Sync + 'static {
         Ok(Vec::new())
     }
 
-    /// Sets `processed_at` of dead letters in the inbox that have none. At most 1,000 ids a call.
-    async fn date_dead_letters(&self, ids: &[Uuid]) -> Result<(), Fault>;
-
-    /// Deletes the rows that are in the finished state `state`, except a parent with open children and a dead letter that its
-    /// aggregate waits for. At most 1,000 ids a call. Without any, it only shows whether deleting works at all.
-    async fn delete_finished(&self, table: Scope, state: State, ids: &[Uuid]) -> Result<Deleted, Fault>;
-
     /// Counts the committed rows that are `pending`, `processing` or `dead`, in one statement that skips no locked row.
     /// Dead letters that [block nothing](crate::message::DeadCode::BLOCKING_NOTHING) are left out.
     async fn undelivered(&self, table: Scope, filter: &UndeliveredFilter) -> Result<Vec<Undelivered>, Fault>;
 
-    /// One step of deleting rows in the finished state `state` under `rule`, at most `batch` of them. Age is by `updated_at` in the
-    /// outbox and by `created_at` in the inbox. A parent with open children stays. A step is short whatever the size of the table,
-    /// so it may find nothing although there is more to do; the store remembers where it stopped. A row that
-    /// stays although the step has chosen it fails the step.
-    async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault>;
+    /// Prepares the cleanup of finished rows, without running a statement yet.
+    fn cleanup(&self, target: CleanupTarget) -> Box<dyn Cleanup + '_>;
 }

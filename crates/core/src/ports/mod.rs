@@ -5,6 +5,7 @@
 //! `queuebox-conformance` against its real server.
 
 pub mod blocker;
+pub mod cleanup;
 pub mod destination;
 pub mod endpoints;
 pub mod erasure;

@@ -31,6 +31,9 @@ pub enum Record<'a> {
     PassedRollouts { relay: u32 },
     /// What blocks a new pod template, as a JSON array.
     CheckedRollout { relay: u32 },
+    /// The last cleanup of the table with this name: `TIME RULES OUTCOME DETAIL`. The time is that of the last complete pass,
+    /// in microseconds.
+    Cleanup { table: &'a str },
 }
 
 impl Record<'_> {
@@ -48,6 +51,7 @@ impl Record<'_> {
             Self::FormerRelay => "(former relay)".to_owned(),
             Self::PassedRollouts { relay } => format!("(passed rollouts) {relay}"),
             Self::CheckedRollout { relay } => format!("(checked rollout) {relay}"),
+            Self::Cleanup { table } => format!("(cleanup) {table}"),
         };
         format!("position {inbox} {name}").chars().take(RECORD_MAX).collect()
     }
@@ -70,6 +74,7 @@ mod tests {
             (Record::FormerRelay, "position inbox (former relay)"),
             (Record::PassedRollouts { relay: 7 }, "position inbox (passed rollouts) 7"),
             (Record::CheckedRollout { relay: 7 }, "position inbox (checked rollout) 7"),
+            (Record::Cleanup { table: "outbox" }, "position inbox (cleanup) outbox"),
         ] {
             assert_eq!(record.scope("inbox"), scope);
         }

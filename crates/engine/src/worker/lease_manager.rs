@@ -203,6 +203,7 @@ impl LeaseManager {
             self.parts.state.send_modify(|state| {
                 state.fence = None;
                 state.outbox_lanes = 0;
+                state.owns_first_lane = false;
                 state.lanes = (0, 0);
                 state.lane_owners.clear();
                 state.health.impaired.clear();

@@ -177,7 +177,7 @@ pub fn spawn_until(
     queuebox_supervisor::spawn(name, move || stop.is_cancelled(), task)
 }
 
-/// Spawns a task that only reads, so that a stop need not wait for its statement.
+/// Spawns a task that may be dropped at any moment, so that a stop need not wait for its statement.
 fn spawn_watcher(
     name: &'static str,
     stop: &CancellationToken,
@@ -389,13 +389,13 @@ impl Worker {
             let (failure, seen) = watch::channel(None);
             retention.push(seen);
             let history: Arc<dyn MessageHistory> = store.clone();
-            let (ids, observer, stop) = (ids.clone(), observer.clone(), stop_tasks.clone());
+            let (ids, observer, records, lease) = (ids.clone(), observer.clone(), store.clone(), spine.lease.clone());
             let holding = (table == Scope::Outbox && config.relay.holds_keys()).then(|| config.relay.clone());
             let clock = crate::retention::clock_of(store.clone());
             // The alert needs the series also if no cleanup ever succeeds.
             metrics.cleanup_last.with_label_values(&[table_name(table)]);
-            let task = Retention { table, keep, history, clock, holding, ids, observer, failure, stop }.run();
-            side_tasks.push(spawn_until("retention", &stop_tasks, once_admitted(spine.lease.clone(), task)));
+            let task = Retention { table, keep, history, records, lease, clock, holding, ids, observer, failure }.run();
+            side_tasks.push(spawn_watcher("retention", &stop_tasks, once_admitted(spine.lease.clone(), task)));
         }
         let storing = admissions.storing();
         let view = WorkerView {
@@ -657,7 +657,9 @@ impl InboxObserver for Metrics {
             }
             InboxEvent::Cleaned { table, took, ended_at_us } => {
                 let label = &[table_name(*table)];
-                self.cleanup_duration.with_label_values(label).observe(took.as_secs_f64());
+                if let Some(took) = took {
+                    self.cleanup_duration.with_label_values(label).observe(took.as_secs_f64());
+                }
                 #[allow(clippy::cast_precision_loss)]
                 self.cleanup_last.with_label_values(label).set(*ended_at_us as f64 / 1e6);
             }

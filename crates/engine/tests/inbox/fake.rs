@@ -15,9 +15,9 @@ use queuebox_core::{
     message::{Consumption, Forward, NewInboxRow, PushRow, State},
     ports::{
         Admitted, Fence, Inbox, MessageHistory, Record, Scope,
+        cleanup::{Cleanup, CleanupTarget, Step},
         history::{
-            Deleted, Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned,
-            Select, Selected,
+            Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Select, Selected,
         },
         inbox::{AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
         outbox::{DeadOfKey, PruneRule},
@@ -401,7 +401,7 @@ impl MessageHistory for FakeLedger {
     }
 
     async fn select(&self, _: Scope, _: &Select) -> Result<Selected, Fault> {
-        self.fail().map(|()| Selected::default())
+        unimplemented!("not used here")
     }
 
     async fn set_destinations(&self, _: &[Uuid], _: Option<&str>) -> Result<(), Fault> {
@@ -440,14 +440,6 @@ impl MessageHistory for FakeLedger {
         unreachable!("tested on real databases")
     }
 
-    async fn date_dead_letters(&self, _: &[Uuid]) -> Result<(), Fault> {
-        unreachable!("tested on real databases")
-    }
-
-    async fn delete_finished(&self, _: Scope, _: State, _: &[Uuid]) -> Result<Deleted, Fault> {
-        unreachable!("tested on real databases")
-    }
-
     async fn first_dead_letters(&self, _: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
         unimplemented!("not used here")
     }
@@ -460,15 +452,32 @@ impl MessageHistory for FakeLedger {
         unimplemented!("not used here")
     }
 
-    async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault> {
-        self.fail()?;
-        lock(&self.calls).push((table, state, rule));
-        let mut left = lock(&self.left);
-        let Some((_, rows)) = left.iter_mut().find(|(of, _)| *of == state) else { return Ok(Pruned::default()) };
-        let gone = (*rows).min(u64::from(batch));
-        *rows -= gone;
-        Ok(Pruned { rows: gone, more: *rows > 0 })
+    fn cleanup(&self, target: CleanupTarget) -> Box<dyn Cleanup + '_> {
+        Box::new(FakeCleanup { ledger: self, target })
     }
+}
+
+struct FakeCleanup<'a> {
+    ledger: &'a FakeLedger,
+    target: CleanupTarget,
+}
+
+#[async_trait]
+impl Cleanup for FakeCleanup<'_> {
+    async fn step(&mut self) -> Result<Step, Fault> {
+        let CleanupTarget { table, state, rule, batch_size, .. } = self.target;
+        self.ledger.fail()?;
+        lock(&self.ledger.calls).push((table, state, rule));
+        let mut step = Step { is_last: true, ..Step::default() };
+        if let Some((_, rows)) = lock(&self.ledger.left).iter_mut().find(|(of, _)| *of == state) {
+            step.deleted = (*rows).min(u64::from(batch_size));
+            *rows -= step.deleted;
+            step.is_last = *rows == 0;
+        }
+        Ok(step)
+    }
+
+    fn abandon_pass(&mut self) {}
 }
 
 /// Remembers what was counted, as text.
@@ -480,7 +489,7 @@ impl InboxObserver for Counted {
         lock(&self.0).push(match event {
             InboxEvent::Rejected(rejection) => rejection.as_str().to_owned(),
             InboxEvent::ForwardFailed { fault } => format!("forward failed: {}", fault.code),
-            InboxEvent::Cleaned { table, .. } => format!("cleaned {table:?}"),
+            InboxEvent::Cleaned { table, took: Some(_), .. } => format!("cleaned {table:?}"),
             InboxEvent::Arrived { outcome, .. } => format!("source: {outcome:?}"),
             InboxEvent::PathRead { .. } | InboxEvent::WebhookRefused { .. } => format!("source: {event:?}"),
             other => format!("{other:?}"),

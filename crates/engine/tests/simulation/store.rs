@@ -15,13 +15,13 @@ use queuebox_core::{
     message::{Forward, NewInboxRow, Position, PushRow, RowVersion, State},
     ports::{
         Fence, Inbox, Lanes, MessageHistory, Outbox, Pauses, Record, Scope,
+        cleanup::{Cleanup, CleanupTarget},
         history::{
-            Deleted, Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Pruned,
-            Select, Selected,
+            Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Select, Selected,
         },
         inbox::{Admitted, AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
         lanes::{LaneOwnership, Registration, Take},
-        outbox::{DeadOfKey, OutboxBacklog, Polled, PruneRule, Read, Recovered, Routing, Settle, Writers},
+        outbox::{DeadOfKey, OutboxBacklog, Polled, Read, Recovered, Routing, Settle, Writers},
         pauses::Pause,
         schema::{Finding, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
         undelivered::{Undelivered, UndeliveredFilter},
@@ -510,14 +510,6 @@ impl MessageHistory for Line {
         Ok(Vec::new())
     }
 
-    async fn date_dead_letters(&self, _: &[Uuid]) -> Result<(), Fault> {
-        unreachable!("tested on real databases")
-    }
-
-    async fn delete_finished(&self, _: Scope, _: State, _: &[Uuid]) -> Result<Deleted, Fault> {
-        unreachable!("tested on real databases")
-    }
-
     async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
         self.has_surveyed.store(true, Ordering::SeqCst);
         self.call(|database| Ok(database.dead_letters(keys))).await
@@ -531,8 +523,8 @@ impl MessageHistory for Line {
         unimplemented!("not used here")
     }
 
-    async fn prune(&self, _: Scope, _: State, _: PruneRule, _: u32) -> Result<Pruned, Fault> {
-        Ok(Pruned::default())
+    fn cleanup(&self, _: CleanupTarget) -> Box<dyn Cleanup + '_> {
+        unreachable!("tested on real databases")
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finished rows behind their port: pages, replay, discard (contract 11). Never on the hot path. Retention has a file of its own.
+//! Finished rows behind their port: pages, replay, discard (contract 11). Never on the hot path.
 
 mod expand;
 mod newest;
@@ -10,11 +10,12 @@ use queuebox_core::{
     message::{EXPANDED_PREFIX, State},
     ports::{
         MessageHistory, Scope,
+        cleanup::{Cleanup, CleanupTarget},
         history::{
-            Deleted, Direction, Edit, Expansion, ExpiredGroup, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow,
-            Pruned, Select, Selected,
+            Direction, Edit, Expansion, ExpiredGroup, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Select,
+            Selected,
         },
-        outbox::{DeadOfKey, PruneRule},
+        outbox::DeadOfKey,
         undelivered::{Undelivered, UndeliveredFilter},
         waiting::{WaitingQuery, WaitingRow},
     },
@@ -23,6 +24,7 @@ use queuebox_sql::{
     edit::{self, Dialect},
     endpoint_filter,
     history::{Condition, column, conditions, finished_states, is_by_sequence, order},
+    retention::Cleaner,
     rows::{history_entry, history_row},
 };
 
@@ -32,7 +34,6 @@ use crate::{
     MysqlStore,
     db::{Args, Conn, transaction},
     error::Error,
-    retention::{INBOX_DELETE, OUTBOX_DELETE},
     row_reader::RowReader,
     values::id_list,
 };
@@ -75,6 +76,10 @@ const OUTBOX_DEAD: &str =
     "SELECT o.{o.id}, o.{o.parent_id} FROM {outbox_by_id} WHERE o.{o.state} = 'dead'{for_update o}";
 
 const INBOX_DEAD: &str = "SELECT i.{i.id}, NULL FROM {inbox_by_id} WHERE i.{i.state} = 'dead'{for_update i}";
+
+const OUTBOX_DELETE: &str = "DELETE o FROM {outbox_by_id}";
+
+const INBOX_DELETE: &str = "DELETE i FROM {inbox_by_id}";
 
 /// With `onSent: Delete` a parent goes with the last of its children.
 const CHILDLESS: &str =
@@ -326,14 +331,6 @@ impl MessageHistory for MysqlStore {
         queuebox_sql::finished::count_failed(self, table, bound).await
     }
 
-    async fn date_dead_letters(&self, ids: &[Uuid]) -> Result<(), Fault> {
-        queuebox_sql::finished::date_dead_letters(self, ids).await
-    }
-
-    async fn delete_finished(&self, table: Scope, state: State, ids: &[Uuid]) -> Result<Deleted, Fault> {
-        queuebox_sql::finished::delete(self, table, state, ids).await
-    }
-
     async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
         Ok(self.dead_of_keys(keys).await?)
     }
@@ -346,7 +343,7 @@ impl MessageHistory for MysqlStore {
         queuebox_sql::undelivered::count(self, table, filter).await
     }
 
-    async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault> {
-        queuebox_sql::retention::prune(self, &self.passes, table, state, rule, batch).await
+    fn cleanup(&self, target: CleanupTarget) -> Box<dyn Cleanup + '_> {
+        Box::new(Cleaner::new(self, target))
     }
 }

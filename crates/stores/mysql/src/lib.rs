@@ -27,7 +27,6 @@ mod place;
 mod plans;
 mod portable;
 mod records;
-mod retention;
 mod row_reader;
 mod schema;
 mod sessions;
@@ -59,7 +58,6 @@ pub struct MysqlStore {
     names: Names,
     db: Db,
     tables: CurrentTables<Layout>,
-    passes: queuebox_sql::CleanupProgress<queuebox_sql::retention::Pass>,
 }
 
 impl MysqlStore {
@@ -76,13 +74,7 @@ impl MysqlStore {
             forwarded_attempts: config.forwarded_attempts.value(false),
             ..Layout::default()
         };
-        Ok(Self {
-            tables: CurrentTables::new(names.clone(), assumed),
-            names,
-            db: Db::new(config.clone()),
-            passes: queuebox_sql::CleanupProgress::default(),
-            config,
-        })
+        Ok(Self { tables: CurrentTables::new(names.clone(), assumed), names, db: Db::new(config.clone()), config })
     }
 
     /// The statement of a template, see [`template`].

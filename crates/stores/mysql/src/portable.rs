@@ -1,23 +1,37 @@
 //! Runs the statements that all databases share, see [`queuebox_sql::portable`].
 
 use queuebox_core::Fault;
-use queuebox_sql::portable::{Decoder, Portable, Statement, Value};
+use queuebox_sql::{
+    Dialect,
+    portable::{Decoder, Execution, Portable, Statement, Value},
+};
 use sqlx::mysql::MySqlRow;
 
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 
+fn bind(values: Vec<Value>) -> Args {
+    values.into_iter().fold(Args::new(), |args, value| match value {
+        Value::Text(text) => args.bind(text),
+        Value::Texts(texts) => args.bind(serde_json::Value::from(texts).to_string()),
+        Value::Number(number) | Value::Time(number) => args.bind(number),
+        Value::Id(id) => args.uuid(id),
+    })
+}
+
 impl MysqlStore {
     async fn run_portable(&self, statement: Statement) -> Result<Vec<MySqlRow>, Error> {
-        let args = statement.values.into_iter().fold(Args::new(), |args, value| match value {
-            Value::Text(text) => args.bind(text),
-            Value::Number(number) | Value::Time(number) => args.bind(number),
-            Value::Id(id) => args.uuid(id),
-        });
-        self.db.rows_once(&self.tables.get().render(&statement.template, &[]), args).await
+        let sql = self.tables.get().render(&statement.template, &[]);
+        let args = bind(statement.values);
+        match statement.execution {
+            Execution::Prepared => self.db.rows(&sql.into(), args).await,
+            Execution::AdHoc | Execution::FullScan => self.db.rows_once(&sql, args).await,
+        }
     }
 }
 
 impl Portable for MysqlStore {
+    const DIALECT: Dialect = Dialect::Mysql;
+
     const FRAGMENTS: &[(&str, &str)] = &[
         ("now", "UTC_TIMESTAMP(6)"),
         ("word", "'{1}'"),
@@ -36,6 +50,15 @@ impl Portable for MysqlStore {
         ("later_at", "o.later_at"),
         ("as_time", "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', {1})"),
         ("only_member", r#"JSON_MERGE_PATCH('{}', JSON_OBJECT('{2}', JSON_UNQUOTE(JSON_EXTRACT({1}, '$."{2}"'))))"#),
+        ("page", "LIMIT {1}, {2}"),
+        ("address", "{1}.{{1}.id}"),
+        ("addresses", "JSON_TABLE({?}, '$[*]' COLUMNS (id CHAR(36) CHARACTER SET ascii PATH '$')) s"),
+        ("outbox_rows", "{addresses} {by_id}\n WHERE TRUE"),
+        ("inbox_rows", "{addresses} STRAIGHT_JOIN {inbox} i FORCE INDEX (PRIMARY) WHERE i.{i.id} = s.id"),
+        ("delete", "DELETE {1}"),
+        ("skip_locked", "{for_update {1}} SKIP LOCKED"),
+        // The server takes an index that is mostly null for useless.
+        ("by_parent", "{through idx_outbox_parent}"),
     ];
 
     fn parameter(_: usize, value: &Value) -> String {
@@ -49,6 +72,11 @@ impl Portable for MysqlStore {
 
     async fn change(&self, statement: Statement) -> Result<(), Fault> {
         Ok(self.run_portable(statement).await.map(drop)?)
+    }
+
+    async fn count_changed(&self, statement: Statement) -> Result<u64, Fault> {
+        let sql = self.tables.get().render(&statement.template, &[]);
+        Ok(self.db.write(&sql.into(), bind(statement.values)).await?.rows_affected())
     }
 
     async fn rows<D: Decoder>(&self, decoder: D, statement: Statement) -> Result<Vec<D::Row>, Fault> {

@@ -274,6 +274,15 @@ impl Db {
         conn.last_rows(sql, args).await
     }
 
+    /// Runs one statement that reads a whole table. Only a sequential scan leaves the pages of other tables in the cache, and
+    /// it cannot be divided, so it gets more time than other statements.
+    pub async fn rows_of_full_scan(&self, sql: &Arc<str>, args: Args) -> Result<Vec<PgRow>, Error> {
+        let mut conn = self.conn().await?;
+        conn.begin_with(Some(FULL_SCAN)).await?;
+        conn.link.timeout = Duration::from_secs(3_600);
+        conn.last_rows(sql, args).await
+    }
+
     /// A transaction, READ COMMITTED.
     pub async fn begin(&self) -> Result<Conn, Error> {
         let mut conn = self.conn().await?;
@@ -535,6 +544,9 @@ const SETTINGS: [(&str, &str); 12] = [
 const GENERIC: &str = "SET LOCAL plan_cache_mode = force_generic_plan; SET LOCAL enable_seqscan = off; \
                        SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off; \
                        SET LOCAL max_parallel_workers_per_gather = 0";
+
+const FULL_SCAN: &str = "SET LOCAL enable_seqscan = on; SET LOCAL enable_sort = off; SET LOCAL jit = off; \
+                         SET LOCAL statement_timeout = '1h'; SET LOCAL lock_timeout = '10s'";
 
 /// Undoes [`SETTINGS`] for one transaction.
 const PLANNED: &str = "SET LOCAL plan_cache_mode = force_custom_plan; SET LOCAL enable_seqscan = on; \

@@ -29,7 +29,6 @@ mod plans;
 mod pooler;
 mod portable;
 mod records;
-mod retention;
 mod row_reader;
 mod schema;
 mod sessions;
@@ -56,7 +55,6 @@ pub struct PostgresStore {
     names: Names,
     db: Db,
     tables: CurrentTables<Layout>,
-    passes: queuebox_sql::CleanupProgress<retention::Pass>,
     wake: Wake,
 }
 
@@ -69,7 +67,6 @@ impl PostgresStore {
             tables: CurrentTables::new(names.clone(), Layout { has_pause_table: true, ..Layout::default() }),
             names,
             db: Db::new(config.clone()),
-            passes: queuebox_sql::CleanupProgress::default(),
             wake: Wake::new(),
             config,
         })

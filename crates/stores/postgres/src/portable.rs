@@ -1,7 +1,10 @@
 //! Runs the statements that all databases share, see [`queuebox_sql::portable`].
 
 use queuebox_core::Fault;
-use queuebox_sql::portable::{Decoder, Portable, Statement, Value};
+use queuebox_sql::{
+    Dialect,
+    portable::{Decoder, Execution, Portable, Statement, Value},
+};
 use sqlx::postgres::PgRow;
 
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader, values::Ticks};
@@ -11,15 +14,22 @@ impl PostgresStore {
         let sql = self.tables.get().render(&statement.template, &self.words());
         let args = statement.values.into_iter().fold(Args::new(), |args, value| match value {
             Value::Text(text) => args.bind(text),
+            Value::Texts(texts) => args.bind(texts),
             Value::Number(number) => args.bind(number),
             Value::Time(us) => args.bind(Ticks::from_unix_us(us)),
             Value::Id(id) => args.bind(id),
         });
-        self.db.rows_planned(&sql.into(), args).await
+        match statement.execution {
+            Execution::AdHoc => self.db.rows_planned(&sql.into(), args).await,
+            Execution::Prepared => self.db.rows(&sql.into(), args).await,
+            Execution::FullScan => self.db.rows_of_full_scan(&sql.into(), args).await,
+        }
     }
 }
 
 impl Portable for PostgresStore {
+    const DIALECT: Dialect = Dialect::Postgres;
+
     const FRAGMENTS: &[(&str, &str)] = &[
         ("now", "statement_timestamp()"),
         ("word", "'{1}'"),
@@ -39,6 +49,13 @@ impl Portable for PostgresStore {
         ("later_at", "o.{o.scheduled_at}"),
         ("as_time", "{1}"),
         ("only_member", "jsonb_strip_nulls(jsonb_build_object('{2}', {1}::jsonb ->> '{2}'))"),
+        ("page", "OFFSET {1} LIMIT {2}"),
+        ("address", "{1}.{{1}.id}::text"),
+        ("outbox_rows", "{outbox} o WHERE o.{o.id} = ANY ({?}::uuid[])"),
+        ("inbox_rows", "{inbox} i WHERE i.{i.id} = ANY ({?}::uuid[])"),
+        ("delete", "DELETE"),
+        ("skip_locked", "FOR UPDATE SKIP LOCKED"),
+        ("by_parent", ""),
     ];
 
     fn parameter(number: usize, _: &Value) -> String {
@@ -51,6 +68,11 @@ impl Portable for PostgresStore {
 
     async fn change(&self, statement: Statement) -> Result<(), Fault> {
         Ok(self.run_portable(statement).await.map(drop)?)
+    }
+
+    async fn count_changed(&self, mut statement: Statement) -> Result<u64, Fault> {
+        statement.template.push_str(" RETURNING 1");
+        Ok(self.run_portable(statement).await?.len() as u64)
     }
 
     async fn rows<D: Decoder>(&self, decoder: D, statement: Statement) -> Result<Vec<D::Row>, Fault> {

@@ -9,12 +9,10 @@ use crate::{
     inbox,
     layout::Layout,
     outbox::{poll, read, settle},
-    retention,
 };
 
 /// Parts that statements share, by the names of their placeholders.
 const FRAGMENTS: &[(&str, &str)] = &[
-    ("childless", retention::CHILDLESS),
     ("condition", settle::CONDITION),
     ("fence", poll::FENCE),
     ("found", read::FOUND),

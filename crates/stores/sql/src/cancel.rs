@@ -2,14 +2,10 @@
 //!
 //! Each condition stands in a `CASE`, which leaves the planner no other index than that of the ids.
 
-use queuebox_core::{
-    Fault, Uuid,
-    message::{DeadCode, State},
-    ports::Scope,
-};
+use queuebox_core::{Fault, Uuid, message::DeadCode, ports::Scope};
 
 use crate::{
-    finished::{self, for_table},
+    finished::{HAS_NO_OPEN_CHILD, for_table},
     portable::{Portable, Statement, Value, select_ids},
     template::fill,
 };
@@ -32,6 +28,10 @@ const WAITING: &str = "SELECT {{t}.id} FROM {table} WHERE CASE WHEN {can_be_canc
 
 const PARENTS: &str = "SELECT {o.parent_id} FROM {outbox} WHERE {o.id}";
 
+const FREE_PARENTS: &str = "SELECT o.{o.id} FROM {outbox} o WHERE {is_free} AND o.{o.id}";
+
+const DELETE_PARENTS: &str = "DELETE FROM {outbox} WHERE CASE WHEN {o.state} = {word sent} THEN 1 END = 1 AND {o.id}";
+
 /// `last_error` of an application's table may hold no more than 200 characters.
 const CALLER_BYTES_MAX: usize = 150;
 
@@ -53,7 +53,9 @@ pub async fn cancel<P: Portable>(store: &P, table: Scope, ids: &[Uuid], caller: 
     }
     // With `onSent: Delete` a parent goes with the last of its open children.
     if table == Scope::Outbox && store.deletes_sent() {
-        finished::delete(store, table, State::Sent, &select_ids(store, PARENTS, &cancelled).await?).await?;
+        let parents = select_ids(store, PARENTS, &cancelled).await?;
+        let free = select_ids(store, &fill(FREE_PARENTS, &[("is_free", HAS_NO_OPEN_CHILD)]), &parents).await?;
+        store.change(Statement::by_ids::<P>(DELETE_PARENTS, [], &free)).await?;
     }
     Ok(cancelled)
 }

@@ -1,17 +1,13 @@
-//! Counts, dates and deletes finished rows, with the same statements on all databases.
+//! Counts dead letters, with the same statements on all databases.
 
 use queuebox_core::{
-    Fault, Uuid,
-    message::{DeadCode, State},
-    ports::{
-        Scope,
-        history::{Deleted, ExpiredGroup},
-    },
+    Fault,
+    message::DeadCode,
+    ports::{Scope, history::ExpiredGroup},
 };
 
 use crate::{
-    history::is_finished,
-    portable::{Decoder, Portable, Statement, select_ids},
+    portable::{Decoder, Portable, Statement},
     rows::Cells,
     template::fill,
 };
@@ -38,17 +34,10 @@ SELECT d.topic, d.target, d.is_child, COUNT(*), MIN(d.id) FROM (
      ORDER BY {o.updated_at} DESC {limit {bound}}) d
  GROUP BY d.topic, d.target, d.is_child";
 
-const DATE: &str = "
-UPDATE {inbox} SET {i.processed_at} = {now}
- WHERE CASE WHEN {i.state} = {word dead} AND {i.processed_at} IS NULL THEN 1 END = 1 AND {i.id}";
-
-/// The `CASE` leaves the planner no other index than that of the ids.
-const FREE_TO_GO: &str = "SELECT t.{{t}.id} FROM {table} t WHERE CASE WHEN t.{{t}.state} = {word {state}} AND {is_free} THEN 1 END = 1 AND t.{{t}.id}";
-const HAS_NO_OPEN_CHILD: &str = "(SELECT COUNT(*) FROM {outbox} c WHERE c.{o.parent_id} = t.{o.id}
+/// For the outbox row `o`. It is a count, because servers turn `NOT EXISTS` into a join that reads all children.
+pub(crate) const HAS_NO_OPEN_CHILD: &str =
+    "(SELECT COUNT(*) FROM {outbox} c {by_parent} WHERE c.{o.parent_id} = o.{o.id}
     AND CASE WHEN c.{o.state} IN ({word pending}, {word processing}) THEN 1 END = 1) = 0";
-const HOLDS_NO_AGGREGATE: &str = "(t.{i.lease_expires_at} IS NULL OR t.{i.lease_expires_at} < '9998-01-01')";
-
-const DELETE: &str = "DELETE FROM {table} WHERE CASE WHEN {{t}.state} = {word {state}} THEN 1 END = 1 AND {{t}.id}";
 
 /// The condition that the error in `column` has none of `codes`.
 pub(crate) fn has_other_code(column: &str, codes: &[DeadCode]) -> String {
@@ -58,12 +47,10 @@ pub(crate) fn has_other_code(column: &str, codes: &[DeadCode]) -> String {
 
 /// Fills in what differs between the tables. `{{t}.NAME}` is a column of the table.
 pub(crate) fn for_table(template: &str, table: Scope) -> String {
-    let names = ["table", "t", "source", "finished_at", "indexed_time", "is_free"];
+    let names = ["table", "t", "source", "finished_at", "indexed_time"];
     let texts = match table {
-        Scope::Outbox => ["{outbox}", "o", "{word }", "{o.updated_at}", "{o.updated_at}", HAS_NO_OPEN_CHILD],
-        Scope::Inbox => {
-            ["{inbox}", "i", "{readable {i.source}}", "{i.processed_at}", "{i.created_at}", HOLDS_NO_AGGREGATE]
-        }
+        Scope::Outbox => ["{outbox}", "o", "{word }", "{o.updated_at}", "{o.updated_at}"],
+        Scope::Inbox => ["{inbox}", "i", "{readable {i.source}}", "{i.processed_at}", "{i.created_at}"],
     };
     fill(template, &names.into_iter().zip(texts).collect::<Vec<_>>())
 }
@@ -89,29 +76,6 @@ pub async fn count_expired<P: Portable>(store: &P, bound: u64) -> Result<Vec<Exp
     let mut statement = Statement::default();
     statement.push::<P>(&fill(EXPIRED, &[("bound", bound.to_string().as_str())]), []);
     store.rows(ExpiredGroups, statement).await
-}
-
-/// Implements [`MessageHistory::date_dead_letters`](queuebox_core::ports::MessageHistory::date_dead_letters).
-///
-/// # Errors
-/// The database failed.
-pub async fn date_dead_letters<P: Portable>(store: &P, ids: &[Uuid]) -> Result<(), Fault> {
-    store.change(Statement::by_ids::<P>(DATE, [], ids)).await
-}
-
-/// Implements [`MessageHistory::delete_finished`](queuebox_core::ports::MessageHistory::delete_finished).
-///
-/// # Errors
-/// The database failed, or refuses to delete one of the rows.
-pub async fn delete<P: Portable>(store: &P, table: Scope, state: State, ids: &[Uuid]) -> Result<Deleted, Fault> {
-    if !is_finished(table, state) {
-        return Ok(Deleted::default());
-    }
-    let [find, delete] = [FREE_TO_GO, DELETE].map(|it| fill(&for_table(it, table), &[("state", state.as_str())]));
-    let chosen = select_ids(store, &find, ids).await?;
-    store.change(Statement::by_ids::<P>(&delete, [], &chosen)).await?;
-    let kept = select_ids(store, &find, &chosen).await?;
-    Ok(Deleted { rows: chosen.len().saturating_sub(kept.len()) as u64, kept })
 }
 
 struct Counts;

@@ -8,7 +8,7 @@
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`tls_bridge`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`takeover`], [`ownership`] |
 //! | Store received messages | [`admission`], [`digests`] |
-//! | List, change and delete finished rows | [`history`], [`endpoint_filter`], [`finished`], [`edit`], [`retention`], [`cutoff`] |
+//! | List, change and delete finished rows | [`history`], [`endpoint_filter`], [`finished`], [`edit`], [`retention`] |
 //! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
 //! | Stop waiting rows | [`cancel`], [`expiry`] |
 //! | `queuebox doctor` | [`findings`], [`hazards`], [`distributed`] |
@@ -21,12 +21,10 @@
 
 pub mod admission;
 pub mod cancel;
-pub mod cleanup_progress;
 pub mod columns;
 pub mod conditions;
 pub mod connection_string;
 pub mod constraints;
-pub mod cutoff;
 pub mod dead_keys;
 mod dialect;
 pub mod digests;
@@ -76,9 +74,7 @@ pub mod waiting;
 use std::sync::Arc;
 
 pub use admission::Admission;
-pub use cleanup_progress::CleanupProgress;
 pub use conditions::Word;
-pub use cutoff::{CutoffSearch, Part, Sweep};
 pub use dialect::Dialect;
 pub use forwarded_attempts::ForwardedAttempts;
 pub use migrations::{Applied, Catalog, Found, Migration, Plan, PlanError, Step, plan};

@@ -105,7 +105,7 @@ async fn find_owner(store: &(impl Store + Portable), names: &Names, may_claim: b
 /// An outbox that was renamed or dropped owns nothing. One that this login may not read is there.
 async fn exists(store: &impl Portable, names: &Names, outbox: &str) -> bool {
     let template = format!("SELECT 1 FROM {{schema}}{} WHERE 1 = 0", names.quoted(outbox));
-    let statement = Statement { template, values: Vec::new() };
+    let statement = Statement { template, ..Statement::default() };
     is_name(outbox)
         && !store
             .rows(crate::undelivered::Groups(Scope::Outbox), statement)

@@ -13,9 +13,15 @@
 //! - `{of_key}` and `{key_order}`: the condition and the order that lead to the index of keys. Each parameter is the key.
 //! - `{is_later}` and `{later_at}`: the condition and the column of the index of retries and scheduled messages.
 //! - `{only_member COLUMN | NAME}`: a JSON object with nothing but that member of the column, if it has it.
+//! - `{page SKIP | N}`, behind an order: `N` rows after the first `SKIP`.
+//! - `{address T}`: a text by which a row of the table `o` or `i` is found again. `{outbox_rows}` and `{inbox_rows}`: that
+//!   table and a `WHERE` for the rows whose addresses are in a parameter. They read and lock no other row.
+//! - `{delete T}`, before `FROM`. `{skip_locked T}`, behind a query for such rows.
+//! - `{by_parent}`, behind the outbox: the hint for finding children.
 
 use queuebox_core::{Fault, Uuid};
 
+use crate::Dialect;
 use crate::rows::Cells;
 use crate::template::{expand, fragment};
 
@@ -24,6 +30,8 @@ use crate::template::{expand, fragment};
 pub enum Value {
     /// A text.
     Text(String),
+    /// A list of texts: an array on PostgreSQL, and JSON elsewhere.
+    Texts(Vec<String>),
     /// A number.
     Number(i64),
     /// Microseconds since 1970.
@@ -40,6 +48,9 @@ impl From<&str> for Value {
 
 /// A store that runs such statements.
 pub trait Portable: Sync {
+    /// Its database.
+    const DIALECT: Dialect;
+
     /// The fragments that the head of this module lists.
     const FRAGMENTS: &[(&str, &str)];
 
@@ -51,6 +62,9 @@ pub trait Portable: Sync {
 
     /// Runs a statement that changes rows.
     fn change(&self, statement: Statement) -> impl Future<Output = Result<(), Fault>> + Send;
+
+    /// Runs a [prepared](Execution::Prepared) statement, and returns the number of rows that it has changed.
+    fn count_changed(&self, statement: Statement) -> impl Future<Output = Result<u64, Fault>> + Send;
 
     /// Runs a statement, and decodes its rows.
     fn rows<D: Decoder>(
@@ -84,6 +98,38 @@ impl Decoder for Ids {
     }
 }
 
+/// Reads the database's clock, in microseconds since 1970.
+///
+/// # Errors
+/// The database failed.
+pub async fn now_us<P: Portable>(store: &P) -> Result<i64, Fault> {
+    let statement = Statement::new::<P>("SELECT {as_time {now}}", []).run_as(Execution::Prepared);
+    let now_us = store.rows(Times, statement).await?.pop().flatten();
+    now_us.ok_or_else(|| Fault::transient("clock", "the database returned no time"))
+}
+
+pub(crate) struct Times;
+
+impl Decoder for Times {
+    type Row = Option<i64>;
+
+    fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error> {
+        Ok(cells.time()?.map(C::unix_us))
+    }
+}
+
+/// How a store runs a statement.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Execution {
+    /// It is planned for its values, and its text may differ from call to call.
+    #[default]
+    AdHoc,
+    /// Its text is run again and again, and it must use an index whatever the statistics say.
+    Prepared,
+    /// It reads a whole table, and may take minutes.
+    FullScan,
+}
+
 /// A template for the store to render, and its values.
 #[derive(Debug, Default)]
 pub struct Statement {
@@ -91,6 +137,7 @@ pub struct Statement {
     pub template: String,
     /// Each is used once, in this order.
     pub values: Vec<Value>,
+    pub execution: Execution,
 }
 
 impl Statement {
@@ -99,6 +146,10 @@ impl Statement {
         let mut statement = Self::default();
         statement.push::<P>(piece, values);
         statement
+    }
+
+    pub(crate) fn run_as(self, execution: Execution) -> Self {
+        Self { execution, ..self }
     }
 
     /// `text`, which ends with the column of ids, and the list that this column must be in.

@@ -10,11 +10,12 @@ use queuebox_core::{
     message::{EXPANDED_PREFIX, State},
     ports::{
         MessageHistory, Scope,
+        cleanup::{Cleanup, CleanupTarget},
         history::{
-            Deleted, Direction, Edit, Expansion, ExpiredGroup, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow,
-            Pruned, Search, SearchResult, Select, Selected,
+            Direction, Edit, Expansion, ExpiredGroup, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Search,
+            SearchResult, Select, Selected,
         },
-        outbox::{DeadOfKey, PruneRule},
+        outbox::DeadOfKey,
         undelivered::{Undelivered, UndeliveredFilter},
         waiting::{WaitingQuery, WaitingRow},
     },
@@ -24,7 +25,7 @@ use queuebox_sql::{
     edit::{self, Dialect},
     endpoint_filter,
     history::{Condition, conditions, is_by_sequence},
-    retention::applies,
+    retention::Cleaner,
     rows::{history_entry, history_row},
 };
 use sqlx::{Row as _, Sqlite, query::Query, sqlite::SqliteArguments};
@@ -316,14 +317,6 @@ impl MessageHistory for SqliteStore {
         queuebox_sql::finished::count_failed(self, table, bound).await
     }
 
-    async fn date_dead_letters(&self, ids: &[Uuid]) -> Result<(), Fault> {
-        queuebox_sql::finished::date_dead_letters(self, ids).await
-    }
-
-    async fn delete_finished(&self, table: Scope, state: State, ids: &[Uuid]) -> Result<Deleted, Fault> {
-        queuebox_sql::finished::delete(self, table, state, ids).await
-    }
-
     async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
         self.dead_of_keys(keys).await
     }
@@ -336,10 +329,7 @@ impl MessageHistory for SqliteStore {
         queuebox_sql::undelivered::count(self, table, filter).await
     }
 
-    async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault> {
-        if !applies(table, state, rule) {
-            return Ok(Pruned::default());
-        }
-        self.prune_step(table, state, rule, batch).await
+    fn cleanup(&self, target: CleanupTarget) -> Box<dyn Cleanup + '_> {
+        Box::new(Cleaner::new(self, target))
     }
 }

@@ -34,7 +34,6 @@ mod plans;
 mod portable;
 mod read;
 mod records;
-mod retention;
 mod route;
 mod row_reader;
 mod schema;
@@ -121,7 +120,6 @@ struct Inner {
     last_receipt_us: AtomicI64,
     tables: CurrentTables<layout::Layout>,
     wake: wake::Wake,
-    passes: queuebox_sql::CleanupProgress<retention::Pass>,
     alive: alive::Alive,
 }
 
@@ -183,7 +181,6 @@ pub async fn open(config: SqliteConfig) -> Result<SqliteStore, Fault> {
         waiting: AtomicU32::new(0),
         last_receipt_us: AtomicI64::new(0),
         wake: wake::Wake::default(),
-        passes: queuebox_sql::CleanupProgress::default(),
         alive: alive::Alive::default(),
     };
     Ok(SqliteStore { inner: Arc::new(inner) })

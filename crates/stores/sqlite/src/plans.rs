@@ -1,9 +1,16 @@
 //! The hot statements are answered by the indexes that were made for them: without that they read the whole table.
 
-use queuebox_core::ports::schema::{MigrateOptions, Schema as _};
+use queuebox_core::{
+    message::State,
+    ports::{
+        Scope,
+        schema::{MigrateOptions, Schema as _},
+    },
+};
+use queuebox_sql::retention::{Cursor, Statements};
 use sqlx::Row as _;
 
-use crate::{SqliteConfig, chunks, dead_keys, inbox, open, outbox, read, retention, route};
+use crate::{SqliteConfig, SqliteStore, chunks, dead_keys, inbox, open, outbox, read, route};
 
 #[tokio::test]
 async fn every_hot_statement_uses_its_index() {
@@ -13,6 +20,10 @@ async fn every_hot_statement_uses_its_index() {
     store.check().await.unwrap();
     let mut session = store.read(None).await.unwrap();
     let by_id = "INDEX sqlite_autoindex_outbox_1 (id=?)";
+    let [sent, dead] = [State::Sent, State::Dead].map(|state| Statements::<SqliteStore>::new(Scope::Outbox, state));
+    let processed = Statements::<SqliteStore>::new(Scope::Inbox, State::Processed);
+    let in_segment = Cursor { segment: Some(0), ..Cursor::default() };
+    let by_range = "INTEGER PRIMARY KEY (rowid>? AND rowid<?)";
     let statements = [
         (read::SCAN, "INDEX idx_outbox_pending (sequence>?)"),
         (read::LOADED, "INDEX idx_outbox_key (key=? AND sequence<?)"),
@@ -43,12 +54,14 @@ async fn every_hot_statement_uses_its_index() {
         (inbox::FORWARDED, "INDEX sqlite_autoindex_inbox_1 (id=?)"),
         (inbox::NEXT_DUE, "INDEX idx_inbox_push_pending"),
         (inbox::BACKLOG, "INDEX idx_inbox_state_created (state=?)"),
-        (retention::WINDOW_END, "SEARCH t USING INTEGER PRIMARY KEY (rowid>?)"),
-        (retention::WINDOW_TIMES, "SEARCH t USING INTEGER PRIMARY KEY (rowid>? AND rowid<?)"),
-        (retention::WINDOW_SENT, "SEARCH t USING INTEGER PRIMARY KEY (rowid>? AND rowid<?)"),
-        (retention::DEAD_PAGE, "INDEX idx_outbox_dead (updated_at<?)"),
-        (retention::OLDEST_DEAD, "INDEX idx_outbox_dead (updated_at<?)"),
-        (retention::OLDEST_OF_THE_INBOX, "INDEX idx_inbox_state_created (state=? AND created_at<?)"),
+        (&sent.segments().template, by_range),
+        (&sent.segment(0).template, by_range),
+        (&sent.page(in_segment, Some(0), 1, false).template, by_range),
+        (&sent.choose(Vec::new(), 0).template, "INDEX idx_outbox_parent (parent_id=?)"),
+        (&dead.page(Cursor::default(), Some(0), 1, true).template, "INDEX idx_outbox_dead (updated_at<?)"),
+        (&dead.newest(0, 1).template, "INDEX idx_outbox_dead (updated_at<?)"),
+        (&processed.page(Cursor::default(), Some(0), 1, false).template, "(state=? AND created_at<?)"),
+        (&processed.delete(Vec::new(), 0).template, "INTEGER PRIMARY KEY (rowid=?)"),
         (inbox::STORED, "INDEX uq_inbox_source_idempotency (source=? AND idempotency_key=?)"),
     ];
     for (template, index) in statements {

@@ -1,7 +1,10 @@
 //! Runs the statements that all databases share, see [`queuebox_sql::portable`].
 
 use queuebox_core::Fault;
-use queuebox_sql::portable::{Decoder, Portable, Statement, Value};
+use queuebox_sql::{
+    Dialect,
+    portable::{Decoder, Portable, Statement, Value},
+};
 use sqlx::sqlite::SqliteRow;
 
 use crate::{OnSent, SqliteStore, classify, row_reader::RowReader, session::Session, ticks};
@@ -12,6 +15,7 @@ impl SqliteStore {
         let query = sqlx::query(queuebox_sql::statement(sql));
         let query = statement.values.into_iter().fold(query, |query, value| match value {
             Value::Text(text) => query.bind(text),
+            Value::Texts(texts) => query.bind(serde_json::Value::from(texts).to_string()),
             Value::Number(number) => query.bind(number),
             Value::Time(us) => query.bind(ticks::text(us)),
             Value::Id(id) => query.bind(id.to_string()),
@@ -22,6 +26,8 @@ impl SqliteStore {
 }
 
 impl Portable for SqliteStore {
+    const DIALECT: Dialect = Dialect::Sqlite;
+
     const FRAGMENTS: &[(&str, &str)] = &[
         ("now", "strftime('%Y-%m-%dT%H:%M:%f000Z', 'now')"),
         ("word", "'{1}'"),
@@ -43,6 +49,15 @@ impl Portable for SqliteStore {
             "only_member",
             r#"json_patch('{}', json_object('{2}', CASE WHEN json_valid({1}) THEN {1} ->> '$."{2}"' END))"#,
         ),
+        ("page", "LIMIT {1}, {2}"),
+        // Not the id, because a dead letter may have any value there.
+        ("address", "CAST({1}.rowid AS TEXT)"),
+        ("addresses", "(SELECT CAST(value AS INTEGER) FROM json_each({?}))"),
+        ("outbox_rows", "{outbox} AS o WHERE o.rowid IN {addresses}"),
+        ("inbox_rows", "{inbox} AS i WHERE i.rowid IN {addresses}"),
+        ("delete", "DELETE"),
+        ("skip_locked", ""),
+        ("by_parent", ""),
     ];
 
     fn parameter(number: usize, _: &Value) -> String {
@@ -55,6 +70,11 @@ impl Portable for SqliteStore {
 
     async fn change(&self, statement: Statement) -> Result<(), Fault> {
         self.run_portable(self.write(None).await?, statement).await.map(drop)
+    }
+
+    async fn count_changed(&self, mut statement: Statement) -> Result<u64, Fault> {
+        statement.template.push_str(" RETURNING 1");
+        Ok(self.run_portable(self.write(None).await?, statement).await?.len() as u64)
     }
 
     async fn rows<D: Decoder>(&self, decoder: D, statement: Statement) -> Result<Vec<D::Row>, Fault> {

@@ -1,4 +1,4 @@
-//! Finished rows behind their port: pages, replay, discard (contract 11). Never on the hot path. Retention has a file of its own.
+//! Finished rows behind their port: pages, replay, discard (contract 11). Never on the hot path.
 
 mod expand;
 mod newest;
@@ -10,11 +10,12 @@ use queuebox_core::{
     message::{EXPANDED_PREFIX, State},
     ports::{
         MessageHistory, Scope,
+        cleanup::{Cleanup, CleanupTarget},
         history::{
-            Deleted, Direction, Edit, Expansion, ExpiredGroup, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow,
-            Pruned, Select, Selected,
+            Direction, Edit, Expansion, ExpiredGroup, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Select,
+            Selected,
         },
-        outbox::{DeadOfKey, PruneRule},
+        outbox::DeadOfKey,
         undelivered::{Undelivered, UndeliveredFilter},
         waiting::{WaitingQuery, WaitingRow},
     },
@@ -23,6 +24,7 @@ use queuebox_sql::{
     edit::{self, Dialect},
     endpoint_filter,
     history::{Condition, column, conditions, finished_states, is_by_sequence, order},
+    retention::Cleaner,
     rows::{history_entry, history_row},
 };
 use tiberius::Row;
@@ -30,7 +32,6 @@ use tiberius::Row;
 use crate::{
     SqlServerStore,
     error::Error,
-    retention::BATCH_MAX,
     values::{Args, RowReader, id_list, ticks},
 };
 
@@ -297,14 +298,6 @@ impl MessageHistory for SqlServerStore {
         queuebox_sql::finished::count_failed(self, table, bound).await
     }
 
-    async fn date_dead_letters(&self, ids: &[Uuid]) -> Result<(), Fault> {
-        queuebox_sql::finished::date_dead_letters(self, ids).await
-    }
-
-    async fn delete_finished(&self, table: Scope, state: State, ids: &[Uuid]) -> Result<Deleted, Fault> {
-        queuebox_sql::finished::delete(self, table, state, ids).await
-    }
-
     async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
         Ok(self.dead_of_keys(keys).await?)
     }
@@ -317,7 +310,7 @@ impl MessageHistory for SqlServerStore {
         queuebox_sql::undelivered::count(self, table, filter).await
     }
 
-    async fn prune(&self, table: Scope, state: State, rule: PruneRule, batch: u32) -> Result<Pruned, Fault> {
-        queuebox_sql::retention::prune(self, &self.passes, table, state, rule, batch.min(BATCH_MAX)).await
+    fn cleanup(&self, target: CleanupTarget) -> Box<dyn Cleanup + '_> {
+        Box::new(Cleaner::new(self, target))
     }
 }

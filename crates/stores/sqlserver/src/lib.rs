@@ -26,7 +26,6 @@ mod pauses;
 mod place;
 mod portable;
 mod records;
-mod retention;
 mod schema;
 mod session_limit;
 mod sessions;
@@ -52,7 +51,6 @@ pub struct SqlServerStore {
     names: Names,
     db: Db,
     templates: Templates,
-    passes: queuebox_sql::CleanupProgress<queuebox_sql::retention::Pass>,
 }
 
 impl SqlServerStore {
@@ -65,7 +63,6 @@ impl SqlServerStore {
             templates: Templates::new(names.clone(), config.on_sent_delete),
             names,
             db: Db::new(config.clone()),
-            passes: queuebox_sql::CleanupProgress::default(),
             config,
         })
     }

@@ -1,7 +1,10 @@
 //! Runs the statements that all databases share, see [`queuebox_sql::portable`].
 
 use queuebox_core::Fault;
-use queuebox_sql::portable::{Decoder, Portable, Statement, Value};
+use queuebox_sql::{
+    Dialect,
+    portable::{Decoder, Portable, Statement, Value},
+};
 use tiberius::Row;
 
 use crate::{
@@ -14,6 +17,7 @@ impl SqlServerStore {
     async fn run_portable(&self, statement: Statement) -> Result<Vec<Row>, Error> {
         let args = statement.values.into_iter().fold(Args::new(), |args, value| match value {
             Value::Text(text) => args.text(text),
+            Value::Texts(texts) => args.text(serde_json::Value::from(texts).to_string()),
             Value::Number(number) => args.number(number),
             Value::Time(us) => args.time(ticks(us)),
             Value::Id(id) => args.uuid(id),
@@ -23,6 +27,8 @@ impl SqlServerStore {
 }
 
 impl Portable for SqlServerStore {
+    const DIALECT: Dialect = Dialect::SqlServer;
+
     const FRAGMENTS: &[(&str, &str)] = &[
         ("now", "SYSUTCDATETIME()"),
         ("word", "N'{1}'"),
@@ -44,6 +50,14 @@ impl Portable for SqlServerStore {
             "only_member",
             r#"COALESCE(CASE WHEN ISJSON({1}) = 1 THEN N'{"{2}":"' + JSON_VALUE({1}, '$."{2}"') + N'"}' END, N'{}')"#,
         ),
+        ("page", "OFFSET {1} ROWS FETCH NEXT {2} ROWS ONLY"),
+        ("address", "{as_text {1}.{{1}.id}}"),
+        ("addresses", "(SELECT s.id FROM OPENJSON({?}) WITH (id UNIQUEIDENTIFIER '$') s)"),
+        ("outbox_rows", "{outbox} o WITH (ROWLOCK, READPAST, READCOMMITTEDLOCK) WHERE o.{o.id} IN {addresses}"),
+        ("inbox_rows", "{inbox} i WITH (ROWLOCK, READPAST, READCOMMITTEDLOCK) WHERE i.{i.id} IN {addresses}"),
+        ("delete", "DELETE {1}"),
+        ("skip_locked", ""),
+        ("by_parent", "{peek}"),
     ];
 
     fn parameter(number: usize, _: &Value) -> String {
@@ -56,6 +70,12 @@ impl Portable for SqlServerStore {
 
     async fn change(&self, statement: Statement) -> Result<(), Fault> {
         Ok(self.run_portable(statement).await.map(drop)?)
+    }
+
+    async fn count_changed(&self, mut statement: Statement) -> Result<u64, Fault> {
+        statement.template.push_str(";\nSELECT @@ROWCOUNT");
+        let Some(row) = self.run_portable(statement).await?.pop() else { return Ok(0) };
+        Ok(RowReader::of(row).next::<i64>()?.unsigned_abs())
     }
 
     async fn rows<D: Decoder>(&self, decoder: D, statement: Statement) -> Result<Vec<D::Row>, Fault> {

@@ -21,6 +21,8 @@ pub struct LeaseState {
     pub fence: Option<Fence>,
     /// Outbox lanes that are ours, as a bit mask.
     pub outbox_lanes: u64,
+    /// The first lane of the outbox is ours, even if it waits for a foreign claim. That singles out one worker of the Relay.
+    pub owns_first_lane: bool,
     /// Why this worker stands by, if it does.
     pub stand_by: Option<String>,
     /// The identity of the Relay that it stands by for, if that is another one.
@@ -173,8 +175,10 @@ impl LeaseManager {
     pub(super) fn show(&self) {
         let Some(live) = &self.live else { return };
         let (lanes, bits) = ((live.outbox.len(), live.inbox.len()), live.outbox.bits());
+        let owns_first_lane = live.outbox.contains(0) || live.unrecovered.contains(0);
         self.parts.state.send_if_modified(|state| {
-            let changed = (state.lanes, state.outbox_lanes) != (lanes, bits);
+            let changed = (state.lanes, state.outbox_lanes, state.owns_first_lane) != (lanes, bits, owns_first_lane);
+            state.owns_first_lane = owns_first_lane;
             (state.lanes, state.outbox_lanes) = (lanes, bits);
             changed
         });

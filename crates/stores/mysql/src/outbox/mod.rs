@@ -19,7 +19,6 @@ use queuebox_core::{
         outbox::{OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
     },
 };
-use queuebox_sql::retention::IndexByAge as _;
 
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 
@@ -101,6 +100,6 @@ impl Outbox for MysqlStore {
     }
 
     async fn now_us(&self) -> Result<i64, Fault> {
-        self.time_ago(0).await
+        queuebox_sql::portable::now_us(self).await
     }
 }

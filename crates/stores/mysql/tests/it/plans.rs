@@ -2,14 +2,20 @@
 //!
 //! The server counts for all its sessions, so each test has a server of its own.
 
-use queuebox_conformance::store::{StoreHarness, World, everything, inbox::message, queues, settle};
+use queuebox_conformance::store::{
+    StoreHarness, World,
+    cleanup::{self, Conditions, Counting},
+    everything,
+    inbox::message,
+    queues, settle,
+};
 use queuebox_core::{
     LaneSet, Uuid,
     message::{Forward, State},
     ports::{
         Fence, Scope,
         history::{Direction, EndpointFilter, HistoryFilter, Select},
-        outbox::{Child, Destinations, Outcome, PruneRule, Read, Routing, Scan},
+        outbox::{Child, Destinations, Outcome, Read, Routing, Scan},
         schema::Schema,
     },
 };
@@ -49,18 +55,29 @@ async fn fill(w: &W) {
     }
 }
 
-/// Rows that the server has read since its start, from indexes and from tables.
-async fn rows_read(w: &W) -> u64 {
-    let rows = w.h.query("SHOW GLOBAL STATUS LIKE 'Handler_read%'").await;
-    rows.iter().map(|row| row[1].as_deref().unwrap().parse::<u64>().unwrap()).sum()
+#[async_trait::async_trait]
+impl Counting for MysqlHarness {
+    async fn rows_read(&self) -> u64 {
+        let rows = self.query("SHOW GLOBAL STATUS LIKE 'Handler%'").await;
+        let sum = |prefix: &str| {
+            let counters = rows.iter().filter(|row| row[0].as_deref().unwrap().starts_with(prefix));
+            counters.map(|row| row[1].as_deref().unwrap().parse::<u64>().unwrap()).sum::<u64>()
+        };
+        // MariaDB also tells of the entries that it has rejected within an index.
+        sum("Handler_read") + sum("Handler_icp_attempts") - sum("Handler_icp_match")
+    }
+
+    async fn analyze(&self) {
+        self.server.sql(&self.database, "SET GLOBAL innodb_stats_auto_recalc = OFF; ANALYZE TABLE outbox, inbox").await;
+    }
 }
 
 /// Runs a step, and fails if it read too much.
 async fn bounded<T>(w: &W, name: &str, step: impl Future<Output = T>) -> T {
     // The question reads rows too.
-    let (first, before) = (rows_read(w).await, rows_read(w).await);
+    let (first, before) = (w.h.rows_read().await, w.h.rows_read().await);
     let done = step.await;
-    let rows = (rows_read(w).await - before).saturating_sub(before - first);
+    let rows = (w.h.rows_read().await - before).saturating_sub(before - first);
     assert!(rows < BOUND, "{name} read {rows} rows");
     done
 }
@@ -168,19 +185,6 @@ async fn endpoints(w: &W) {
     assert_eq!(selected.unwrap().ids.len(), STEP as usize);
 }
 
-async fn retention(w: &W) {
-    for (table, state) in [(Scope::Outbox, State::Sent), (Scope::Inbox, State::Processed)] {
-        let pruned =
-            bounded(w, "retention by age", w.store.prune(table, state, PruneRule::OlderThan(1_000), STEP)).await;
-        assert_eq!(pruned.unwrap().rows, u64::from(STEP));
-    }
-    // One step counts, and the next one deletes.
-    for rows in [0, STEP] {
-        let step = w.store.prune(Scope::Outbox, State::Dead, PruneRule::Beyond(STEP.into()), STEP);
-        assert_eq!(bounded(w, "retention by count", step).await.unwrap().rows, u64::from(rows));
-    }
-}
-
 async fn no_step_reads_the_table(server: MySql) {
     let w = world(server).await;
     let worker = w.owner().await;
@@ -191,7 +195,6 @@ async fn no_step_reads_the_table(server: MySql) {
     forwarding(&w, &worker).await;
     dead_letters(&w, Scope::Outbox).await;
     dead_letters(&w, Scope::Inbox).await;
-    retention(&w).await;
     endpoints(&w).await;
     bounded(&w, "retire", w.store.retire(&worker, LaneSet::EMPTY)).await.unwrap();
 }
@@ -214,4 +217,20 @@ async fn on_private_mysql_9_6() {
 #[tokio::test]
 async fn on_private_mariadb() {
     no_step_reads_the_table(private_mariadb().await).await;
+}
+
+async fn a_cleanup_costs_what_it_deletes(server: MySql) {
+    for conditions in Conditions::all() {
+        cleanup::a_cleanup_costs_what_it_deletes(&world(server.clone()).await, conditions).await;
+    }
+}
+
+#[tokio::test]
+async fn cleanups_on_private_mysql_8_4() {
+    a_cleanup_costs_what_it_deletes(private_mysql().await).await;
+}
+
+#[tokio::test]
+async fn cleanups_on_private_mariadb() {
+    a_cleanup_costs_what_it_deletes(private_mariadb().await).await;
 }

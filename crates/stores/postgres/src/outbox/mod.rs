@@ -128,7 +128,7 @@ impl Outbox for PostgresStore {
     }
 
     async fn now_us(&self) -> Result<i64, Fault> {
-        Ok(self.ago(0).await?.unix_us())
+        queuebox_sql::portable::now_us(self).await
     }
 
     async fn woken(&self) {

@@ -197,14 +197,8 @@ async fn a_worker_whose_role_owns_nothing_can_work() {
     assert!(store.poll(&worker, &[sent(&row)], None).await.unwrap().lost.is_empty());
     store.admit(&[message("1")]).await.unwrap();
     store.set_idle(&worker, true).await.unwrap();
-    let mut gone = 0;
-    loop {
-        let step = store.prune(Scope::Outbox, State::Sent, PruneRule::Beyond(0), 10).await.unwrap();
-        gone += step.rows;
-        if !step.more {
-            break;
-        }
-    }
+    let gone =
+        queuebox_conformance::store::cleanup::pass(&store, Scope::Outbox, State::Sent, PruneRule::Beyond(0)).await;
     assert_eq!(gone, 1);
     assert!(store.examine().await.unwrap().iter().all(|finding| finding.level != "error"));
     store.retire(&worker, LaneSet::EMPTY).await.unwrap();

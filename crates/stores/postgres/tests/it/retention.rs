@@ -1,6 +1,9 @@
-//! Retention over more pages than one window, by several workers at once (contract 11, cases D31 and D32).
+//! Retention over more pages than one segment, by several workers at once (contract 11, cases D31 and D32).
 
-use queuebox_conformance::store::{Setup, StoreHarness};
+use queuebox_conformance::store::{
+    Setup, StoreHarness, World,
+    cleanup::{self, Conditions, Counting, finish_pass, pass, target},
+};
 use queuebox_core::{
     message::State,
     ports::{MessageHistory, Scope, outbox::PruneRule, schema::Schema},
@@ -13,18 +16,6 @@ const FILL: &str = "INSERT INTO outbox (topic, payload, state, updated_at) SELEC
                     CASE WHEN n % 50 = 0 THEN 'pending' WHEN n % 50 = 1 THEN 'dead' ELSE 'sent' END, \
                     CASE WHEN n % 50 < 3 THEN now() ELSE now() - interval '40 days' END FROM generate_series(1, 40000) n";
 
-/// Steps until the pass over a table is over; returns what went.
-async fn pass(store: &PostgresStore, table: Scope, state: State, rule: PruneRule) -> u64 {
-    let mut gone = 0;
-    loop {
-        let step = store.prune(table, state, rule, 3_000).await.unwrap();
-        gone += step.rows;
-        if !step.more {
-            return gone;
-        }
-    }
-}
-
 async fn prune(store: &PostgresStore, rule: PruneRule) -> u64 {
     pass(store, Scope::Outbox, State::Sent, rule).await
 }
@@ -34,14 +25,15 @@ async fn a_pass_over_the_whole_table_is_shared() {
     let h = PostgresHarness::start(Setup::default()).await;
     h.execute(FILL).await;
     let blocks = "SELECT (pg_relation_size('outbox') / 8192 > 2 * 1024)::text";
-    assert_eq!(h.one(blocks).await, "true", "more than two windows");
+    assert_eq!(h.one(blocks).await, "true", "more than two segments");
     let stores = [h.open(), h.open()];
     for store in &stores {
         store.check().await.unwrap();
     }
     let month = PruneRule::OlderThan(30 * 24 * 3_600_000);
     let gone = futures::future::join_all(stores.iter().map(|store| prune(store, month))).await;
-    assert_eq!(gone.into_iter().sum::<u64>(), 40_000 / 50 * 47);
+    // Each may have skipped rows that the other had locked.
+    assert_eq!(gone.into_iter().sum::<u64>() + prune(&stores[0], month).await, 40_000 / 50 * 47);
     let left = h.column_of("SELECT state || count(*) FROM outbox GROUP BY state ORDER BY state").await;
     assert_eq!(left, ["dead800", "pending800", "sent800"]);
     h.execute("UPDATE outbox SET updated_at = now() - interval '31 days' WHERE state = 'sent'").await;
@@ -74,13 +66,12 @@ async fn a_count_is_kept_beside_everything_else() {
     let newest = "SELECT min(updated_at)::text FROM (SELECT updated_at FROM outbox WHERE state = 'sent' \
                   ORDER BY updated_at DESC LIMIT 500) s";
     h.execute("UPDATE outbox SET updated_at = updated_at - sequence * interval '1 ms' WHERE state = 'sent'").await;
-    let first = stores[0].prune(Scope::Outbox, State::Sent, PruneRule::Beyond(500), 3_000).await.unwrap();
-    assert!(first.more && first.rows == 0, "one window of several was counted");
+    let mut outdated = stores[0].cleanup(target(Scope::Outbox, State::Sent, PruneRule::Beyond(500), 3_000));
+    assert!(!outdated.step().await.unwrap().is_last);
     let boundary = h.one(newest).await;
     h.execute("VACUUM FULL outbox").await;
-    let gone = futures::future::join_all(stores.iter().map(|store| prune(store, PruneRule::Beyond(500)))).await;
-    let sent = 40_000 / 50 * 48;
-    assert_eq!(gone.into_iter().sum::<u64>(), sent - 500);
+    let (first, second) = tokio::join!(finish_pass(outdated.as_mut()), prune(&stores[1], PruneRule::Beyond(500)));
+    assert_eq!(first + second + prune(&stores[0], PruneRule::Beyond(500)).await, 40_000 / 50 * 48 - 500);
     assert_eq!(h.one(newest).await, boundary);
     // One more finishes: exactly the oldest goes.
     h.execute("UPDATE outbox SET state = 'sent', updated_at = now() WHERE id = (SELECT id FROM outbox WHERE state = 'pending' LIMIT 1)")
@@ -89,36 +80,46 @@ async fn a_count_is_kept_beside_everything_else() {
     assert_eq!(prune(&stores[0], PruneRule::Beyond(500)).await, 0);
 }
 
-/// A pass over many finished rows reads windows of pages and ranges of an index, never a table as a whole: no statement of it grows with
-/// the table, and none holds anything for long.
 #[tokio::test]
-async fn a_pass_never_scans_a_table_in_one_go() {
-    let h = PostgresHarness::start(Setup::default()).await;
-    h.execute(FILL).await;
-    h.execute(
-        "INSERT INTO inbox (source, idempotency_key, payload, state, created_at) SELECT 's', 'k' || n, '1', 'processed', \
-         now() - CASE WHEN n % 2 = 0 THEN interval '40 days' ELSE interval '1 day' END FROM generate_series(1, 40000) n",
-    )
-    .await;
-    h.execute("VACUUM ANALYZE outbox").await;
-    h.execute("VACUUM ANALYZE inbox").await;
-    let scans = "SELECT sum(seq_scan)::text FROM pg_stat_user_tables WHERE relname IN ('outbox', 'inbox')";
-    let before = h.one(scans).await;
-    let store = h.open();
-    store.check().await.unwrap();
-    let month = PruneRule::OlderThan(30 * 24 * 3_600_000);
-    assert_eq!(prune(&store, month).await, 40_000 / 50 * 47);
-    assert_eq!(prune(&store, PruneRule::Beyond(300)).await, 500);
-    assert_eq!(pass(&store, Scope::Outbox, State::Dead, month).await, 0);
-    assert_eq!(pass(&store, Scope::Outbox, State::Dead, PruneRule::Beyond(100)).await, 700);
-    assert_eq!(pass(&store, Scope::Inbox, State::Processed, month).await, 20_000);
-    assert_eq!(pass(&store, Scope::Inbox, State::Dead, month).await, 0);
-    // The server counts what a connection did when it ends.
-    store.close().await;
-    let deleted = "SELECT (sum(n_tup_del) = 58800)::text FROM pg_stat_user_tables WHERE relname IN ('outbox', 'inbox')";
-    queuebox_testkit::eventually("the counts are there", std::time::Duration::from_secs(60), || async {
-        (h.one(deleted).await == "true").then_some(())
-    })
-    .await;
-    assert_eq!(h.one(scans).await, before);
+async fn a_locked_row_is_left_for_the_next_pass() {
+    let w = World::<PostgresHarness>::start().await;
+    w.h.execute(&FILL.replace("40000", "5000")).await;
+    let mut application = w.h.begin().await;
+    application.execute("SELECT FROM outbox WHERE sequence = 10 FOR UPDATE").await;
+    let mut cleanup = w.store.cleanup(target(Scope::Outbox, State::Sent, PruneRule::OlderThan(3_600_000), 1_000));
+    assert_eq!(finish_pass(cleanup.as_mut()).await, 4_699);
+    application.commit().await;
+    assert_eq!(finish_pass(cleanup.as_mut()).await, 1);
+}
+
+#[async_trait::async_trait]
+impl Counting for PostgresHarness {
+    async fn rows_read(&self) -> u64 {
+        self.execute("SELECT pg_stat_force_next_flush()").await;
+        // The server counts what a connection has done when it ends.
+        self.execute(
+            "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
+              WHERE datname = current_database() AND application_name = 'queuebox'",
+        )
+        .await;
+        let tables = "WHERE relname IN ('outbox', 'inbox')";
+        let sum = format!(
+            "SELECT ((SELECT sum(seq_tup_read) FROM pg_stat_user_tables {tables})
+                   + (SELECT sum(idx_tup_fetch) FROM pg_stat_user_indexes {tables}))::text"
+        );
+        self.one(&sum).await.parse().unwrap()
+    }
+
+    async fn analyze(&self) {
+        for table in ["outbox", "inbox"] {
+            self.execute(&format!("ALTER TABLE {table} SET (autovacuum_enabled = off); ANALYZE {table}")).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_cleanup_costs_what_it_deletes() {
+    for conditions in Conditions::all() {
+        cleanup::a_cleanup_costs_what_it_deletes(&World::<PostgresHarness>::start().await, conditions).await;
+    }
 }

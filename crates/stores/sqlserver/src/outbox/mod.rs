@@ -19,12 +19,11 @@ use queuebox_core::{
         outbox::{OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
     },
 };
-use queuebox_sql::{retention::IndexByAge as _, rows::Cells as _};
 
 use crate::{
     SqlServerStore,
     error::Error,
-    values::{Args, RowReader, Ticks, us},
+    values::{Args, Ticks, us},
 };
 
 /// As on PostgreSQL: two statements at a time use the second core, and the flush of one does not keep the other waiting.
@@ -98,6 +97,6 @@ impl Outbox for SqlServerStore {
     }
 
     async fn now_us(&self) -> Result<i64, Fault> {
-        Ok(RowReader::unix_us(self.time_ago(0).await?))
+        queuebox_sql::portable::now_us(self).await
     }
 }

@@ -106,7 +106,7 @@ async fn rendered_texts() -> BTreeSet<String> {
         // The check adapts the statements to the variant.
         variant.store.check().await.unwrap();
         for statement in &statements {
-            variant.store.change(Statement { template: statement.text.clone(), values: Vec::new() }).await.ok();
+            variant.store.change(Statement { template: statement.text.clone(), ..Statement::default() }).await.ok();
         }
         operations::run_all(&variant.store).await;
         texts.extend(texts_of(&variant).await);

@@ -16,7 +16,7 @@ use queuebox_core::{
         history::{Direction, Edit, EndpointFilter, HistoryCursor, HistoryFilter, Place, Select},
         insert::{Insert, NewMessage},
         lanes::Registration,
-        outbox::{PruneRule, Read},
+        outbox::Read,
         schema::{MigrateOptions, Purpose, Schema, Takeover},
         undelivered::UndeliveredFilter,
         waiting::WaitingQuery,
@@ -25,6 +25,10 @@ use queuebox_core::{
 use queuebox_sql::{
     Names, Quote,
     endpoints::{self, Dialect},
+};
+use queuebox_sql::{
+    portable::Portable as _,
+    retention::{Cursor, Statements},
 };
 use queuebox_sqlserver::{CATALOG, SqlServerStore, as_script, creation_statements};
 
@@ -136,9 +140,17 @@ async fn change_rows(store: &SqlServerStore, table: Scope) {
     store.set_destinations(IDS, None).await.ok();
     store.erase(table, IDS, "me").await.ok();
     store.cancel(table, IDS, "me").await.ok();
-    store.date_dead_letters(IDS).await.ok();
-    store.delete_finished(table, State::Dead, IDS).await.ok();
-    store.prune(table, State::Dead, PruneRule::Beyond(0), 1).await.ok();
+    let cleanup = Statements::<SqlServerStore>::new(table, State::Dead);
+    for statement in [
+        cleanup.page(Cursor::default(), Some(0), 1, table == Scope::Outbox),
+        cleanup.choose(Vec::new(), 0),
+        cleanup.delete(Vec::new(), 0),
+        cleanup.newest(0, 1),
+        cleanup.count(0, 1),
+        Statements::<SqlServerStore>::date(IDS),
+    ] {
+        store.count_changed(statement).await.ok();
+    }
 }
 
 async fn read_endpoints(store: &SqlServerStore) {
