@@ -413,7 +413,8 @@ fn options(target: &Target, credentials: &Credentials) -> MySqlConnectOptions {
 ///
 /// A statement that waits for a lock goes on waiting in the server when we have closed its connection, so the server has the shorter
 /// limits. MariaDB's cache for subqueries makes a table for each of them, which costs several times what the search of an index does. What stands in
-/// `/*M!` is read by MariaDB only, what stands in `/*!80000` by MySQL only. With `semijoin`, MySQL reads the whole table for a `NOT EXISTS`.
+/// `/*M!` is read by MariaDB only, what stands in `/*!80000` by MySQL only. With `semijoin`, MySQL reads the whole table for a `NOT EXISTS`,
+/// and with `exists_to_in` MariaDB reads all copies.
 fn settings(statement_timeout: Duration) -> String {
     let seconds = statement_timeout.as_secs().max(1);
     format!(
@@ -422,7 +423,7 @@ fn settings(statement_timeout: Duration) -> String {
          sql_safe_updates = 0, sql_select_limit = 18446744073709551615, sql_big_selects = 1, \
          sql_mode = 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION', \
          innodb_lock_wait_timeout = {}, lock_wait_timeout = {seconds} \
-         /*M!100100 , max_statement_time = {seconds}, optimizer_switch = 'subquery_cache=off' */ \
+         /*M!100100 , max_statement_time = {seconds}, optimizer_switch = 'subquery_cache=off,exists_to_in=off' */ \
          /*!80000 , max_execution_time = {}, optimizer_switch = 'semijoin=off' */",
         (seconds / 3).clamp(1, 2),
         seconds * 1_000,
