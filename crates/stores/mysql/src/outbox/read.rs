@@ -32,9 +32,11 @@ pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, {o.lane}, CONCAT(o.{o.
        o.{o.crashes}, {us {due_at o}}, {due_at o} > o.{o.created_at}, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), {due_at o})";
 
 /// The rest, for rows that are to be published. Payloads above the parameter are fetched later, once it is known that they fit.
+///
+/// MySQL returns JSON whose text exceeds `max_allowed_packet` as an empty text, with only a warning. Its size is -1 here.
 pub(crate) const WHOLE: &str = "{found}, o.{o.max_attempts}, {us o.{o.created_at}}, {attributes CONCAT(o.{o.*})},
        CASE WHEN OCTET_LENGTH(o.{o.headers}) > 1048576 THEN 'too large' ELSE o.{o.headers} END, o.{o.trace_parent}, {payload_format o},
-       COALESCE(OCTET_LENGTH({payload_bytes o}), OCTET_LENGTH({payload_text o})),
+       COALESCE(OCTET_LENGTH({payload_bytes o}), NULLIF(OCTET_LENGTH({payload_text o}), 0), -JSON_VALID({payload_text o})),
        CASE WHEN COALESCE(OCTET_LENGTH({payload_bytes o}), OCTET_LENGTH({payload_text o})) <= ?
             THEN COALESCE({payload_bytes o}, CAST(CONVERT({payload_text o} USING utf8mb4) AS BINARY)) END
        , CAST(JSON_OBJECT({header_columns}) AS CHAR CHARACTER SET utf8mb4) --if header_columns
@@ -353,8 +355,11 @@ fn found_row(cells: &mut RowReader<'_>) -> Result<Result<(FoundRow, Flaw), Broke
 fn whole_row(found: FoundRow, flaw: Flaw, cells: &mut RowReader<'_>, queue: Option<usize>) -> Result<Loaded, Error> {
     let (max_attempts, created_at_us) = (cells.int()?, cells.time()?.unwrap_or_default());
     let content = Content::read(cells, flaw)?;
-    let (size, body) = (cells.bigint()?.map(i64::unsigned_abs), payload(cells)?);
-    let payload = size.map(|size| body.map_or(Payload::TooLarge(size), Payload::Loaded));
+    let (size, body) = (cells.bigint()?, payload(cells)?);
+    let payload = size.map(|size| match u64::try_from(size) {
+        Ok(size) => body.map_or(Payload::TooLarge(size), Payload::Loaded),
+        Err(_) => Payload::Unreadable("the payload exceeds the server's max_allowed_packet".to_owned()),
+    });
     let row = content.into_row(found, max_attempts, created_at_us, payload, cells.bytes_if_there()?);
-    Ok(Loaded { queue, row, size: size.unwrap_or_default() })
+    Ok(Loaded { queue, row, size: size.unwrap_or_default().unsigned_abs() })
 }

@@ -8,6 +8,7 @@ mod hazards;
 mod listed;
 mod logins;
 mod own_tables;
+mod packet_limit;
 mod plans;
 mod scripts;
 mod server;

@@ -1,0 +1,24 @@
+//! Payloads that the server accepts, but cannot return.
+
+use queuebox_conformance::store::{Insert, StoreHarness as _};
+use queuebox_core::message::Payload;
+use queuebox_testkit::private_mysql;
+
+use crate::harness::world;
+
+#[tokio::test]
+async fn a_payload_above_the_limit_is_unreadable_on_private_mysql() {
+    let mut w = world(private_mysql().await).await;
+    let id = w.insert(Insert::default().payload_of(100_000)).await;
+    let worker = w.owner().await;
+    for (limit, is_enough) in [(65_536, false), (131_072, true)] {
+        w.h.server.sql(&w.h.database, &format!("SET GLOBAL max_allowed_packet = {limit}")).await;
+        w.store = w.h.store().await;
+        w.store.check().await.unwrap();
+        match w.load(&worker, id).await.payload {
+            Payload::Loaded(bytes) => assert!(is_enough && bytes.len() == 100_000, "{} bytes", bytes.len()),
+            Payload::Unreadable(reason) => assert!(!is_enough && reason.contains("max_allowed_packet"), "{reason}"),
+            other => panic!("{other:?}"),
+        }
+    }
+}
