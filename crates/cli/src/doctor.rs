@@ -4,6 +4,7 @@
 //! one run shows all problems.
 
 mod endpoints;
+mod retention;
 
 use std::{fmt::Write as _, sync::Arc, time::Duration};
 
@@ -95,7 +96,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
             if forwards(&loaded.relay) {
                 findings.extend(store.forwarding_problems().iter().map(|it| finding("columns", "warning", it, None)));
             }
-            findings.push(retention(loaded));
+            findings.push(retention::judge(&loaded.relay));
         } else if loaded.relay.database.migrate {
             made_by_run(store.as_ref(), &mut findings).await;
         }
@@ -206,14 +207,6 @@ async fn messages(store: &dyn Store) -> Result<Vec<Finding>, Fault> {
         finding("dead letters", "ok", "none", None)
     };
     Ok(vec![workers, letters])
-}
-
-fn retention(loaded: &Loaded) -> Finding {
-    if loaded.relay.retention == Default::default() {
-        let fix = "set Relay.spec.retention, such as outbox: {maxAge: 7d}";
-        return finding("retention", "ok", "delivered messages are never deleted", Some(fix));
-    }
-    finding("retention", "ok", "old messages are deleted", None)
 }
 
 fn unreachable_database(fault: &Fault) -> Finding {

@@ -51,3 +51,20 @@ async fn rows_that_cannot_be_deleted_are_skipped_and_named(kind: Kind) {
 }
 
 on_every_database!(rows_that_cannot_be_deleted_are_skipped_and_named);
+
+#[tokio::test]
+async fn doctor_warns_of_each_table_that_grows_without_end_on_sqlite() {
+    let mut world = World::on(Kind::Sqlite).await.source("hooks", json!({}));
+    world.migrate().await;
+    for (change, growing) in [
+        (json!({ "retention": { "outbox": { "deadMaxAge": "90d" } } }), [true, true]),
+        (json!({ "retention": { "inbox": { "maxAge": "30d", "deadMaxAge": "90d" } } }), [true, false]),
+        (json!({ "retention": { "outbox": { "maxAge": "7d" } } }), [false, false]),
+        (json!({ "retention": null, "outbox": { "onSent": "Delete" } }), [false, true]),
+    ] {
+        world = world.relay(change);
+        let doctor = world.printed(&["doctor"]).await;
+        assert_eq!(["outbox grows", "inbox grows"].map(|words| doctor.contains(words)), growing, "{doctor}");
+        assert_eq!(doctor.contains("warning  retention"), growing.contains(&true), "{doctor}");
+    }
+}

@@ -10,8 +10,8 @@ async fn examine(world: &World) -> (Option<i32>, Vec<Value>) {
     let program = world.program(&["doctor", "-f", folder.to_str().unwrap(), "--output", "json"]);
     let (status, out, log) = program.run(PATIENCE).await;
     let mut findings: Vec<Value> = serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error}\n{out}{log}"));
-    // Every PostgreSQL of the tests allows prepared transactions.
-    findings.retain(|finding| text(finding, "check") != "two-phase commits");
+    // Every PostgreSQL of the tests allows prepared transactions. Worlds keep all messages, in temporary folders.
+    findings.retain(|finding| !["two-phase commits", "retention", "volume"].contains(&text(finding, "check")));
     (status.code(), findings)
 }
 
