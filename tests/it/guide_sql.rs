@@ -130,6 +130,8 @@ fn every_guide_that_sets_up_a_database_has_a_test() {
     names.retain(|name| blocks(&read_page(name), "sql").iter().any(sets_up));
     assert!(names.iter().any(|name| name == "postgresql.md"), "{names:?}");
     names.retain(|name| !include_str!("guide_sql.rs").contains(&format!("page(\"{name}\")")));
+    // crates/stores/mysql/tests/it/guides.rs runs this one, on MySQL and on MariaDB.
+    names.retain(|name| name != "retention.md");
     assert!(names.is_empty(), "run the SQL of these pages in this file: {names:?}");
 }
 
