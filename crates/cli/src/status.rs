@@ -4,6 +4,7 @@
 //! Invariant: they only read. They need only the port, except to explain one message or key.
 
 mod admin_api;
+mod advice;
 mod endpoints;
 pub mod explain;
 mod groups;

@@ -17,7 +17,8 @@ fn assert_says(said: &str, parts: &[&str]) {
 async fn follow(world: &World, explanation: &str, verb: &str) {
     let prefix = format!("queuebox dead-letters {verb} ");
     let command = explanation.split('`').find(|part| part.starts_with(&prefix)).expect(explanation);
-    world.printed(&Vec::from_iter(command.split(' ').skip(1))).await;
+    let (status, _, log) = world.program(&Vec::from_iter(command.split(' ').skip(1))).run(PATIENCE).await;
+    assert!(status.success(), "{command}: {log}");
 }
 
 /// A message that has been due for a minute.

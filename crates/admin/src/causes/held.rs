@@ -14,11 +14,12 @@ pub(super) fn keys_held(held: &HeldKeys) -> Option<Cause> {
     } else {
         ""
     };
-    let why = format!(
-        "{blocked}; `queuebox dead-letters show` names a key, and `replay`, `correct` or `discard` releases it{by_code}"
-    );
     let expired = held.expired.filter(|_| held.first.is_empty()).map(|it| it.example);
     let dead_letters = held.first.iter().map(|it| it.dead_letter).chain(expired);
+    let first = dead_letters.clone().next()?;
+    let why = format!(
+        "{blocked}; `queuebox dead-letters show {first}` names a key, and `replay`, `correct` or `discard` releases it{by_code}"
+    );
     Some(Cause::new(CauseKind::KeysHeld, "Keys blocked by dead letters", why).naming(Scope::Outbox, dead_letters))
 }
 

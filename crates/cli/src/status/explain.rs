@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
 use clap::{Args, builder::NonEmptyStringValueParser};
 use queuebox_admin::explain::{Diagnosis, Explainer, FINISHED_SEARCHED, KeyReport, Obstacles};
 use queuebox_api::status::{Cause, NamedMessage, PullBacklog, WorkerStatus};
@@ -14,7 +14,9 @@ use queuebox_core::{
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{ANSWER_MAX, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors};
+use super::{
+    ANSWER_MAX, advice::with_manifests, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors,
+};
 use crate::{
     manifests::{Loaded, WrongUsage},
     output::{Output, print_json},
@@ -45,9 +47,9 @@ pub struct Options {
 /// The worker or the database cannot be reached, or there is no message with the id.
 pub async fn run(options: &Options) -> anyhow::Result<()> {
     let (base, loaded) = base(&options.common)?;
-    let output = options.common.output;
+    let common = &options.common;
     if options.id.is_none() && options.key.is_none() {
-        return Box::pin(explain_relay(&base, loaded.as_ref(), output)).await;
+        return Box::pin(explain_relay(&base, loaded.as_ref(), common)).await;
     }
     let Some(loaded) = loaded else {
         bail!(WrongUsage("--id and --key read the database: name the manifests with -f".to_owned()));
@@ -60,9 +62,9 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let obstacles = &Obstacles::read(store.as_ref(), &loaded.relay, &causes.unwrap_or_default()).await?;
     let explainer = Explainer { history: store.as_ref(), relay: &loaded.relay, obstacles };
     if let Some(id) = options.id {
-        print_message(id, &explainer.id(id).await?, output)?;
+        print_message(id, &explainer.id(id).await?, common)?;
     } else if let Some(key) = &options.key {
-        print_key(key, &explainer.key(key).await?, output)?;
+        print_key(key, &explainer.key(key).await?, common)?;
     }
     Ok(())
 }
@@ -83,23 +85,23 @@ async fn causes_of_worker(base: &str, loaded: &Loaded) -> anyhow::Result<Vec<Cau
     }
 }
 
-fn print_message(id: Uuid, found: &[Diagnosis], output: Output) -> anyhow::Result<()> {
+fn print_message(id: Uuid, found: &[Diagnosis], options: &super::Options) -> anyhow::Result<()> {
     if found.is_empty() {
         bail!(
             "there is no message {id} in the outbox or the inbox: its transaction has not committed, or it was \
              deleted after its delivery"
         );
     }
-    match output {
+    match options.output {
         Output::Json => print_json(&json!({ "messages": Vec::from_iter(found.iter().map(Diagnosis::to_json)) }))?,
-        Output::Text => out!("{}", paragraphs(found)),
+        Output::Text => out!("{}", with_manifests(&paragraphs(found), &options.given)),
     }
     Ok(())
 }
 
-fn print_key(key: &str, report: &KeyReport, output: Output) -> anyhow::Result<()> {
+fn print_key(key: &str, report: &KeyReport, options: &super::Options) -> anyhow::Result<()> {
     let KeyReport { waiting, dead_letters, is_cut, messages } = report;
-    if output == Output::Json {
+    if options.output == Output::Json {
         let messages = Vec::from_iter(messages.iter().map(Diagnosis::to_json));
         print_json(
             &json!({ "waiting": waiting, "deadLetters": dead_letters, "hasMore": is_cut, "messages": messages }),
@@ -111,7 +113,7 @@ fn print_key(key: &str, report: &KeyReport, output: Output) -> anyhow::Result<()
     if messages.is_empty() {
         outln!("The newest {FINISHED_SEARCHED} messages of each table don't have this key. The console searches all.");
     }
-    out!("{}", paragraphs(messages));
+    out!("{}", with_manifests(&paragraphs(messages), &options.given));
     Ok(())
 }
 
@@ -131,16 +133,18 @@ pub(super) fn numbered((index, cause): (usize, &Cause)) -> String {
     format!("{}. {}.\n{}", index + 1, cause.message, messages.collect::<String>())
 }
 
-async fn explain_relay(base: &str, loaded: Option<&Loaded>, output: Output) -> anyhow::Result<()> {
-    let (mut status, _) = read_with_errors(base, loaded).await?;
-    if output == Output::Json {
+async fn explain_relay(base: &str, loaded: Option<&Loaded>, options: &super::Options) -> anyhow::Result<()> {
+    let (mut status, _) = read_with_errors(base, loaded)
+        .await
+        .map_err(|error| anyhow!("{error:#}. With --id or --key, the database is enough"))?;
+    if options.output == Output::Json {
         print_json(&causes(&status).collect::<Vec<_>>())?;
         return Ok(());
     }
     if let Some(loaded) = loaded {
         optional("read the messages", describe_messages(&mut status, loaded)).await;
     }
-    out!("{}{}", explanation(&status), handlers(&status));
+    out!("{}", with_manifests(&(explanation(&status) + &handlers(&status)), &options.given));
     if let Some(loaded) = loaded {
         out!("{}", optional("name the endpoints", endpoints::lines(loaded)).await);
         out!("{}", optional("name the groups", groups::lines(base, loaded)).await);
