@@ -116,7 +116,10 @@ mod overload_is_refused_not_lost {
             tries.set(tries.get() + 1);
             let id = format!("held{}", tries.get());
             let held = begin(&worker, "hooks", LENGTH, &body(id.clone())[..LENGTH - 1]).await;
-            let said = answer(begin(&worker, "hooks", LENGTH, &body(format!("beside{}", tries.get()))).await).await;
+            let beside = body(format!("beside{}", tries.get()));
+            // In that race both may be refused, so only a further refusal shows that the first one is held.
+            answer(begin(&worker, "hooks", LENGTH, &beside).await).await;
+            let said = answer(begin(&worker, "hooks", LENGTH, &beside).await).await;
             said.starts_with("HTTP/1.1 503").then_some((id, held, said))
         })
         .await;
