@@ -101,7 +101,10 @@ impl Page {
             let link = object.map(|object| match self.shown.iter().find(|(known, _)| known == &bare(object)) {
                 Some((_, place)) => place.clone(),
                 None => {
-                    self.shown.push((bare(object), place.clone()));
+                    // A link to this section would say that other tokens can change nothing either.
+                    if name != "readOnly" {
+                        self.shown.push((bare(object), place.clone()));
+                    }
                     inner.push((place.clone(), object));
                     place
                 }
