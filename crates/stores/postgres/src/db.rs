@@ -274,6 +274,12 @@ impl Db {
         conn.last_rows(sql, args).await
     }
 
+    /// Like [`Db::rows`], but its locks are gone when it fails. The server reports an error before it releases them, so the
+    /// caller's next statement could meet them on another connection.
+    pub async fn rows_or_rollback(&self, sql: &Arc<str>, args: Args) -> Result<Vec<PgRow>, Error> {
+        self.begin().await?.last_rows(sql, args).await
+    }
+
     /// Runs one statement that reads a whole table. Only a sequential scan leaves the pages of other tables in the cache, and
     /// it cannot be divided, so it gets more time than other statements.
     pub async fn rows_of_full_scan(&self, sql: &Arc<str>, args: Args) -> Result<Vec<PgRow>, Error> {

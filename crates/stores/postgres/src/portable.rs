@@ -9,16 +9,20 @@ use sqlx::postgres::PgRow;
 
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader, values::Ticks};
 
+fn bind(values: Vec<Value>) -> Args {
+    values.into_iter().fold(Args::new(), |args, value| match value {
+        Value::Text(text) => args.bind(text),
+        Value::Texts(texts) => args.bind(texts),
+        Value::Number(number) => args.bind(number),
+        Value::Time(us) => args.bind(Ticks::from_unix_us(us)),
+        Value::Id(id) => args.bind(id),
+    })
+}
+
 impl PostgresStore {
     async fn run_portable(&self, statement: Statement) -> Result<Vec<PgRow>, Error> {
         let sql = self.tables.get().render(&statement.template, &self.words());
-        let args = statement.values.into_iter().fold(Args::new(), |args, value| match value {
-            Value::Text(text) => args.bind(text),
-            Value::Texts(texts) => args.bind(texts),
-            Value::Number(number) => args.bind(number),
-            Value::Time(us) => args.bind(Ticks::from_unix_us(us)),
-            Value::Id(id) => args.bind(id),
-        });
+        let args = bind(statement.values);
         match statement.execution {
             Execution::AdHoc => self.db.rows_planned(&sql.into(), args).await,
             Execution::Prepared => self.db.rows(&sql.into(), args).await,
@@ -70,9 +74,9 @@ impl Portable for PostgresStore {
         Ok(self.run_portable(statement).await.map(drop)?)
     }
 
-    async fn count_changed(&self, mut statement: Statement) -> Result<u64, Fault> {
-        statement.template.push_str(" RETURNING 1");
-        Ok(self.run_portable(statement).await?.len() as u64)
+    async fn count_changed(&self, statement: Statement) -> Result<u64, Fault> {
+        let sql = self.tables.get().render(&statement.template, &self.words()) + " RETURNING 1";
+        Ok(self.db.rows_or_rollback(&sql.into(), bind(statement.values)).await?.len() as u64)
     }
 
     async fn rows<D: Decoder>(&self, decoder: D, statement: Statement) -> Result<Vec<D::Row>, Fault> {
