@@ -19,7 +19,7 @@ async fn start_in(world: &World) -> Worker {
     start_by(world, r#"exec "$0" run -f "$1""#).await
 }
 
-/// Runs a shell command in which `$0` is the program, and `$1` the file with the manifests.
+/// Runs a shell command in which `$0` is the program, and `$1` the folder with the manifests.
 async fn start_by(world: &World, command: &str) -> Worker {
     let (http, management) = (testkit::free_port(), testkit::free_port());
     let process = Process::program("/bin/sh")
@@ -74,14 +74,15 @@ async fn largest_bodies_are_delivered_and_larger_ones_refused(kind: Kind) {
 async fn piped_manifests_get_large_bodies_with_the_variables_of_the_warning_on_sqlite() {
     let (world, worker) = start(Kind::Sqlite, "12MiB").await;
     assert!(worker.process.terminate(PATIENCE).await.success());
-    let piped = r#""$0" run -f - <"$1""#;
-    let worker = start_by(&world, &format!("exec {piped}")).await;
+    let join = r#"for file in "$1"/*.json; do echo ---; cat "$file"; echo; done >joined"#;
+    let piped = r#""$0" run -f - <joined"#;
+    let worker = start_by(&world, &format!("{join} && exec {piped}")).await;
     assert_eq!(post(&worker, 0..1, "identity", &body(12 << 20)).await, 0);
     let variables = "MALLOC_MMAP_THRESHOLD_=262144 MIMALLOC_ARENA_RESERVE=0";
     worker.process.wait_output(&format!("start the worker with {variables}"), PATIENCE).await;
     assert!(worker.process.terminate(PATIENCE).await.success());
 
-    let worker = start_by(&world, &format!("exec env {variables} {piped}")).await;
+    let worker = start_by(&world, &format!("{join} && exec env {variables} {piped}")).await;
     assert_eq!(post(&worker, 0..1, "identity", &body(12 << 20)).await, 1);
     delivers(world, worker, 1).await;
 }
