@@ -16,6 +16,7 @@ import jakarta.persistence.PostPersist;
 import java.sql.Connection;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CountDownLatch;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -104,12 +105,22 @@ class SpringHooksTest {
     static class FailingListener {
         @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)
         void fail(Handled event) throws Exception {
-            event.tx().createStatement().execute("INSERT INTO invoices VALUES ('1')");
+            event.tx().createStatement().execute("INSERT INTO invoices VALUES ('" + event.key() + "')");
             switch (event.key()) {
-                case "hangs" -> Thread.sleep(60_000);
+                case "is slow" -> Thread.sleep(3_000);
                 case "rolls back" -> event.tx().rollback();
                 default -> throw new IllegalTransactionStateException("Spring's own commit would not roll back after this");
             }
+        }
+    }
+
+    @EnableAutoConfiguration
+    static class HangingListener {
+        final CountDownLatch released = new CountDownLatch(1);
+
+        @TransactionalEventListener
+        void sendMail(Handled event) throws InterruptedException {
+            released.await();
         }
     }
 
@@ -134,18 +145,29 @@ class SpringHooksTest {
     }
 
     @Test
-    void listenerBeforeTheCommitFailsLikeAHandler() throws Exception {
+    void listenerThatHangsIsReportedDespiteATimeLimit() throws Exception {
+        String options = "--queuebox.workers.orders.lease=500ms --queuebox.workers.orders.handler-timeout=1m";
+        try (var pool = Databases.create("postgresql", null);
+                var context = SpringTest.start(pool, options, Announcing.class, HangingListener.class)) {
+            Databases.receive(pool, "hangs", "1");
+            Databases.eventually(() -> SpringTest.health(context).startsWith("DOWN {orders=takes no messages"));
+            context.getBean(HangingListener.class).released.countDown();
+            Databases.eventually(() -> SpringTest.health(context).startsWith("UP"));
+        }
+    }
+
+    @Test
+    void listenerBeforeTheCommitFailsLikeAHandlerButHasNoTimeLimit() throws Exception {
         try (var pool = Databases.create("postgresql", null);
                 var context = SpringTest.start(pool, OPTION + "handler-timeout=2s", Announcing.class, FailingListener.class,
                         Manager.class, TransactionalEventListenerFactory.class, QueueBoxAutoConfiguration.class)) {
             Databases.update(pool, "CREATE TABLE invoices (id TEXT)");
-            for (String key : List.of("hangs", "rolls back", "throws")) {
+            for (String key : List.of("is slow", "rolls back", "throws")) {
                 Databases.receive(pool, key, "1");
             }
-            var first = assertThrows(RuntimeException.class, context.getBean(InboxWorkers.class)::handleDue);
-            assertEquals(List.of("pending", "dead", "pending"), query(pool, "SELECT state FROM inbox ORDER BY idempotency_key"));
-            assertEquals("exceeded its time limit of 2000ms", first.getMessage());
-            assertEquals(List.of(), query(pool, "SELECT id FROM invoices"));
+            assertThrows(RuntimeException.class, context.getBean(InboxWorkers.class)::handleDue);
+            assertEquals(List.of("processed", "dead", "pending"), query(pool, "SELECT state FROM inbox ORDER BY idempotency_key"));
+            assertEquals(List.of("is slow"), query(pool, "SELECT id FROM invoices"));
         }
     }
 }

@@ -145,7 +145,7 @@ class SpringTest {
     }
 
     /** The interface of the indicator is in another package in Spring Boot 3. */
-    private static String health(ConfigurableApplicationContext context) throws ReflectiveOperationException {
+    static String health(ConfigurableApplicationContext context) throws ReflectiveOperationException {
         Object indicator = context.getBean("queueboxHealthIndicator");
         return ClassUtils.getAllInterfaces(indicator)[0].getMethod("health").invoke(indicator).toString();
     }

@@ -20,6 +20,8 @@ final class Attempt {
     final CompletableFuture<Throwable> ended = new CompletableFuture<>();
     /** Completes when the handler's thread is free again. */
     final CompletableFuture<Void> returned = new CompletableFuture<>();
+    /** Whether a time limit will end what the attempt does now. A framework's hooks have none. */
+    volatile boolean hasTimeLimit;
 
     private final InboxTable inbox;
     private final Options options;
@@ -140,6 +142,8 @@ final class Attempt {
         try {
             handler.handle(row, lent.handle);
             options.transactions().flush();
+            endTimeLimit();
+            options.transactions().beforeCommit();
         } catch (Exception | Error failure) {
             checkTransaction(mark, failure);
             throw failure;
@@ -172,10 +176,21 @@ final class Attempt {
         handlerConnection = tx;
         var limit = options.handlerTimeout();
         if (limit != null) {
+            hasTimeLimit = true;
             timeLimit = threads.startAt(System.nanoTime() + limit.toNanos(), () -> {
                 failures.log(Level.WARNING, "cancelling a handler at its time limit", row, null);
                 cancel(new AttemptException(Kind.TIMED_OUT, "exceeded its time limit of " + limit.toMillis() + "ms", null));
             });
+        }
+    }
+
+    private synchronized void endTimeLimit() {
+        if (cancellation != null) {
+            throw cancellation;
+        }
+        hasTimeLimit = false;
+        if (timeLimit != null) {
+            timeLimit.cancel(false);
         }
     }
 
@@ -187,6 +202,7 @@ final class Attempt {
 
     private synchronized void stopTimers() {
         isOver = true;
+        hasTimeLimit = false;
         lease.stop();
         if (timeLimit != null) {
             timeLimit.cancel(false);

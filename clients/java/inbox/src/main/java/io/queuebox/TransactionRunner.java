@@ -20,10 +20,11 @@ public interface TransactionRunner {
         });
     }
 
-    /**
-     * Writes what an ORM has collected, and does all other work before the commit that may take long. The worker calls it when the
-     * handler returns, within the time limit and the lease.
-     */
+    /** Writes what an ORM has collected. The worker calls it when the handler returns, within the time limit and the lease. */
     default void flush() {
+    }
+
+    /** Does all other work before the commit that may take long. The worker renews the lease meanwhile, but sets no time limit. */
+    default void beforeCommit() {
     }
 }

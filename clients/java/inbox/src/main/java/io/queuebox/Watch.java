@@ -58,10 +58,10 @@ final class Watch implements Runnable {
         if (first != null && abandoned.size() >= MAX_ABANDONED) {
             return stall(MAX_ABANDONED + " abandoned handlers still run", first.row());
         }
-        var stuck = running.stream().map(attempt -> attempt.row)
+        var stuck = running.stream().filter(attempt -> !attempt.hasTimeLimit).map(attempt -> attempt.row)
                 .filter(row -> System.nanoTime() - row.claimedNanos() > STUCK_LEASES * options.lease().toNanos())
                 .sorted(Comparator.comparingLong(ClaimedRow::claimedNanos)).toList();
-        if (options.handlerTimeout() == null && stuck.size() >= options.maxConcurrency()) {
+        if (stuck.size() >= options.maxConcurrency()) {
             return stall("all handlers have run for more than " + STUCK_LEASES + " leases", stuck.get(0));
         }
         return null;

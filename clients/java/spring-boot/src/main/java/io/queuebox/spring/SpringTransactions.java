@@ -58,14 +58,18 @@ record SpringTransactions(PlatformTransactionManager manager, DataSource dataSou
         commit(status);
     }
 
+    @Override
+    public void flush() {
+        new TransactionTemplate(manager).executeWithoutResult(TransactionStatus::flush);
+    }
+
     /**
-     * Also runs the hooks before the commit. The manager would call them after the worker has completed the message, when nothing
+     * Runs the hooks before the commit. The manager would call them after the worker has completed the message, when nothing
      * renews the lease or checks the transaction any more.
      */
     @Override
-    public void flush() {
+    public void beforeCommit() {
         new TransactionTemplate(manager).executeWithoutResult(status -> {
-            status.flush();
             boolean hasHooks = !TransactionSynchronizationManager.getSynchronizations().stream().allMatch(EndHook.class::isInstance);
             if (hasHooks && !status.isRollbackOnly()) {
                 TransactionSynchronizationUtils.triggerBeforeCommit(false);

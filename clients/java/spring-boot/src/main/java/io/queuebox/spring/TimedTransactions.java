@@ -44,4 +44,9 @@ final class TimedTransactions implements TransactionRunner {
     public void flush() {
         inner.flush();
     }
+
+    @Override
+    public void beforeCommit() {
+        inner.beforeCommit();
+    }
 }
