@@ -13,7 +13,7 @@ fn bind(values: Vec<Value>) -> Args {
     values.into_iter().fold(Args::new(), |args, value| match value {
         Value::Text(text) => args.bind(text),
         Value::Texts(texts) => args.bind(serde_json::Value::from(texts).to_string()),
-        Value::Number(number) | Value::Time(number) => args.bind(number),
+        Value::Number(number) | Value::Time(number) | Value::StoredTime(number) => args.bind(number),
         Value::Id(id) => args.uuid(id),
     })
 }
@@ -34,6 +34,13 @@ impl Portable for MysqlStore {
 
     const FRAGMENTS: &[(&str, &str)] = &[
         ("now", "UTC_TIMESTAMP(6)"),
+        ("clock", "{now}"),
+        ("soon", "{now} + INTERVAL 1 SECOND"),
+        ("committed", ""),
+        ("document", "{1}"),
+        ("binary", "{1}"),
+        ("as_json", "{1}"),
+        ("from_hex", "UNHEX({1})"),
         ("word", "'{1}'"),
         ("key", "{1}"),
         ("as_text", "{1}"),
@@ -62,7 +69,7 @@ impl Portable for MysqlStore {
     ];
 
     fn parameter(_: usize, value: &Value) -> String {
-        let is_time = matches!(value, Value::Time(_));
+        let is_time = matches!(value, Value::Time(_) | Value::StoredTime(_));
         if is_time { "TIMESTAMP'1970-01-01 00:00:00' + INTERVAL ? MICROSECOND" } else { "?" }.to_owned()
     }
 

@@ -15,12 +15,13 @@ fn bind(values: Vec<Value>) -> Args {
         Value::Texts(texts) => args.bind(texts),
         Value::Number(number) => args.bind(number),
         Value::Time(us) => args.bind(Ticks::from_unix_us(us)),
+        Value::StoredTime(ticks) => args.bind(Ticks(ticks)),
         Value::Id(id) => args.bind(id),
     })
 }
 
 impl PostgresStore {
-    async fn run_portable(&self, statement: Statement) -> Result<Vec<PgRow>, Error> {
+    pub(crate) async fn run_portable(&self, statement: Statement) -> Result<Vec<PgRow>, Error> {
         let sql = self.tables.get().render(&statement.template, &self.words());
         let args = bind(statement.values);
         match statement.execution {
@@ -36,6 +37,13 @@ impl Portable for PostgresStore {
 
     const FRAGMENTS: &[(&str, &str)] = &[
         ("now", "statement_timestamp()"),
+        ("clock", "clock_timestamp()"),
+        ("soon", "clock_timestamp() + interval '1 second'"),
+        ("committed", ""),
+        ("document", "{readable {1}}"),
+        ("binary", "{1}::bytea"),
+        ("as_json", "{1}::text::jsonb"),
+        ("from_hex", "decode({1}, 'hex')"),
         ("word", "'{1}'"),
         ("key", "{1}::text"),
         ("as_text", "{1}::text"),

@@ -8,7 +8,7 @@
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`tls_bridge`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`takeover`], [`ownership`] |
 //! | Store received messages | [`admission`], [`digests`] |
-//! | List, change and delete finished rows | [`history`], [`endpoint_filter`], [`finished`], [`edit`], [`retention`] |
+//! | List, change and delete finished rows | [`history`], [`finished`], [`retention`] |
 //! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
 //! | Stop waiting rows | [`cancel`], [`expiry`] |
 //! | `queuebox doctor` | [`findings`], [`hazards`], [`distributed`] |
@@ -29,8 +29,6 @@ pub mod dead_keys;
 mod dialect;
 pub mod digests;
 pub mod distributed;
-pub mod edit;
-pub mod endpoint_filter;
 pub mod endpoints;
 pub mod erasure;
 pub mod errors;

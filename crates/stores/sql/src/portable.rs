@@ -2,13 +2,16 @@
 //! [`undelivered`](crate::undelivered).
 //!
 //! A store brings these fragments:
-//! - `{now}`: the database's time.
+//! - `{now}`: the database's time. `{clock}` may differ between the rows of a statement, and `{soon}` is a second later.
 //! - `{word W}`: a constant text, such as a state, in the form that its partial indexes have.
 //! - `{key X}`: a key that is compared with a text. `{as_text X}`: an id as text. `{as_bytes X}`: a constant for a binary column.
 //! - `{readable X}`, `{as_number X}` and `{as_time X}`: values for [`Cells::text`], [`Cells::bigint`] and [`Cells::time`].
 //! - `{limit N}`, behind an order. `{unlocked}`, behind a table: reads it without waiting for writers.
 //!   `{unlocked INDEX}` also names the index, for a server that would scan the table instead.
 //!   `{through INDEX}` does the same, and names the index on every server that takes hints.
+//! - `{committed}`, behind a table: reads only committed rows, and skips those that it would have to wait for.
+//! - `{document X}` and `{binary X}`: a text of any length for [`Cells::text`], and a value for [`Cells::binary`].
+//! - `{as_json X}` and `{from_hex X}`: a text as the value of a JSON column, and the bytes that its digits stand for.
 //! - `{as_int X}`: a value for [`Cells::int`].
 //! - `{of_key}` and `{key_order}`: the condition and the order that lead to the index of keys. Each parameter is the key.
 //! - `{is_later}` and `{later_at}`: the condition and the column of the index of retries and scheduled messages.
@@ -36,6 +39,8 @@ pub enum Value {
     Number(i64),
     /// Microseconds since 1970.
     Time(i64),
+    /// A time as [`Cells::time`] has read it.
+    StoredTime(i64),
     /// An id.
     Id(Uuid),
 }
@@ -163,7 +168,7 @@ impl Statement {
 
     /// Appends a piece. Each `{?}` in it stands for the next of `values`.
     pub(crate) fn push<P: Portable>(&mut self, piece: &str, values: impl IntoIterator<Item = Value>) {
-        let piece = expand(piece, &|name, arguments| fragment(P::FRAGMENTS, name, arguments));
+        let piece = in_dialect::<P>(piece);
         let mut values = values.into_iter();
         for (index, text) in piece.split("{?}").enumerate() {
             if index > 0
@@ -175,6 +180,11 @@ impl Statement {
             self.template.push_str(text);
         }
     }
+}
+
+/// Fills the store's fragments into a template.
+pub(crate) fn in_dialect<P: Portable>(template: &str) -> String {
+    expand(template, &|name, arguments| fragment(P::FRAGMENTS, name, arguments))
 }
 
 /// Runs a query whose columns are `{readable}`; NULL becomes an empty text. The `values` repeat if it has more parameters.

@@ -5,22 +5,29 @@ use queuebox_sql::{
     Dialect,
     portable::{Decoder, Portable, Statement, Value},
 };
-use sqlx::sqlite::SqliteRow;
+use sqlx::{
+    Sqlite,
+    query::Query,
+    sqlite::{SqliteArguments, SqliteRow},
+};
 
 use crate::{OnSent, SqliteStore, classify, row_reader::RowReader, session::Session, ticks};
 
 impl SqliteStore {
-    async fn run_portable(&self, mut session: Session, statement: Statement) -> Result<Vec<SqliteRow>, Fault> {
+    pub(crate) fn query(&self, statement: Statement) -> Query<'static, Sqlite, SqliteArguments> {
         let sql = self.render(&statement.template, &[]);
         let query = sqlx::query(queuebox_sql::statement(sql));
-        let query = statement.values.into_iter().fold(query, |query, value| match value {
+        statement.values.into_iter().fold(query, |query, value| match value {
             Value::Text(text) => query.bind(text),
             Value::Texts(texts) => query.bind(serde_json::Value::from(texts).to_string()),
             Value::Number(number) => query.bind(number),
-            Value::Time(us) => query.bind(ticks::text(us)),
+            Value::Time(us) | Value::StoredTime(us) => query.bind(ticks::text(us)),
             Value::Id(id) => query.bind(id.to_string()),
-        });
-        let rows = query.fetch_all(session.connection()).await.map_err(|error| classify(&error))?;
+        })
+    }
+
+    async fn run_portable(&self, mut session: Session, statement: Statement) -> Result<Vec<SqliteRow>, Fault> {
+        let rows = self.query(statement).fetch_all(session.connection()).await.map_err(|error| classify(&error))?;
         session.commit().await.map(|()| rows)
     }
 }
@@ -30,6 +37,13 @@ impl Portable for SqliteStore {
 
     const FRAGMENTS: &[(&str, &str)] = &[
         ("now", "strftime('%Y-%m-%dT%H:%M:%f000Z', 'now')"),
+        ("clock", "{now}"),
+        ("soon", "strftime('%Y-%m-%dT%H:%M:%f000Z', 'now', '+1 second')"),
+        ("committed", ""),
+        ("document", "{1}"),
+        ("binary", "{1}"),
+        ("as_json", "{1}"),
+        ("from_hex", "unhex({1})"),
         ("word", "'{1}'"),
         ("key", "{1}"),
         ("as_text", "{1}"),

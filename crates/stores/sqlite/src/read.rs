@@ -342,8 +342,3 @@ pub(crate) fn id_list(ids: impl Iterator<Item = Uuid>) -> String {
     list.push(']');
     list
 }
-
-/// A JSON array of texts, for `json_each`.
-pub(crate) fn text_list(texts: &[String]) -> String {
-    Value::from(texts.to_vec()).to_string()
-}

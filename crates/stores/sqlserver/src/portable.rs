@@ -20,6 +20,7 @@ impl SqlServerStore {
             Value::Texts(texts) => args.text(serde_json::Value::from(texts).to_string()),
             Value::Number(number) => args.number(number),
             Value::Time(us) => args.time(ticks(us)),
+            Value::StoredTime(ticks) => args.time(ticks),
             Value::Id(id) => args.uuid(id),
         });
         self.db.rows(&self.templates.render(&statement.template), args).await
@@ -31,6 +32,13 @@ impl Portable for SqlServerStore {
 
     const FRAGMENTS: &[(&str, &str)] = &[
         ("now", "SYSUTCDATETIME()"),
+        ("clock", "{now}"),
+        ("soon", "DATEADD(SECOND, 1, {now})"),
+        ("committed", "{read}"),
+        ("document", "CONVERT(NVARCHAR(MAX), {1})"),
+        ("binary", "{as_bytes {1}}"),
+        ("as_json", "{1}"),
+        ("from_hex", "CONVERT(VARBINARY(MAX), {1}, 2)"),
         ("word", "N'{1}'"),
         ("key", "{1}"),
         ("as_text", "CONVERT(NVARCHAR(36), {1})"),

@@ -83,11 +83,6 @@ impl Args {
         Self::default()
     }
 
-    /// How many there are.
-    pub fn len(&self) -> usize {
-        self.0.len()
-    }
-
     #[must_use]
     fn push(mut self, value: ColumnData<'static>) -> Self {
         self.0.push(value);

@@ -3,15 +3,15 @@
 use std::cmp::Reverse;
 
 use queuebox_core::{
+    Fault,
     message::State,
     ports::{
-        Scope,
+        MessageHistory as _, Scope,
         history::{Direction, HistoryCursor, HistoryFilter, HistoryRow},
     },
 };
-use queuebox_sql::rows::history_row;
+use queuebox_sql::{history::row_columns, rows::history_row};
 
-use super::OUTBOX_ROW;
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 
 impl MysqlStore {
@@ -21,7 +21,7 @@ impl MysqlStore {
         states: &[State],
         after: Option<HistoryCursor>,
         limit: u32,
-    ) -> Result<Vec<(HistoryCursor, HistoryRow)>, Error> {
+    ) -> Result<Vec<(HistoryCursor, HistoryRow)>, Fault> {
         let finished = if table == Scope::Outbox { State::Sent } else { State::Processed };
         let (all, mut rows) = ([State::Pending, State::Processing, State::Dead, finished], Vec::new());
         for &state in if states.is_empty() { &all } else { states } {
@@ -29,7 +29,7 @@ impl MysqlStore {
                 self.by_sequence(state, after, limit).await?
             } else {
                 let filter = HistoryFilter { states: vec![state], ..HistoryFilter::default() };
-                self.list(table, &filter, Direction::NewestFirst, after, limit).await?
+                self.page(table, &filter, Direction::NewestFirst, after, limit).await?
             };
             rows.extend(page.into_iter().map(|row| (row.place_by_sequence(), row)));
         }
@@ -47,7 +47,8 @@ impl MysqlStore {
         limit: u32,
     ) -> Result<Vec<HistoryRow>, Error> {
         let index = if self.tables.get().layout.has_indexes { "FORCE INDEX (idx_outbox_pending)" } else { "" };
-        let mut sql = format!("SELECT {OUTBOX_ROW} FROM {{outbox}} o {index} WHERE o.{{o.state}} = ?");
+        let row = row_columns::<Self>(Scope::Outbox);
+        let mut sql = format!("SELECT {row} FROM {{outbox}} o {index} WHERE o.{{o.state}} = ?");
         let mut args = Args::new().bind(state.as_str());
         if let Some(HistoryCursor { created_at: sequence, id }) = after {
             sql.push_str(" AND o.{o.sequence} <= ? AND (o.{o.sequence} < ? OR o.{o.id} < ?)");

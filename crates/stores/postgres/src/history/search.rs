@@ -16,11 +16,11 @@ use queuebox_core::{
     },
 };
 use queuebox_sql::{
+    history::row_columns,
     rows::history_row,
     template::{expand, fill, fragment},
 };
 
-use super::{INBOX_ROW, OUTBOX_ROW};
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader, values::Ticks};
 
 /// Rows up to which a table is sorted: some 50 ms.
@@ -185,16 +185,17 @@ fn window_args(table: Scope, way: Order, search: &Search) -> Args {
 impl PostgresStore {
     pub(super) async fn look_for(&self, table: Scope, search: &Search) -> Result<SearchResult, Error> {
         let way = self.way(table, &search.states).await?;
-        let (row, found, end) = match table {
-            Scope::Outbox => (OUTBOX_ROW, OUTBOX_MATCH, OUTBOX_END),
-            Scope::Inbox => (INBOX_ROW, INBOX_MATCH, INBOX_END),
+        let (found, end) = match table {
+            Scope::Outbox => (OUTBOX_MATCH, OUTBOX_END),
+            Scope::Inbox => (INBOX_MATCH, INBOX_END),
         };
         let variant = if table == Scope::Inbox { 3 } else { way as u32 };
         let sql = |name, text: &str| {
             self.variant(name, variant, || {
                 let (window, order) = window(table, way);
                 let is_listed = if way == Order::Message { "o.queuebox_is_listed" } else { "true" };
-                let texts = [("row", row), ("window", &window), ("order", order), ("is_listed", is_listed)];
+                let row = row_columns::<Self>(table);
+                let texts = [("row", row.as_str()), ("window", &window), ("order", order), ("is_listed", is_listed)];
                 (fill(text, &texts), self.words())
             })
         };

@@ -11,22 +11,24 @@ use queuebox_core::{
         history::{HistoryCursor, HistoryRow, Search, SearchResult},
     },
 };
-use queuebox_sql::rows::{Cells, history_row};
+use queuebox_sql::{
+    history::{name_and_alias, row_columns},
+    rows::{Cells, history_row},
+};
 use sqlx::sqlite::SqliteRow;
 
-use super::row_of;
 use crate::{SqliteStore, classify, row_reader::RowReader, ticks};
 
 /// `?4` text, `?5` whether payloads count, `?7` the text for JSON.
-const OUTBOX_MATCH: &str = r#"(?4 = '' OR instr(t.{o.id}, lower(?4)) = 1
-    OR instr(lower(concat_ws(char(10), t.{o.topic}, t.{o.key}, t.{o.destination}, t.{o.last_error}, t.{o.trace_parent})), lower(?4))
-    OR instr(lower(replace(t.{o.headers}, '": ', '":')), lower(?7))
-    OR (?5 AND instr(lower(replace(t.{o.payload}, '": ', '":')), lower(?7))))"#;
-const INBOX_MATCH: &str = r#"(?4 = '' OR instr(t.{i.id}, lower(?4)) = 1
-    OR instr(lower(concat_ws(char(10), t.{i.topic}, t.{i.aggregate_id}, t.{i.source}, t.{i.event_type}, t.{i.idempotency_key},
-                             t.{i.last_error}, t.{i.trace_parent})), lower(?4))
-    OR instr(lower(replace(t.{i.headers}, '": ', '":')), lower(?7))
-    OR (?5 AND instr(lower(replace(t.{i.payload}, '": ', '":')), lower(?7))))"#;
+const OUTBOX_MATCH: &str = r#"(?4 = '' OR instr(o.{o.id}, lower(?4)) = 1
+    OR instr(lower(concat_ws(char(10), o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.last_error}, o.{o.trace_parent})), lower(?4))
+    OR instr(lower(replace(o.{o.headers}, '": ', '":')), lower(?7))
+    OR (?5 AND instr(lower(replace(o.{o.payload}, '": ', '":')), lower(?7))))"#;
+const INBOX_MATCH: &str = r#"(?4 = '' OR instr(i.{i.id}, lower(?4)) = 1
+    OR instr(lower(concat_ws(char(10), i.{i.topic}, i.{i.aggregate_id}, i.{i.source}, i.{i.event_type}, i.{i.idempotency_key},
+                             i.{i.last_error}, i.{i.trace_parent})), lower(?4))
+    OR instr(lower(replace(i.{i.headers}, '": ', '":')), lower(?7))
+    OR (?5 AND instr(lower(replace(i.{i.payload}, '": ', '":')), lower(?7))))"#;
 
 /// The way through a table. A place in it is a number and an id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +54,7 @@ impl Order {
 
     /// The newest `?3` rows behind the place `?1`, `?2`.
     fn window(self, table: Scope, states: &[State], is_first: bool) -> String {
-        let (_, from) = row_of(table);
+        let (from, _) = name_and_alias(table);
         let (state, created, id) = match table {
             Scope::Outbox => ("{o.state}", "{o.created_at}", "{o.id}"),
             Scope::Inbox => ("{i.state}", "{i.created_at}", "{i.id}"),
@@ -78,26 +80,27 @@ impl Order {
 
 impl SqliteStore {
     pub(super) async fn look_for(&self, table: Scope, search: &Search) -> Result<SearchResult, Fault> {
-        let (columns, _) = row_of(table);
+        let columns = row_columns::<Self>(table);
+        let (_, t) = name_and_alias(table);
         let (state, created, id, sequence, is_meant) = match table {
-            Scope::Outbox => ("{o.state}", "{o.created_at}", "{o.id}", "t.{o.sequence}", OUTBOX_MATCH),
+            Scope::Outbox => ("{o.state}", "{o.created_at}", "{o.id}", "o.{o.sequence}", OUTBOX_MATCH),
             Scope::Inbox => ("{i.state}", "{i.created_at}", "{i.id}", "0", INBOX_MATCH),
         };
         let way = Order::of(table, &search.states);
         let window = way.window(table, &search.states, search.after.is_none());
         let order = match way {
-            Order::Insertion => "t.place DESC".to_owned(),
-            Order::Time => format!("t.{created} DESC, t.{id} DESC"),
-            Order::Sequence => format!("{sequence} DESC, t.{id} DESC"),
+            Order::Insertion => format!("{t}.place DESC"),
+            Order::Time => format!("{t}.{created} DESC, {t}.{id} DESC"),
+            Order::Sequence => format!("{sequence} DESC, {t}.{id} DESC"),
         };
         let states: Vec<_> = search.states.iter().map(|state| format!("'{}'", state.as_str())).collect();
         let states =
-            if states.is_empty() { String::new() } else { format!("t.{state} IN ({}) AND", states.join(", ")) };
+            if states.is_empty() { String::new() } else { format!("{t}.{state} IN ({}) AND", states.join(", ")) };
         let found = format!(
-            "SELECT {columns}, t.place FROM ({window}) AS t WHERE {states} {is_meant} ORDER BY {order} LIMIT ?6"
+            "SELECT {columns}, {t}.place FROM ({window}) AS {t} WHERE {states} {is_meant} ORDER BY {order} LIMIT ?6"
         );
         let end = format!(
-            "SELECT t.place, t.{created}, t.{id}, {sequence} FROM ({window}) AS t ORDER BY {order} LIMIT 1 OFFSET ?3 - 1"
+            "SELECT {t}.place, {t}.{created}, {t}.{id}, {sequence} FROM ({window}) AS {t} ORDER BY {order} LIMIT 1 OFFSET ?3 - 1"
         );
         let after_id = search.after.map_or_else(String::new, |place| place.id.to_string());
         let rows = i64::from(search.window.max(1));

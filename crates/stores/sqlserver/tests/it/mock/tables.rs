@@ -78,9 +78,9 @@ async fn a_page_of_dead_letters_is_asked_for_as_its_index_has_it() {
     let dead = HistoryFilter { states: vec![State::Dead], ..HistoryFilter::default() };
     let after = HistoryCursor { created_at: 0, id: Uuid::nil() };
     store.page(Scope::Outbox, &dead, Direction::OldestFirst, Some(after), 5).await.unwrap();
-    let sql = &mock.requests("SELECT TOP")[0].sql;
+    let sql = &mock.requests("FETCH NEXT 5")[0].sql;
     assert!(
-        sql.contains("o.[state] IN (N'dead')") && sql.ends_with("ORDER BY o.[created_at] ASC, o.[id] ASC"),
+        sql.contains("o.[state] = N'dead'") && sql.contains("ORDER BY o.[created_at] ASC, o.[id] ASC OFFSET"),
         "{sql}"
     );
 }

@@ -137,6 +137,7 @@ async fn change_rows(store: &SqlServerStore, table: Scope) {
         store.edit(table, Uuid::nil(), edit).await.ok();
     }
     store.set_destinations(IDS, Some("hooks")).await.ok();
+    store.requeue(table, IDS, &[State::Sent, State::Dead]).await.ok();
     store.set_destinations(IDS, None).await.ok();
     store.erase(table, IDS, "me").await.ok();
     store.cancel(table, IDS, "me").await.ok();

@@ -6,51 +6,19 @@
 
 use queuebox_core::{
     message::State,
-    ports::{
-        Scope,
-        history::{EndpointFilter, HistoryFilter},
-    },
+    ports::history::{EndpointFilter, HistoryFilter},
 };
 
-use crate::{
-    Dialect,
-    portable::{Portable, Value},
-    template::{expand, fill, fragment},
-};
+use crate::{Dialect, portable::Value};
 
 const STATES: [State; 4] = [State::Pending, State::Processing, State::Dead, State::Sent];
 
-/// What a store adds to the `WHERE` of a statement.
-#[derive(Debug, Default)]
-pub struct EndpointCondition {
-    /// `None` if the filter names no endpoint.
-    pub template: Option<String>,
-    /// The values of its parameters, in their order.
-    pub values: Vec<String>,
-}
-
-impl EndpointCondition {
-    /// The template as a line behind other conditions, which is empty if there is none.
-    pub fn line(&self) -> String {
-        self.template.as_ref().map(|template| format!("\n   AND {template}")).unwrap_or_default()
-    }
-}
-
-/// The condition for the endpoint and the states of `filter`, in a statement that has `bound` parameters before these.
-/// SQLite's statements call the outbox `t`, and all others `o`.
-pub fn condition<P: Portable>(
-    dialect: Dialect,
-    table: Scope,
-    filter: &HistoryFilter,
-    bound: usize,
-) -> EndpointCondition {
-    let Some(endpoint) = filter.endpoint.as_ref().filter(|_| table == Scope::Outbox) else {
-        return EndpointCondition::default();
-    };
+/// Returns the condition for an endpoint and the states of `filter`, and its values.
+pub(super) fn condition(dialect: Dialect, endpoint: &EndpointFilter, filter: &HistoryFilter) -> (String, Vec<Value>) {
     let mut values = Vec::new();
     let mut bind = |text: String| {
-        values.push(text.clone());
-        P::parameter(bound + values.len(), &Value::Text(text))
+        values.push(Value::Text(text));
+        "{?}".to_owned()
     };
     let states = if filter.states.is_empty() { &STATES[..] } else { &filter.states[..] };
     let each: Vec<String> = states.iter().map(|state| in_state(dialect, endpoint, *state, &mut bind)).collect();
@@ -59,15 +27,13 @@ pub fn condition<P: Portable>(
     } else {
         // With OR instead of a union, not every database would use an index for each state.
         let hint = if filter.includes_locked { "" } else { "{unlocked}" };
-        let select = |rows: &String| format!("SELECT {{t}}.{{o.id}} AS id FROM {{outbox}} {{t}} {hint} WHERE {rows}");
+        let select = |rows: &String| format!("SELECT o.{{o.id}} AS id FROM {{outbox}} o {hint} WHERE {rows}");
         let union = each.iter().map(select).collect::<Vec<_>>().join("\n UNION ALL ");
         // MySQL's sessions have semi-joins turned off, so the server would compare each row of the table with the union.
         let as_join = if dialect == Dialect::Mysql { "/*+ SEMIJOIN() */ " } else { "" };
-        format!("{{t}}.{{o.id}} IN (SELECT {as_join}e.id FROM ({union}) e)")
+        format!("o.{{o.id}} IN (SELECT {as_join}e.id FROM ({union}) e)")
     };
-    let alias = if dialect == Dialect::Sqlite { "t" } else { "o" };
-    let template = expand(&fill(&template, &[("t", alias)]), &|name, text| fragment(P::FRAGMENTS, name, text));
-    EndpointCondition { template: Some(template), values }
+    (template, values)
 }
 
 /// The condition for the endpoint's rows in one state. `bind` returns the parameter for a value.
@@ -80,17 +46,16 @@ fn in_state(
     let mut alternatives = Vec::new();
     if state == State::Sent && !endpoint.columns.is_empty() {
         let columns: Vec<String> = endpoint.columns.iter().cloned().map(bind).collect();
-        alternatives.push(format!("{{t}}.{{o.destination}} IN ({})", columns.join(", ")));
+        alternatives.push(format!("o.{{o.destination}} IN ({})", columns.join(", ")));
     } else {
-        alternatives
-            .extend(endpoint.ids.iter().map(|id| format!("{{t}}.{{o.destination}} LIKE {}", bind(pattern(id)))));
+        alternatives.extend(endpoint.ids.iter().map(|id| format!("o.{{o.destination}} LIKE {}", bind(pattern(id)))));
     }
     if endpoint.includes_uncopied && matches!(state, State::Pending | State::Processing) {
-        alternatives.push("{t}.{o.destination} IS NULL OR {t}.{o.destination} NOT LIKE '%/%'".to_owned());
+        alternatives.push("o.{o.destination} IS NULL OR o.{o.destination} NOT LIKE '%/%'".to_owned());
     }
-    let mut has_state = format!("{{t}}.{{o.state}} = {{word {}}}", state.as_str());
+    let mut has_state = format!("o.{{o.state}} = {{word {}}}", state.as_str());
     if state == State::Sent {
-        has_state.push_str(" AND {t}.{o.parent_id} IS NOT NULL");
+        has_state.push_str(" AND o.{o.parent_id} IS NOT NULL");
         if dialect == Dialect::Mysql {
             // The `CASE` leaves the planner no other index than that of the delivery log.
             has_state = format!("CASE WHEN {has_state} THEN 1 END = 1");

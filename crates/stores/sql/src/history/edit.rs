@@ -1,22 +1,15 @@
 //! The statements of an [`Edit`], for all databases.
 
-use queuebox_core::ports::{Scope, history::Edit};
+use queuebox_core::{
+    Fault, Uuid,
+    ports::{Scope, history::Edit},
+};
 
-use crate::{Word, fit::Fit, optional::OptionalColumns, template::fill};
-
-/// What differs between the databases.
-pub struct Dialect {
-    /// The parameter with this number, counted from 1.
-    pub parameter: fn(usize) -> String,
-    /// Behind a parameter: makes JSON of a text.
-    pub as_json: &'static str,
-    /// The bytes of `{1}`, a text of hexadecimal digits.
-    pub from_hex: &'static str,
-    /// The time.
-    pub now: &'static str,
-    /// The time in a second.
-    pub soon: &'static str,
-}
+use super::{HistoryStore, name_and_alias};
+use crate::{
+    Word,
+    portable::{Statement, Value},
+};
 
 /// A row that waits for its next attempt, and what ends the wait.
 struct Retrying {
@@ -40,16 +33,18 @@ const INBOX: Retrying = Retrying {
     give_up: "{i.state} = 'dead', {i.processed_at} = {now}, {i.lease_expires_at} = NULL",
 };
 
-/// A template that changes at most one row, and its first parameters. The id of the row follows them.
-pub fn statement(
-    dialect: &Dialect,
-    optional: &OptionalColumns,
-    fit: &Fit,
-    scope: Scope,
-    edit: Edit<'_>,
-) -> (String, Vec<String>) {
-    let Dialect { parameter, as_json, from_hex, now, soon } = dialect;
-    let (table, t) = if scope == Scope::Outbox { ("{outbox}", 'o') } else { ("{inbox}", 'i') };
+/// Implements [`MessageHistory::edit`](queuebox_core::ports::MessageHistory::edit).
+pub async fn edit<S: HistoryStore>(store: &S, scope: Scope, id: Uuid, edit: Edit<'_>) -> Result<bool, Fault> {
+    let is_changed = store.count_changed(statement(store, scope, id, edit)).await? > 0;
+    if is_changed && matches!(edit, Edit::TryNow { .. } | Edit::GiveUp { .. }) {
+        store.notify_workers().await;
+    }
+    Ok(is_changed)
+}
+
+fn statement<S: HistoryStore>(store: &S, scope: Scope, id: Uuid, edit: Edit<'_>) -> Statement {
+    let tables = store.tables().get();
+    let (table, t) = name_and_alias(scope);
     let retrying = if scope == Scope::Outbox { OUTBOX } else { INBOX };
     let mut texts = Vec::new();
     let (change, condition) = match edit {
@@ -57,19 +52,18 @@ pub fn statement(
             let mut sets = Vec::new();
             for (column, text) in [("payload", payload), ("headers", headers)] {
                 let Some(text) = text else { continue };
-                let next = parameter(texts.len() + 1);
                 // An application's own table may have its JSON in a binary column.
-                let value = if (t, column) == ('o', "payload") && optional.has(Word::BinaryPayload) {
+                let value = if (t, column) == ("o", "payload") && tables.optional.has(Word::BinaryPayload) {
                     texts.push(text.bytes().map(|byte| format!("{byte:02x}")).collect());
-                    fill(from_hex, &[("1", &next)])
+                    "{from_hex {?}}"
                 } else {
                     texts.push(text.to_owned());
-                    format!("{next}{as_json}")
+                    "{as_json {?}}"
                 };
                 sets.push(format!("{{{t}.{column}}} = {value}"));
             }
             let condition = if matches!(edit, Edit::TryNow { .. }) {
-                let is_later = if t == 'o' && !sets.is_empty() { " AND {o.scheduled_at} > {soon}" } else { "" };
+                let is_later = if t == "o" && !sets.is_empty() { " AND {o.scheduled_at} > {soon}" } else { "" };
                 sets.push(retrying.try_now.to_owned());
                 format!("{}{is_later}", retrying.condition)
             } else {
@@ -78,18 +72,16 @@ pub fn statement(
             (format!("UPDATE {table} SET {}", sets.join(", ")), condition)
         }
         Edit::GiveUp { error } => {
-            texts.push(String::from(fit.cut_error(scope, error)));
-            let change = format!("UPDATE {table} SET {{{t}.last_error}} = {}, {}", parameter(1), retrying.give_up);
+            texts.push(String::from(tables.fit.cut_error(scope, error)));
+            let change = format!("UPDATE {table} SET {{{t}.last_error}} = {{?}}, {}", retrying.give_up);
             (change, retrying.condition.to_owned())
         }
         Edit::Cancel => (
             "DELETE FROM {outbox}".to_owned(),
-            format!(
-                "{{o.state}} = 'pending' AND {{o.attempt}} = 0 AND {{o.crashes}} = 0 AND {{o.scheduled_at}} > {soon}"
-            ),
+            "{o.state} = 'pending' AND {o.attempt} = 0 AND {o.crashes} = 0 AND {o.scheduled_at} > {soon}".to_owned(),
         ),
         Edit::DeleteParent => ("DELETE FROM {outbox}".to_owned(), "{o.state} = 'sent'".to_owned()),
     };
-    let template = format!("{change}\n WHERE {{{t}.id}} = {} AND {condition}", parameter(texts.len() + 1));
-    (fill(&template, &[("now", now), ("soon", soon)]), texts)
+    let template = format!("{change}\n WHERE {{{t}.id}} = {{?}} AND {condition}");
+    Statement::new::<S>(&template, texts.into_iter().map(Value::Text).chain([Value::Id(id)]))
 }
