@@ -10,7 +10,7 @@
 //! | Store received messages | [`admission`], [`digests`] |
 //! | List, change and delete finished rows | [`history`], [`finished`], [`retention`] |
 //! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
-//! | Stop waiting rows | [`cancel`], [`expiry`] |
+//! | Stop waiting rows | [`cancel`], [`expiry`], [`pauses`] |
 //! | `queuebox doctor` | [`findings`], [`hazards`], [`distributed`] |
 //! | `queuebox trigger` | [`trigger`] |
 //!
@@ -49,6 +49,7 @@ pub mod names;
 pub mod optional;
 pub mod own_tables;
 pub mod ownership;
+pub mod pauses;
 pub mod payload;
 pub mod pool;
 pub mod portable;

@@ -9,7 +9,6 @@ use queuebox_core::{
         history::{HistoryCursor, HistoryEntry, HistoryRow},
         inbox::StoredMessage,
         outbox::{DeadLetter, FoundRow},
-        pauses::Pause,
     },
 };
 
@@ -246,16 +245,6 @@ pub fn history_entry<C: Cells>(cells: &mut C) -> Result<HistoryEntry, C::Error> 
 /// Reads the word in the column `consumption`.
 pub fn consumption(word: &str) -> Consumption {
     if word == "pull" { Consumption::Pull } else { Consumption::Push }
-}
-
-/// Columns of `queuebox_pause`: `destination`, `paused`, `changed_by`, `changed_at`.
-pub fn pause<C: Cells>(cells: &mut C) -> Result<Pause, C::Error> {
-    Ok(Pause {
-        destination: cells.text()?.unwrap_or_default(),
-        is_paused: cells.flag()?,
-        changed_by: cells.text()?.unwrap_or_default(),
-        changed_at_us: cells.time()?.map_or(0, C::unix_us),
-    })
 }
 
 /// The migrations that were run, for [`applied`].

@@ -138,6 +138,9 @@ async fn change_rows(store: &SqlServerStore, table: Scope) {
     }
     store.set_destinations(IDS, Some("hooks")).await.ok();
     store.requeue(table, IDS, &[State::Sent, State::Dead]).await.ok();
+    for is_paused in [true, false] {
+        queuebox_sql::pauses::set(store, "outbox", "new", is_paused, "me").await.ok();
+    }
     store.set_destinations(IDS, None).await.ok();
     store.erase(table, IDS, "me").await.ok();
     store.cancel(table, IDS, "me").await.ok();
