@@ -129,7 +129,7 @@ impl Retention {
         let mut cleanups = self.cleanups();
         loop {
             let pause = self.clean_if_due(&mut cleanups).await.unwrap_or_else(|fault| {
-                tracing::debug!(%fault, table = self.keep.table_name, "cannot read when the next cleanup is due");
+                tracing::warn!(%fault, table = self.keep.table_name, "cannot read when the next cleanup is due");
                 WATCH_EVERY.min(self.keep.cleanup_interval)
             });
             sleep(pause).await;
@@ -188,7 +188,7 @@ impl Retention {
 
     /// Returns what it had to skip.
     async fn pass(&self, cleanups: &mut Cleanups<'_>) -> Result<Option<CleanupProblem>, Interrupted> {
-        let table = if self.table == Scope::Outbox { "outbox" } else { "inbox" };
+        let table = crate::worker::table_name(self.table);
         let mut skipped = 0;
         let mut named = Vec::new();
         for (state, cleanup) in cleanups {

@@ -667,7 +667,7 @@ impl InboxObserver for Metrics {
     }
 }
 
-fn table_name(table: Scope) -> &'static str {
+pub(crate) fn table_name(table: Scope) -> &'static str {
     match table {
         Scope::Outbox => "outbox",
         Scope::Inbox => "inbox",
