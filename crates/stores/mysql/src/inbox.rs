@@ -74,6 +74,11 @@ SELECT i.{i.id}, i.{i.payload}, i.{i.headers}, i.{i.last_error}
 const STORED: &str = "
 SELECT {i.source}, {i.idempotency_key} FROM {inbox} WHERE ({i.source}, {i.idempotency_key}) IN ({keys})";
 
+const HAS_WAITING: &str = "
+SELECT EXISTS (SELECT 1 FROM {inbox} i
+                      FORCE INDEX (idx_inbox_push_pending) --if indexes
+                WHERE i.{i.consumption} = 'push' AND i.{i.state} = 'pending' AND i.{i.scheduled_at} <= UTC_TIMESTAMP(6)), {fence}";
+
 /// In the order of `idx_inbox_push_pending`.
 pub(crate) const WAITING: &str = "
 SELECT i.{i.id}, i.{i.source}, i.{i.idempotency_key}, i.{i.aggregate_id}, i.{i.event_type}, i.{i.topic}, i.{i.headers},
@@ -169,7 +174,9 @@ impl MysqlStore {
         limit: u32,
         exclude: &[Uuid],
     ) -> Result<Vec<PushRow>, Error> {
-        self.check_fence(fence).await?;
+        if !RowReader::of(&self.fenced_row(fence, HAS_WAITING, Args::new()).await?).flag()? {
+            return Ok(Vec::new());
+        }
         let args = Args::new().bind(lanes.bits()).bind(id_list(exclude.iter().copied())?).bind(limit);
         let rows = self.db.rows(&self.sql(WAITING), args).await?;
         let mut waiting = Vec::with_capacity(rows.len());

@@ -65,10 +65,15 @@ UPDATE {worker} w STRAIGHT_JOIN
    SET o.{o.lease_expires_at} = w.lease_expires_at, o.{o.updated_at} = UTC_TIMESTAMP(6)
  WHERE w.worker = ?";
 
-const WORKERS: &str = "
-SELECT w.worker, w.relay_uid, w.config, w.lane_hash, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), w.lease_expires_at)
+/// The workers, which have no lane in the first column, and the lanes of a scope.
+const SURVEY: &str = "
+SELECT NULL, w.worker, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), w.lease_expires_at), w.relay_uid, w.config, w.lane_hash
        , w.health --if health
-  FROM {worker} w";
+  FROM {worker} w
+ UNION ALL
+SELECT l.lane, l.worker, l.term, NULL, NULL, NULL
+       , NULL --if health
+  FROM {lane} l WHERE l.scope = ?";
 
 const HAS_HEALTH: &str = "
 SELECT 1 FROM information_schema.columns
@@ -76,8 +81,6 @@ SELECT 1 FROM information_schema.columns
 
 const SET_HEALTH: &str =
     "UPDATE {worker} SET health = ? WHERE worker = ? AND token = ? AND lease_expires_at > UTC_TIMESTAMP(6)";
-
-const LANES: &str = "SELECT l.lane, l.worker, l.term FROM {lane} l WHERE l.scope = ? ORDER BY l.lane";
 
 const MAKE_LANES: &str = "
 INSERT IGNORE INTO {lane} (scope, lane) SELECT ?, n.lane FROM JSON_TABLE(?, '$[*]' COLUMNS (lane INT PATH '$')) n";
@@ -192,14 +195,16 @@ impl MysqlStore {
     }
 
     async fn survey_scope(&self, scope: &str) -> Result<LaneOwnership, Error> {
-        // Lanes first: a worker that one of them names is registered already.
-        let lanes = lane_rows(&self.db.rows(&self.sql(LANES), Args::new().bind(scope)).await?)?;
-        let mut survey = LaneOwnership { lanes, ..LaneOwnership::default() };
+        let mut survey = LaneOwnership::default();
         let has_health = self.has_health().await?;
-        for row in &self.db.rows(&self.health_sql(WORKERS, has_health), Args::new()).await? {
+        for row in &self.db.rows(&self.health_sql(SURVEY, has_health), Args::new().bind(scope)).await? {
             let mut cells = RowReader::of(row);
-            let (worker, relay_uid, config, lane_hash) = (cells.next()?, cells.next()?, cells.next()?, cells.next()?);
-            let left_us: i64 = cells.next()?;
+            if let Some(lane) = cells.next()? {
+                survey.lanes.push(LaneRow { lane, worker: cells.next()?, term: cells.next()? });
+                continue;
+            }
+            let (worker, left_us): (String, i64) = (cells.next()?, cells.next()?);
+            let (relay_uid, config, lane_hash) = (cells.next()?, cells.next()?, cells.next()?);
             let lease_left_ms = u64::try_from(left_us / 1_000).unwrap_or_default();
             let health = if has_health { cells.next()? } else { None };
             survey.workers.push(WorkerRow {
@@ -212,6 +217,7 @@ impl MysqlStore {
                 health,
             });
         }
+        survey.lanes.sort_by_key(|row| row.lane);
         Ok(survey)
     }
 

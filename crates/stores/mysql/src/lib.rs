@@ -40,6 +40,7 @@ use queuebox_sql::{
     Names, Quote, Word,
     snapshot::{CurrentTables, Snapshot},
 };
+use sqlx::{Row as _, mysql::MySqlRow};
 
 pub use config::{MysqlConfig, Target, Tls, TlsMode, UrlError};
 pub use error::{Error, classify};
@@ -49,7 +50,6 @@ pub use schema::{CATALOG, creation_statements};
 use crate::{
     db::{Args, Conn, Db},
     layout::Layout,
-    row_reader::RowReader,
 };
 
 /// A MySQL or MariaDB database of QueueBox.
@@ -94,13 +94,18 @@ impl MysqlStore {
 
     /// Fails unless the worker's row has this token and an unexpired lease. Also says when the server is read-only.
     async fn check_fence(&self, fence: &Fence) -> Result<(), Error> {
-        let args = Args::new().bind(fence.worker.as_str()).uuid(fence.token);
-        let rows = self.db.rows(&self.sql(FENCE), args).await?;
-        if RowReader::of(rows.first().ok_or(Error::Fenced)?).next::<i64>()? != 0 {
+        self.fenced_row(fence, CHECK_FENCE, Args::new()).await.map(drop)
+    }
+
+    /// Does the same with a query that ends with `{fence}`, and returns its row. That saves an idle worker a statement.
+    async fn fenced_row(&self, fence: &Fence, template: &'static str, args: Args) -> Result<MySqlRow, Error> {
+        let args = args.bind(fence.worker.as_str()).uuid(fence.token);
+        let row = self.db.rows(&self.sql(template), args).await?.pop().ok_or(Error::Fenced)?;
+        if row.try_get_unchecked::<i64, _>(row.len() - 1)? != 0 {
             self.db.revalidate_idle();
             return Err(Error::ReadOnly);
         }
-        Ok(())
+        Ok(row)
     }
 
     /// The same at the end of a transaction that writes: the row is locked until the commit, so that a takeover comes before or after it,
@@ -117,7 +122,9 @@ fn statement(tables: &Snapshot<Layout>, template: &'static str) -> Arc<str> {
     tables.statement(&[template], 0, |tables| tables.render(template, &[]).trim().to_owned())
 }
 
-const FENCE: &str = "SELECT {is_read_only} FROM {worker} w
+const CHECK_FENCE: &str = "SELECT {fence}";
+
+const FENCE: &str = "{is_read_only} FROM {worker} w
  WHERE w.worker = ? AND w.token = ? AND w.lease_expires_at > UTC_TIMESTAMP(6)";
 
 const LOCKED_FENCE: &str = "

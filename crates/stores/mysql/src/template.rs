@@ -14,6 +14,8 @@ use crate::{
 const FRAGMENTS: &[(&str, &str)] = &[
     ("as_read", settle::AS_READ),
     ("children", CHILDREN),
+    ("fence", crate::FENCE),
+    ("next_due", read::NEXT_DUE),
     ("for_update", FOR_UPDATE),
     ("found", read::FOUND),
     ("inbox_by_id", INBOX_BY_ID),

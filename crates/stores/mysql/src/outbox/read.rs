@@ -58,7 +58,7 @@ pub(crate) const DUE: &str = "SELECT {found}
  ORDER BY o.later_at, o.{o.id} LIMIT ?";
 
 /// When the next row comes due by time.
-const NEXT_DUE: &str = "
+pub(crate) const NEXT_DUE: &str = "
 SELECT TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), o.later_at)
   FROM {outbox} o
        FORCE INDEX (idx_outbox_later) --if indexes
