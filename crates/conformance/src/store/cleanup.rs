@@ -7,6 +7,7 @@ use queuebox_core::{
     ports::{
         MessageHistory, Scope,
         cleanup::{Cleanup, CleanupTarget, Routed},
+        history::{Direction, HistoryFilter},
         outbox::PruneRule,
     },
 };
@@ -143,6 +144,42 @@ async fn run_into_outage<H: Counting>(w: &World<H>, cleanup: &mut dyn Cleanup) -
     deleted
 }
 
+/// Returns what the counters will say next time if nothing is read until then. Asking for them reads rows too.
+async fn start_counting<H: Counting>(w: &World<H>) -> u64 {
+    let [first, second] = [w.h.rows_read().await, w.h.rows_read().await];
+    // Reading the counters may have closed the store's connections.
+    for _ in 0..5 {
+        w.store.now_us().await.ok();
+    }
+    second + (second - first)
+}
+
+/// Judges the commands that name their rows: it shows, replays, cancels and discards some young dead letters.
+async fn commands_cost_what_they_name<H: Counting>(w: &World<H>, conditions: Conditions) {
+    const ROWS: u32 = 10;
+    const COMMANDS: u64 = 4;
+    let young = || vec!["young".to_owned()];
+    let filter = HistoryFilter { states: vec![State::Dead], topics: young(), sources: young(), ..Default::default() };
+    let mut named = Vec::new();
+    for table in [Scope::Outbox, Scope::Inbox] {
+        let rows = w.store.page(table, &filter, Direction::NewestFirst, None, ROWS).await.unwrap();
+        named.push((table, Vec::from_iter(rows.iter().map(|row| row.id))));
+    }
+    let before = start_counting(w).await;
+    for (table, ids) in named {
+        let filter = HistoryFilter { ids: ids.clone(), ..Default::default() };
+        let counts = [
+            w.store.page(table, &filter, Direction::OldestFirst, None, ROWS).await.unwrap().len(),
+            w.store.requeue(table, &ids, &[State::Dead]).await.unwrap().len(),
+            w.store.cancel(table, &ids, "me").await.unwrap().len(),
+            w.store.discard(table, &ids).await.unwrap().len(),
+        ];
+        assert_eq!(counts, [ROWS as usize; COMMANDS as usize]);
+    }
+    let read = w.h.rows_read().await.saturating_sub(before);
+    assert!(read <= 2 * COMMANDS * u64::from(ROWS) * READS_PER_ROW, "{conditions:?}: the commands read {read} rows");
+}
+
 /// Judges a first and a second pass over each finished state of both tables. `w` has empty tables.
 pub async fn a_cleanup_costs_what_it_deletes<H: Counting>(w: &World<H>, conditions: Conditions) {
     w.h.analyze().await;
@@ -154,6 +191,7 @@ pub async fn a_cleanup_costs_what_it_deletes<H: Counting>(w: &World<H>, conditio
     if !conditions.has_outage {
         application.execute(&w.insert_sql(&Insert::default())).await;
     }
+    commands_cost_what_they_name(w, conditions).await;
     let referenced = if conditions.has_referenced_rows { 2 } else { 0 };
     let held = if conditions.has_held_keys { 1_100 } else { 0 };
     let old_sent = if conditions.has_copies { 4_000 } else { 2_000 };
@@ -169,18 +207,13 @@ pub async fn a_cleanup_costs_what_it_deletes<H: Counting>(w: &World<H>, conditio
         }
         let mut cleanup = w.store.cleanup(target);
         for due in [due, 0] {
-            let [first, before] = [w.h.rows_read().await, w.h.rows_read().await];
-            // Reading the counters may have closed the store's connections.
-            for _ in 0..5 {
-                w.store.now_us().await.ok();
-            }
+            let before = start_counting(w).await;
             let mut deleted = 0;
             if conditions.has_outage && state == State::Sent && due > 0 {
                 deleted += run_into_outage(w, cleanup.as_mut()).await;
             }
             deleted += finish_pass(cleanup.as_mut()).await;
-            // Asking for the counters reads rows too.
-            let read = (w.h.rows_read().await - before).saturating_sub(before - first);
+            let read = w.h.rows_read().await.saturating_sub(before);
             let outcome = format!("{conditions:?}: {table:?} {state:?} read {read} rows to delete {deleted}");
             assert_eq!(deleted, due, "{outcome}");
             assert!((due..=READS_AT_REST + READS_PER_ROW * (due + staying)).contains(&read), "{outcome}");

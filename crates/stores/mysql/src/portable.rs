@@ -62,6 +62,10 @@ impl Portable for MysqlStore {
         ("addresses", "JSON_TABLE({?}, '$[*]' COLUMNS (id CHAR(36) CHARACTER SET ascii PATH '$')) s"),
         ("outbox_rows", "{addresses} {by_id}\n WHERE TRUE"),
         ("inbox_rows", "{addresses} STRAIGHT_JOIN {inbox} i FORCE INDEX (PRIMARY) WHERE i.{i.id} = s.id"),
+        // With the statistics of an empty table, the server would read all of it.
+        ("by_ids", "{ids_of_{1}}"),
+        ("ids_of_o", "{through uq_outbox_id}"),
+        ("ids_of_i", "{through PRIMARY}"),
         ("delete", "DELETE {1}"),
         ("skip_locked", "{for_update {1}} SKIP LOCKED"),
         // The server takes an index that is mostly null for useless.

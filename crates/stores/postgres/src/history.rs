@@ -20,9 +20,10 @@ use queuebox_sql::{
 
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader};
 
+/// Each CASE leaves the planner no other index than that of the ids.
 const OUTBOX_DISCARD: &str = "
 WITH gone AS (
-    DELETE FROM {outbox} o WHERE o.{o.id} = ANY ($1::uuid[]) AND o.{o.state} = 'dead'
+    DELETE FROM {outbox} o WHERE o.{o.id} = ANY ($1::uuid[]) AND CASE WHEN o.{o.state} = 'dead' THEN TRUE END
     RETURNING o.{o.id} AS id
     , o.{o.parent_id} AS parent_id --if delete
 ), parents AS ( --if delete
@@ -32,7 +33,7 @@ WITH gone AS (
 SELECT id FROM gone";
 
 const INBOX_DISCARD: &str = "
-DELETE FROM {inbox} i WHERE i.{i.id} = ANY ($1::uuid[]) AND i.{i.state} = 'dead' RETURNING i.{i.id}";
+DELETE FROM {inbox} i WHERE i.{i.id} = ANY ($1::uuid[]) AND CASE WHEN i.{i.state} = 'dead' THEN TRUE END RETURNING i.{i.id}";
 
 impl PostgresStore {
     async fn ids(&self, sql: &Arc<str>, args: Args) -> Result<Vec<Uuid>, Error> {

@@ -65,6 +65,7 @@ impl Portable for PostgresStore {
         ("address", "{1}.{{1}.id}::text"),
         ("outbox_rows", "{outbox} o WHERE o.{o.id} = ANY ({?}::uuid[])"),
         ("inbox_rows", "{inbox} i WHERE i.{i.id} = ANY ({?}::uuid[])"),
+        ("by_ids", ""),
         ("delete", "DELETE"),
         ("skip_locked", "FOR UPDATE SKIP LOCKED"),
         ("by_parent", ""),

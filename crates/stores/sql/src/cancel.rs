@@ -15,20 +15,21 @@ const CAN_BE_CANCELLED: &str = "{{t}.state} IN ({word pending}, {word processing
     OR {{t}.state} = {word dead} AND {{t}.last_error} LIKE 'endpoint_disabled:%'";
 
 const CANCEL: &str = "
-UPDATE {table}
+UPDATE {table} {by_ids {t}}
    SET {{t}.last_error} = {?}, {finished_at} = {now},
        {{t}.claimed_at} = NULL, {{t}.claim_token} = NULL, {{t}.lease_expires_at} = NULL, {{t}.state} = {word dead}
  WHERE CASE WHEN {can_be_cancelled} THEN 1 END = 1 AND {{t}.id}";
 
 const CANCELLED: &str = "
-SELECT {{t}.id} FROM {table}
+SELECT {{t}.id} FROM {table} {by_ids {t}}
  WHERE CASE WHEN {{t}.state} = {word dead} AND {{t}.last_error} LIKE 'cancelled:%' THEN 1 END = 1 AND {{t}.id}";
 
-const WAITING: &str = "SELECT {{t}.id} FROM {table} WHERE CASE WHEN {can_be_cancelled} THEN 1 END = 1 AND {{t}.id}";
+const WAITING: &str =
+    "SELECT {{t}.id} FROM {table} {by_ids {t}} WHERE CASE WHEN {can_be_cancelled} THEN 1 END = 1 AND {{t}.id}";
 
-const PARENTS: &str = "SELECT {o.parent_id} FROM {outbox} WHERE {o.id}";
+const PARENTS: &str = "SELECT {o.parent_id} FROM {outbox} {by_ids o} WHERE {o.id}";
 
-const FREE_PARENTS: &str = "SELECT o.{o.id} FROM {outbox} o WHERE {is_free} AND o.{o.id}";
+const FREE_PARENTS: &str = "SELECT o.{o.id} FROM {outbox} o {by_ids o} WHERE {is_free} AND o.{o.id}";
 
 const DELETE_PARENTS: &str = "DELETE FROM {outbox} WHERE CASE WHEN {o.state} = {word sent} THEN 1 END = 1 AND {o.id}";
 

@@ -18,7 +18,7 @@ use crate::{
 
 /// The state comes last, since on MySQL each assignment sees those before it. A delivered row keeps the time of its delivery.
 const OUTBOX: &str = "
-UPDATE {outbox}
+UPDATE {outbox} {by_ids o}
    SET {o.headers} = '{}', {o.trace_parent} = NULL,
        {o.payload} = '{}', --unless binary_payload
        {o.payload} = {as_bytes '{}'}, --if binary_payload
@@ -33,7 +33,7 @@ UPDATE {outbox}
 const OUTBOX_DELETE: &str = "DELETE FROM {outbox} WHERE {o.id}";
 
 const INBOX: &str = "
-UPDATE {inbox}
+UPDATE {inbox} {by_ids i}
    SET {i.payload} = '{}', {i.headers} = {only_member {i.headers} | {digest}}, {i.trace_parent} = NULL, {i.correlation_id} = NULL,
        {i.payload_bytes} = NULL, {i.content_type} = NULL, --if i.payload_bytes
        {i.last_error} = CASE WHEN {i.state} = {word processed} THEN {?} ELSE {?} END,

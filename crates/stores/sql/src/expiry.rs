@@ -16,7 +16,7 @@ pub(crate) const FIRST_DUE: &str = "CASE WHEN o.{o.attempt} = 0 AND o.{o.crashes
 
 const AGES: &str = "
 SELECT o.{o.id}, {as_time {now}}, {as_time {first_due}}, {as_time o.{o.created_at}}
-  FROM {outbox} o {unlocked} WHERE o.{o.id}";
+  FROM {outbox} o {by_ids o}{unlocked} WHERE o.{o.id}";
 
 /// Implements [`Outbox::ages`](queuebox_core::ports::Outbox::ages).
 ///

@@ -20,7 +20,7 @@
 //! - `{address T}`: a text by which a row of the table `o` or `i` is found again. `{outbox_rows}` and `{inbox_rows}`: that
 //!   table and a `WHERE` for the rows whose addresses are in a parameter. They read and lock no other row.
 //! - `{delete T}`, before `FROM`. `{skip_locked T}`, behind a query for such rows.
-//! - `{by_parent}`, behind the outbox: the hint for finding children.
+//! - `{by_parent}`, behind the outbox: the hint for finding children. `{by_ids T}`: the same for a list of ids.
 
 use queuebox_core::{Fault, Uuid};
 

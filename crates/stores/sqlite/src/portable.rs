@@ -69,6 +69,7 @@ impl Portable for SqliteStore {
         ("addresses", "(SELECT CAST(value AS INTEGER) FROM json_each({?}))"),
         ("outbox_rows", "{outbox} AS o WHERE o.rowid IN {addresses}"),
         ("inbox_rows", "{inbox} AS i WHERE i.rowid IN {addresses}"),
+        ("by_ids", ""),
         ("delete", "DELETE"),
         ("skip_locked", ""),
         ("by_parent", ""),

@@ -63,6 +63,7 @@ impl Portable for SqlServerStore {
         ("addresses", "(SELECT s.id FROM OPENJSON({?}) WITH (id UNIQUEIDENTIFIER '$') s)"),
         ("outbox_rows", "{outbox} o WITH (ROWLOCK, READPAST, READCOMMITTEDLOCK) WHERE o.{o.id} IN {addresses}"),
         ("inbox_rows", "{inbox} i WITH (ROWLOCK, READPAST, READCOMMITTEDLOCK) WHERE i.{i.id} IN {addresses}"),
+        ("by_ids", ""),
         ("delete", "DELETE {1}"),
         ("skip_locked", ""),
         ("by_parent", "{peek}"),

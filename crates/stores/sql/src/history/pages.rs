@@ -82,6 +82,7 @@ impl<'a> Listing<'a> {
         let lock_hint = if filter.includes_locked { "" } else { "{committed}" };
         // The column of such an index is NULL for the rows that it is not meant for.
         let is_listed = if index_hint.is_empty() { "1 = 1".to_owned() } else { format!("{number} IS NOT NULL") };
+        let index_hint = if filter.ids.is_empty() { (*index_hint).to_owned() } else { format!("{{by_ids {alias}}}") };
         let start = format!("SELECT {columns}\n  FROM {name} {alias} {index_hint}{lock_hint}\n WHERE {is_listed}");
         let mut statement = Statement::new::<P>(&start, []);
         let created = if self.is_by_sequence { &column(*table, "created_at") } else { number };

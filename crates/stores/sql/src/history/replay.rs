@@ -58,9 +58,9 @@ pub async fn requeue<S: HistoryStore>(
 /// The database failed.
 pub async fn set_destinations<P: Portable>(store: &P, ids: &[Uuid], to: Option<&str>) -> Result<(), Fault> {
     // The CASE leaves the planner no other index than that of the ids.
-    const CLEAR: &str = "UPDATE {outbox} SET {o.destination} = NULL
+    const CLEAR: &str = "UPDATE {outbox} {by_ids o} SET {o.destination} = NULL
  WHERE CASE WHEN {o.parent_id} IS NULL AND {o.state} IN ({word sent}, {word dead}) THEN 1 END = 1 AND {o.id}";
-    const REPLACE: &str = "UPDATE {outbox} SET {o.destination} = {?}
+    const REPLACE: &str = "UPDATE {outbox} {by_ids o} SET {o.destination} = {?}
  WHERE CASE WHEN {o.parent_id} IS NOT NULL AND {o.state} IN ({word sent}, {word dead}) THEN 1 END = 1 AND {o.id}";
     if ids.is_empty() {
         return Ok(());
