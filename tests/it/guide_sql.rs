@@ -359,7 +359,8 @@ async fn a_table_is_not_published_without_the_right_to_create_in_its_schema_on_p
 /// An application publishes on MySQL, with the user and the rights of its page.
 #[tokio::test]
 async fn publishing_as_documented_on_mysql() {
-    let [relay, order, grant, both_forms] = sql(&read_page("mysql.md"));
+    // The tests of the store run the query for the costs.
+    let [relay, order, grant, both_forms, _costs] = sql(&read_page("mysql.md"));
     let server = testkit::mysql().await;
     let shop = server.fresh_database_name().await;
     let name = format!("{shop}_queuebox");

@@ -65,7 +65,9 @@ fn prepare_mysql(version: &str, folder: &Path) -> Result<(Launch, State)> {
     std::fs::write(&users, format!("{}DROP USER root@localhost;\n", user_sql()))?;
     std::fs::write(&options, "[mysqld]\n")?;
     let mut args = vec![format!("--defaults-file={}", options.display()), format!("--datadir={}", data.display())];
-    args.extend(["--performance-schema=0", "--loose-innodb-redo-log-capacity=32M"].map(String::from));
+    args.push("--loose-innodb-redo-log-capacity=32M".to_owned());
+    // It takes time and memory at each start, and most tests start this version.
+    args.extend((version == VERSION).then(|| "--performance-schema=0".to_owned()));
     // No other user can read the programs in root's cache.
     args.extend(is_root().then(|| "--user=root".to_owned()));
     let init_file = format!("--init-file={}", users.display());

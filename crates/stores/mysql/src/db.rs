@@ -409,7 +409,7 @@ fn options(target: &Target, credentials: &Credentials) -> MySqlConnectOptions {
     options
 }
 
-/// Set on each connection, whatever the server's defaults are.
+/// Set on each connection, whatever the server's defaults are. The driver cannot send connection attributes, so a variable has our name.
 ///
 /// A statement that waits for a lock goes on waiting in the server when we have closed its connection, so the server has the shorter
 /// limits. MariaDB's cache for subqueries makes a table for each of them, which costs several times what the search of an index does. What stands in
@@ -419,7 +419,7 @@ fn settings(statement_timeout: Duration) -> String {
     let seconds = statement_timeout.as_secs().max(1);
     format!(
         "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; \
-         SET SESSION autocommit = 1, time_zone = '+00:00', \
+         SET SESSION autocommit = 1, time_zone = '+00:00', @program_name = 'queuebox', \
          sql_safe_updates = 0, sql_select_limit = 18446744073709551615, sql_big_selects = 1, \
          sql_mode = 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION', \
          innodb_lock_wait_timeout = {}, lock_wait_timeout = {seconds} \

@@ -1,5 +1,6 @@
 //! The statements that the guides recommend, next to an application with the server's default settings.
 
+use queuebox_conformance::store::StoreHarness as _;
 use queuebox_testkit::{MySql, mariadb, mysql};
 use sqlx::{AssertSqlSafe, Connection as _, Executor as _, MySqlConnection};
 
@@ -43,4 +44,13 @@ async fn on_mysql() {
 #[tokio::test]
 async fn on_mariadb() {
     the_statements_block_no_application(mariadb().await).await;
+}
+
+#[tokio::test]
+async fn the_query_of_the_guide_finds_our_statements_on_private_mysql_8_0() {
+    let w = world(queuebox_testkit::private_mysql_version("8.0").await).await;
+    w.store.pauses().await.unwrap();
+    let query = statements("mysql.md", "user_variables_by_thread").join(" ");
+    let rows = w.h.query(&format!("SELECT sql_text FROM ({}) costs", query.trim_end_matches(';'))).await;
+    assert!(rows.iter().any(|row| row[0].as_deref().unwrap().contains("queuebox_pause")), "{rows:?}");
 }
