@@ -1,6 +1,7 @@
 //! A row on its way into the inbox.
 
 use queuebox_core::{Fault, message::NewInboxRow, ports::Admission};
+use sha2::{Digest as _, Sha256};
 
 use super::key_conflict::Evidence;
 
@@ -9,6 +10,8 @@ pub(super) struct Candidate {
     pub(super) row: NewInboxRow,
     /// `None` if a known key is enough to make the row a repeat.
     pub(super) evidence: Option<Evidence>,
+    /// The digest of the content of a webhook whose key is random. It stands for the key while the webhook waits.
+    pub(super) content: Option<String>,
     pub(super) role: Role,
     /// The result of the last try. A failed try may have stored the row all the same.
     pub(super) outcome: Option<Admission>,
@@ -55,6 +58,25 @@ impl Candidate {
     /// The response for the sender, as far as the row has come.
     pub(super) fn admission(&self) -> Admission {
         self.outcome.clone().unwrap_or_else(no_response)
+    }
+}
+
+/// What a webhook shares with its sender's repeats, and with no other webhook.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Identity([u8; 32]);
+
+impl Identity {
+    pub(super) fn of(candidates: &[Candidate]) -> Self {
+        let mut hasher = Sha256::new();
+        for Candidate { row, evidence, content, .. } in candidates {
+            let key = content.as_ref().unwrap_or(&row.idempotency_key);
+            let evidence = evidence.as_ref().map(|evidence| &evidence.digest);
+            for part in [Some(key), evidence, row.event_type.as_ref(), row.aggregate_id.as_ref()] {
+                hasher.update(part.map_or("", String::as_str));
+                hasher.update([0]);
+            }
+        }
+        Self(hasher.finalize().into())
     }
 }
 

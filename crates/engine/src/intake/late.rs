@@ -10,11 +10,12 @@
 //!
 //! Invariants:
 //! - Waiting webhooks are stored in the order in which they began to wait. A new one does not pass those of its aggregate.
+//! - A webhook waits once, and is given up once, however often its sender repeats it.
 //! - A suspect holds up no other webhook.
 //! - A webhook that is dropped without being stored is counted as given up, whatever has dropped it.
 
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, HashSet, VecDeque},
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -30,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Mode,
     admissions::weight,
-    candidate::Candidate,
+    candidate::{Candidate, Identity},
     webhook::Receipt,
     writer::{Patience, Writer},
 };
@@ -50,6 +51,8 @@ const SUSPECT_PAUSE: Duration = Duration::from_secs(5);
 const SUSPECT_FAILURES_MAX: u32 = 120;
 /// The memory that a waiting row takes in addition to its [`weight`].
 const ROW_OVERHEAD: usize = 1024;
+/// The number of webhooks of which a source remembers that it had no memory for them.
+const GIVEN_UP_MAX: usize = 10_000;
 
 /// The late webhooks of one source. Dropping it gives up those that are left.
 pub(super) struct LateWebhooks {
@@ -70,6 +73,10 @@ struct Index {
     settled_up_to: u64,
     /// The number of the last waiting webhook of each aggregate.
     aggregates: HashMap<String, u64>,
+    /// The number of each webhook.
+    numbers: HashMap<Identity, u64>,
+    /// Those that have found no memory since the inbox last took a webhook in time.
+    given_up: HashSet<Identity>,
 }
 
 impl Index {
@@ -77,6 +84,16 @@ impl Index {
     fn period(&self) -> Option<(String, String)> {
         let times = || self.received_at_us.values().copied();
         Some((iso_8601(times().min()?), iso_8601(times().max()?)))
+    }
+
+    /// Drops a webhook, which counts it as given up, unless it has been counted so before.
+    fn give_up(&mut self, webhook: Webhook) {
+        if self.given_up.len() >= GIVEN_UP_MAX {
+            self.given_up.clear();
+        }
+        if !self.given_up.insert(webhook.identity) {
+            webhook.count_as_repeat();
+        }
     }
 
     fn report(&self, writer: &Writer) {
@@ -88,6 +105,7 @@ impl Index {
 struct Webhook {
     writer: Arc<Writer>,
     candidates: Vec<Candidate>,
+    identity: Identity,
     received_at_us: i64,
 }
 
@@ -108,10 +126,14 @@ impl LateWebhooks {
     /// Tries to store the rows of a webhook until its response is due, and returns their outcomes. What has failed by
     /// then is stored late.
     pub(super) async fn store(&self, candidates: Vec<Candidate>, receipt: Receipt) -> Vec<Admission> {
-        let mut webhook = Webhook { writer: self.writer.clone(), candidates, received_at_us: receipt.at_us };
+        let identity = Identity::of(&candidates);
+        let mut webhook = Webhook { writer: self.writer.clone(), candidates, identity, received_at_us: receipt.at_us };
         let predecessor = {
             let index = self.index.borrow();
-            webhook.aggregates().filter_map(|aggregate| index.aggregates.get(aggregate).copied()).max()
+            let of_aggregates = webhook.aggregates().filter_map(|aggregate| index.aggregates.get(aggregate));
+            // Without a key, each try that the database completes after all would be a further message.
+            let has_no_key = webhook.candidates.iter().any(|candidate| candidate.content.is_some());
+            of_aggregates.chain(index.numbers.get(&identity).filter(|_| has_no_key)).copied().max()
         };
         let has_turn = match predecessor {
             Some(number) => timeout_at(receipt.deadline, self.settled(number)).await.is_ok(),
@@ -126,6 +148,8 @@ impl LateWebhooks {
         webhook.candidates.retain(|candidate| candidate.is_open() && self.writer.mode == Mode::Receiving);
         if !webhook.candidates.is_empty() {
             self.enqueue(webhook);
+        } else if !self.index.borrow().given_up.is_empty() {
+            self.index.send_modify(|index| index.given_up.clear());
         }
         admissions
     }
@@ -152,7 +176,6 @@ impl LateWebhooks {
 
     fn enqueue(&self, mut webhook: Webhook) {
         let bytes = webhook.candidates.iter().map(|candidate| weight(&candidate.row) + ROW_OVERHEAD).sum();
-        let Some(memory) = self.writer.parts.admissions.reserve_for_late(bytes) else { return };
         for candidate in &mut webhook.candidates {
             // A small body shares the far larger buffer of its connection.
             candidate.row.payload = Bytes::copy_from_slice(&candidate.row.payload);
@@ -171,6 +194,14 @@ impl LateWebhooks {
             queue
         });
         self.index.send_if_modified(|index| {
+            if index.numbers.contains_key(&webhook.identity) {
+                webhook.count_as_repeat();
+                return false;
+            }
+            let Some(memory) = self.writer.parts.admissions.reserve_for_late(bytes) else {
+                index.give_up(webhook);
+                return false;
+            };
             if index.received_at_us.is_empty() {
                 let since = iso_8601(webhook.received_at_us);
                 tracing::warn!(
@@ -182,6 +213,7 @@ impl LateWebhooks {
             index.last_number += 1;
             let number = index.last_number;
             index.received_at_us.insert(number, webhook.received_at_us);
+            index.numbers.insert(webhook.identity, number);
             index.aggregates.extend(webhook.aggregates().map(|aggregate| (aggregate.to_owned(), number)));
             index.report(&self.writer);
             // Sent under the lock, so that the queue has the order of the numbers.
@@ -210,6 +242,12 @@ impl Drop for LateWebhooks {
 }
 
 impl Webhook {
+    fn count_as_repeat(mut self) {
+        for candidate in std::mem::take(&mut self.candidates) {
+            self.writer.repeat(&candidate);
+        }
+    }
+
     /// Several rows need a transaction of their own. A refused webhook needs a lookup first, and hundreds of those could
     /// use up the time of a try.
     fn can_share_a_try(&self) -> bool {
@@ -305,7 +343,7 @@ impl Task {
                 late.failures += 1;
             }
             if failure.is_none() || late.failures >= SUSPECT_FAILURES_MAX {
-                ended.push(late.number);
+                ended.push((late.number, late.webhook.identity));
             } else if late.failures >= FAILURES_MAX {
                 late.due = Instant::now() + SUSPECT_PAUSE;
                 self.suspects.push_back(late);
@@ -322,7 +360,8 @@ impl Task {
         self.index.send_modify(|index| {
             index.settled_up_to = settled_up_to;
             index.aggregates.retain(|_, number| *number > settled_up_to);
-            for number in &ended {
+            for (number, identity) in &ended {
+                index.numbers.remove(identity);
                 index.received_at_us.remove(number);
             }
             index.report(&self.writer);

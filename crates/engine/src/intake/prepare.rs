@@ -8,7 +8,7 @@ use queuebox_core::{
     Fault, headers,
     message::{Consumption, DeadCode, Format, NewInboxRow},
     ports::{Admission, Received, source::Refusal},
-    settings::BodyMode,
+    settings::{BodyMode, RepeatRule},
     template::{Template, TemplateContext},
 };
 use serde_json::{Map, Value};
@@ -244,7 +244,9 @@ impl SourceIntake {
             published_at_us: attributes.published_at_us,
             dead: None,
         };
-        Box::new(Candidate { row, evidence, role: Role::Message, outcome: None })
+        let has_random_key = !config.kind.is_broker() && config.settings.repeat_rule == RepeatRule::Redelivery;
+        let content = has_random_key.then(|| attributes::content_digest(config, received));
+        Box::new(Candidate { row, evidence, content, role: Role::Message, outcome: None })
     }
 
     /// The variables of the source stage (contract 9).

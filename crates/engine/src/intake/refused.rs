@@ -11,7 +11,7 @@ use queuebox_core::{
     message::{DeadCode, NewInboxRow},
     ports::{Admission, Received, source::Refusal},
     redact::redact,
-    settings::BodyMode,
+    settings::{BodyMode, RepeatRule},
 };
 
 use super::{
@@ -72,7 +72,14 @@ impl SourceIntake {
         });
         // Two events may have the same body, and differ in the header with their key.
         let content = content_digest(&self.config, request);
-        let event = format!("{content} {}", attributes.idempotency_key.as_deref().unwrap_or_default());
+        let event = if self.config.settings.repeat_rule == RepeatRule::Redelivery {
+            // The key is random, and would keep each repeat.
+            let [event_type, aggregate] =
+                [&attributes.event_type, &attributes.aggregate_id].map(|it| it.as_deref().unwrap_or_default());
+            format!("{content} {event_type} {aggregate}")
+        } else {
+            format!("{content} {}", attributes.idempotency_key.as_deref().unwrap_or_default())
+        };
         let key = format!("refused:{}", digest(event.as_bytes()));
         let event_key =
             attributes.idempotency_key.clone().filter(|key| key_problem("", key, self.config.limits.keys).is_none());

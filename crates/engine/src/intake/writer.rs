@@ -275,7 +275,7 @@ impl Writer {
         Admission::Stored(id)
     }
 
-    fn repeat(&self, candidate: &Candidate) -> Admission {
+    pub(super) fn repeat(&self, candidate: &Candidate) -> Admission {
         if let Role::RefusedWebhook { reason, .. } = &candidate.role {
             self.report_refusal(reason, true);
         } else {

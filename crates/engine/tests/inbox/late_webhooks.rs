@@ -5,12 +5,12 @@ use std::time::Duration;
 use queuebox_core::{
     Fault, FaultCode,
     ports::{Admission, Intake, Received},
-    settings::BodyMode,
+    settings::{BodyMode, RepeatRule},
 };
 use queuebox_engine::intake::{SourceConfig, SourceKind};
 use tokio::time::sleep;
 
-use crate::intake::{World, message, source, with, world};
+use crate::intake::{World, message, source, with, with_headers, world};
 
 fn in_an_outage(config: SourceConfig) -> World {
     let world = world(config);
@@ -59,9 +59,9 @@ async fn one_that_the_database_never_takes_holds_up_no_other_and_is_given_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn those_beyond_the_memory_and_those_left_at_a_stop_are_counted() {
+async fn those_beyond_the_memory_and_those_left_at_a_stop_are_counted_once() {
     let world = in_an_outage(source(SourceKind::Http));
-    for id in 0..5 {
+    for id in (0..5).chain([0, 4]) {
         world.admit(message(format!(r#"{{"id":{id},"text":"{}"}}"#, "x".repeat(10 << 20)))).await;
     }
     assert_eq!(world.counted.count("source: GivenUp"), 2);
@@ -78,4 +78,23 @@ async fn those_of_a_batch_whose_response_was_lost_are_no_repeats() {
     assert_eq!(*world.inbox.batches.lock().unwrap(), [3, 1, 1, 1]);
     assert_eq!(world.counted.count("source: Stored"), 2);
     assert_eq!(world.counted.count("source: Repeat"), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_key_the_body_and_the_type_decide_while_it_waits_or_is_refused() {
+    let world = in_an_outage(with(source(SourceKind::Http), |it| {
+        it.settings.repeat_rule = RepeatRule::Redelivery;
+        it.settings.keeps_refused = true;
+    }));
+    let send_twice = async || {
+        for (body, kind) in [("1", "created"), ("1", "updated"), ("2", "created"), ("no JSON", "created")].repeat(2) {
+            world.admit(with_headers(body, &[("x-event-type", kind)])).await;
+        }
+    };
+    send_twice().await;
+    *world.inbox.on_admit.lock().unwrap() = None;
+    world.intake.drained().await;
+    assert_eq!((world.inbox.rows().len(), world.counted.count("source: Repeat")), (4, 4));
+    send_twice().await;
+    assert_eq!(world.inbox.rows().len(), 4 + 6, "each confirmed request is a message");
 }

@@ -30,6 +30,8 @@ async fn rows<'a>(world: &World, sender: &'a Sender) -> Vec<Row<'a>> {
 fn event(sender: &Sender, sent: &Sent) -> String {
     match sender.key {
         Key::Trusted => format!("id {}", sent.id),
+        // The body decides while such a webhook waits for the database, and when it is refused.
+        Key::None if sender.protocol == Protocol::Http => sent.body.clone(),
         Key::Missing | Key::OfBroker | Key::None => format!("message {}", sent.n),
         Key::Path | Key::Header | Key::DefaultPath | Key::PathDespiteHeader | Key::Digest => sent.body.clone(),
     }
@@ -71,7 +73,9 @@ pub async fn nothing_is_doubled(world: &World, sender: &Sender) {
     let mut events = BTreeSet::new();
     let mut passed_on: BTreeMap<String, usize> = BTreeMap::new();
     for Row { sent, code } in rows(world, sender).await {
-        assert!(events.insert(event(sender, sent)) || may_repeat, "{} has {sent:?} twice", sender.name);
+        // Usable messages without a key may be alike. `passed_on` counts each of them.
+        let may_be_alike = sender.key == Key::None && sent.content == Content::Usable;
+        assert!(events.insert(event(sender, sent)) || may_repeat || may_be_alike, "{} has {sent:?} twice", sender.name);
         let expected = match sent.content {
             Content::Usable => {
                 *passed_on.entry(key(sender, sent)).or_default() += usize::from(code.is_none());
