@@ -34,7 +34,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub use self::direct::DirectForward;
+pub(crate) use self::outages::WaitingWebhook;
+pub use self::{direct::DirectForward, outages::Outages};
 use self::{
     outbox_row::{Topic, forwarded_headers, topic},
     parked::{PARKED_MAX, Parked},
@@ -51,6 +52,7 @@ use crate::{
 };
 
 mod direct;
+mod outages;
 mod outbox_row;
 mod parked;
 mod refused;
@@ -93,6 +95,8 @@ pub struct RelayParts {
     pub stored: Arc<Notify>,
     /// To be told that the outbox has new rows.
     pub forwarded: Arc<Notify>,
+    /// Tells when to wait for the late webhooks of other workers.
+    pub outages: Outages,
     /// Makes ids.
     pub ids: Arc<Ids>,
     /// Counts.
@@ -157,6 +161,8 @@ pub struct Relay {
     unknown_sources: HashMap<String, Instant>,
     /// The first and the last row that the last pass read.
     last_read: Option<(Uuid, Uuid)>,
+    /// It has waited for late webhooks, and does so again only when it has caught up. So a slow database cannot stop it.
+    has_waited: bool,
     /// While that holds, only this worker stores push rows, and it says so.
     rests_alone: watch::Receiver<bool>,
     /// Tells whether the worker has passed its rollout check.
@@ -170,6 +176,8 @@ enum Pass {
     Moved,
     /// Everything that was due has moved.
     CaughtUp,
+    /// Until then, other workers may store webhooks that go before the due rows.
+    Merging(Instant),
     /// Nothing was due.
     Idle,
     /// We own nothing, or not any more.
@@ -191,6 +199,7 @@ impl Relay {
             returns: Returns::default(),
             unknown_sources: HashMap::new(),
             last_read: None,
+            has_waited: false,
             rests_alone: watch::channel(false).1,
             lease: watch::channel(LeaseState::default()).1,
         }
@@ -232,7 +241,13 @@ impl Relay {
                 health.refused = refused;
                 is_new
             });
+            self.has_waited &= matches!(pass, Ok(Pass::Moved));
             let wait = match pass {
+                Ok(Pass::Merging(until)) => {
+                    stop.run_until_cancelled(tokio::time::sleep_until(until)).await;
+                    self.has_waited = true;
+                    continue;
+                }
                 Ok(Pass::Moved) => {
                     idle.reset();
                     continue;
@@ -310,7 +325,12 @@ impl Relay {
 
     /// One batch.
     async fn pass(&mut self) -> Result<Pass, Fault> {
-        let Some(holding) = self.begin() else { return Ok(Pass::Nothing) };
+        let holding = self.begin();
+        // A worker without lanes learns of an outage from its lease.
+        if holding.is_some() || self.lease.borrow().failing.is_some() {
+            self.parts.outages.begin_read();
+        }
+        let Some(holding) = holding else { return Ok(Pass::Nothing) };
         self.unpark();
         let inbox = Arc::clone(&self.parts.inbox);
         let parked: Vec<Uuid> = self.parked.rows.keys().copied().collect();
@@ -318,6 +338,14 @@ impl Relay {
             Err(fault) if fault.is_fenced() => return Ok(Pass::Nothing),
             other => other?,
         };
+        self.parts.outages.end_read();
+        if !self.has_waited
+            && rows.iter().any(|row| row.aggregate_id.is_some())
+            && let Some(until) = self.parts.outages.merging_until()
+        {
+            self.healthy();
+            return Ok(Pass::Merging(until));
+        }
         // A trigger may keep rows pending without an error. Reading them again at once would not help.
         let read = rows.first().zip(rows.last()).map(|(first, last)| (first.id, last.id));
         let is_repeat = std::mem::replace(&mut self.last_read, read) == read;

@@ -3,7 +3,7 @@
 use queuebox_testkit as testkit;
 use serde_json::{Value, json};
 
-use crate::support::{Kind, PATIENCE, Worker, World, on_every_database, text};
+use crate::support::{Kind, PATIENCE, Worker, World, on_every_database, on_servers, text};
 
 const MESSAGES: &str = "queuebox_source_messages_total";
 
@@ -229,3 +229,23 @@ async fn a_stop_waits_for_late_webhooks_and_names_those_that_it_loses_on_postgre
         assert_eq!(worker.process.output().contains("redeliver this period"), !is_stored);
     }
 }
+
+async fn late_webhooks_of_two_workers_arrive_once_and_in_order(kind: Kind) {
+    let world = verified(kind, json!({})).await.relay(json!({ "inbox": { "storeTimeout": "1s" } }));
+    let mut url = reqwest::Url::parse(&world.db.address).unwrap();
+    let proxy = testkit::Proxy::to(url.port().unwrap()).await;
+    url.set_port(Some(proxy.port())).unwrap();
+    let world = world.env("DATABASE_URL", url.as_str());
+    let workers = [world.start().await, world.start().await];
+    proxy.set(testkit::ProxyMode::Refuse);
+    proxy.cut();
+    for (id, worker) in [0, 1, 2, 0, 3].into_iter().zip(workers.iter().cycle()) {
+        assert_eq!(post(worker, &format!(r#"{{"id":{id},"customer":"c"}}"#)).await, 500);
+    }
+    proxy.set(testkit::ProxyMode::Pass);
+    world.db.wait_states("outbox", &[("sent", 4)]).await;
+    assert_eq!(Vec::from_iter(world.receiver.requests().iter().map(|it| it.json()["id"].clone())), [0, 1, 2, 3]);
+    world.finish().await;
+}
+
+on_servers!(late_webhooks_of_two_workers_arrive_once_and_in_order);

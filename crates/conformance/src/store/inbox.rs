@@ -777,3 +777,15 @@ pub async fn the_last_position_of_a_source_is_kept<H: StoreHarness>() {
     assert_eq!(other.record(Record::Position { source: "a" }).await.unwrap().as_deref(), Some("7 z"));
     assert_eq!(other.record(Record::Position { source: "b" }).await.unwrap().as_deref(), Some("1 y"));
 }
+
+/// Of two workers that had a webhook, the one that got it first decides its place.
+pub async fn a_message_is_backdated_but_never_postponed<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let rows = [message("other", "c"), message("s", "a"), message("s", "b"), message("s", "c")];
+    w.store.admit(&rows).await.unwrap();
+    w.store.backdate("s", &[("b", -MINUTE_US), ("c", -3 * MINUTE_US), ("missing", 0)]).await.unwrap();
+    w.store.backdate("s", &[("b", -2 * MINUTE_US), ("c", -MINUTE_US), ("a", MINUTE_US)]).await.unwrap();
+    let order = Vec::from_iter(waiting(&w, &fence).await.iter().map(|row| row.id));
+    assert_eq!(order, [3, 2, 0, 1].map(|place| rows[place].id));
+}

@@ -312,6 +312,7 @@ macro_rules! store_tests {
             long_values_are_refused_not_cut
             inbox_payloads_keep_their_digits
             push_rows_wait_in_order
+            a_message_is_backdated_but_never_postponed
             only_due_push_rows_wait
             a_forward_is_whole
             forwards_keep_their_order

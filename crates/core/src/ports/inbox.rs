@@ -129,6 +129,11 @@ pub trait Inbox: Send + Sync + 'static {
         Ok(Vec::new())
     }
 
+    /// Gives messages that were stored late their place in the order. Each idempotency key comes with the microseconds from
+    /// the call until its message is due, which are negative for the past. Only pending messages that were never tried
+    /// change, and only to an earlier time.
+    async fn backdate(&self, source: &str, due_in_us: &[(&str, i64)]) -> Result<(), Fault>;
+
     /// Due pending push rows of `lanes` in the order `scheduled_at, created_at, id`, without those in `exclude`.
     async fn waiting(&self, fence: &Fence, lanes: LaneSet, limit: u32, exclude: &[Uuid])
     -> Result<Vec<PushRow>, Fault>;

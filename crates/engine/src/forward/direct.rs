@@ -66,6 +66,7 @@ impl DirectForward {
         let holding = self.parts.holding.borrow();
         holding.as_ref().is_some_and(|holding| !holding.lanes.is_empty() && now < holding.lease_until)
             && now >= *self.paused_until.lock()
+            && self.parts.outages.merging_until().is_none()
             && self.parts.inbox.forwards_directly()
     }
 

@@ -10,21 +10,23 @@
 //!
 //! Invariants:
 //! - Waiting webhooks are stored in the order in which they began to wait. A new one does not pass those of its aggregate.
+//! - A stored row is dated back to its arrival, which merges it with the late webhooks of other workers.
 //! - A webhook waits once, and is given up once, however often its sender repeats it.
 //! - A suspect holds up no other webhook.
 //! - A webhook that is dropped without being stored is counted as given up, whatever has dropped it.
 
+mod task;
+
 use std::{
-    collections::{BTreeMap, HashMap, HashSet, VecDeque},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, OnceLock},
-    time::Duration,
 };
 
 use bytes::Bytes;
-use queuebox_core::{Class, ports::Admission};
+use queuebox_core::ports::Admission;
 use tokio::{
     sync::{OwnedSemaphorePermit, mpsc, watch},
-    time::{Instant, sleep, timeout, timeout_at},
+    time::{Instant, timeout_at},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -36,21 +38,15 @@ use super::{
     writer::{Patience, Writer},
 };
 use crate::{
+    forward::WaitingWebhook,
     inbox_observer::{Arrival, InboxEvent},
     transform::iso_8601,
 };
 
-/// The pause after a failure, and between two looks at the suspects.
-const PAUSE: Duration = Duration::from_millis(250);
-/// The time limit of one try, unless `inbox.storeTimeout` is longer.
-const TRY_MAX: Duration = Duration::from_secs(10);
-/// A webhook becomes a suspect when it has failed this often although the inbox accepted inserts.
-const FAILURES_MAX: u32 = 3;
-/// A suspect is tried at this interval, and given up after this many failures.
-const SUSPECT_PAUSE: Duration = Duration::from_secs(5);
-const SUSPECT_FAILURES_MAX: u32 = 120;
 /// The memory that a waiting row takes in addition to its [`weight`].
 const ROW_OVERHEAD: usize = 1024;
+/// A webhook that is stored within this time has not waited for the end of an outage.
+const PROMPT_US: i64 = 100_000;
 /// The number of webhooks of which a source remembers that it had no memory for them.
 const GIVEN_UP_MAX: usize = 10_000;
 
@@ -58,7 +54,7 @@ const GIVEN_UP_MAX: usize = 10_000;
 pub(super) struct LateWebhooks {
     writer: Arc<Writer>,
     /// Leads to the task, which starts with the first late webhook.
-    queue: OnceLock<mpsc::UnboundedSender<Late>>,
+    queue: OnceLock<mpsc::UnboundedSender<Job>>,
     index: watch::Sender<Index>,
     dropped: CancellationToken,
 }
@@ -109,17 +105,31 @@ struct Webhook {
     received_at_us: i64,
 }
 
+/// The idempotency key of a stored row, and the time at which its arrival has made it due.
+type DueAt = (String, i64);
+
+enum Job {
+    Store(Late),
+    /// For rows that have waited, but were stored before their response was due.
+    Backdate(Vec<DueAt>),
+}
+
 struct Late {
     webhook: Webhook,
     number: u64,
     failures: u32,
     /// When a suspect is tried next.
     due: Instant,
+    /// `None` for a suspect, which is no sign of an outage.
+    sign_of_outage: Option<WaitingWebhook>,
     _memory: OwnedSemaphorePermit,
 }
 
 impl LateWebhooks {
     pub(super) fn new(writer: Arc<Writer>) -> Self {
+        if !writer.config.kind.is_broker() {
+            writer.parts.outages.add_http_source();
+        }
         Self { writer, queue: OnceLock::new(), index: watch::Sender::default(), dropped: CancellationToken::new() }
     }
 
@@ -144,6 +154,10 @@ impl LateWebhooks {
             self.writer.store_together(&mut Vec::from_iter(&mut webhook.candidates), patience).await;
         }
         let admissions = webhook.candidates.iter().map(Candidate::admission).collect();
+        let parts = &self.writer.parts;
+        if parts.ids.now_us() - receipt.at_us > PROMPT_US && parts.outages.merging_until().is_some() {
+            let _ = self.queue().send(Job::Backdate(webhook.stored().collect()));
+        }
         // A replay that fails leaves its dead letter in the table.
         webhook.candidates.retain(|candidate| candidate.is_open() && self.writer.mode == Mode::Receiving);
         if !webhook.candidates.is_empty() {
@@ -174,25 +188,23 @@ impl LateWebhooks {
         let _ = self.index.subscribe().wait_for(|index| index.settled_up_to >= number).await;
     }
 
+    fn queue(&self) -> &mpsc::UnboundedSender<Job> {
+        self.queue.get_or_init(|| {
+            let (queue, arrivals) = mpsc::unbounded_channel();
+            let task = task::Task::new(self.writer.clone(), self.index.clone());
+            let running = self.dropped.clone().run_until_cancelled_owned(task.run(arrivals));
+            crate::worker::spawn_until("late webhooks", &self.dropped, async { running.await.unwrap_or_default() });
+            queue
+        })
+    }
+
     fn enqueue(&self, mut webhook: Webhook) {
         let bytes = webhook.candidates.iter().map(|candidate| weight(&candidate.row) + ROW_OVERHEAD).sum();
         for candidate in &mut webhook.candidates {
             // A small body shares the far larger buffer of its connection.
             candidate.row.payload = Bytes::copy_from_slice(&candidate.row.payload);
         }
-        let queue = self.queue.get_or_init(|| {
-            let (queue, arrivals) = mpsc::unbounded_channel();
-            let task = Task {
-                writer: self.writer.clone(),
-                index: self.index.clone(),
-                waiting: VecDeque::new(),
-                suspects: VecDeque::new(),
-                tried_up_to: 0,
-            };
-            let running = self.dropped.clone().run_until_cancelled_owned(task.run(arrivals));
-            crate::worker::spawn_until("late webhooks", &self.dropped, async { running.await.unwrap_or_default() });
-            queue
-        });
+        let queue = self.queue();
         self.index.send_if_modified(|index| {
             if index.numbers.contains_key(&webhook.identity) {
                 webhook.count_as_repeat();
@@ -216,8 +228,10 @@ impl LateWebhooks {
             index.numbers.insert(webhook.identity, number);
             index.aggregates.extend(webhook.aggregates().map(|aggregate| (aggregate.to_owned(), number)));
             index.report(&self.writer);
+            let sign_of_outage = Some(self.writer.parts.outages.add_webhook());
             // Sent under the lock, so that the queue has the order of the numbers.
-            let _ = queue.send(Late { webhook, number, failures: 0, due: Instant::now(), _memory: memory });
+            let late = Late { webhook, number, failures: 0, due: Instant::now(), sign_of_outage, _memory: memory };
+            let _ = queue.send(Job::Store(late));
             // A new webhook ends no wait.
             false
         });
@@ -254,6 +268,11 @@ impl Webhook {
         matches!(&self.candidates[..], [only] if only.event_key().is_none())
     }
 
+    fn stored(&self) -> impl Iterator<Item = DueAt> {
+        let stored = self.candidates.iter().filter(|it| !it.is_open() && !it.is_refused() && it.row.dead.is_none());
+        stored.map(|it| (it.row.idempotency_key.clone(), self.received_at_us.saturating_add(it.row.delay_us)))
+    }
+
     fn aggregates(&self) -> impl Iterator<Item = &str> {
         let pending = self.candidates.iter().filter(|candidate| candidate.row.dead.is_none());
         pending.filter_map(|candidate| candidate.row.aggregate_id.as_deref())
@@ -272,103 +291,5 @@ impl Drop for Webhook {
             self.writer.count(&InboxEvent::GivenUp { source, received_at_us: self.received_at_us });
             self.writer.arrived(Arrival::GivenUp);
         }
-    }
-}
-
-/// Stores the late webhooks of one source.
-struct Task {
-    writer: Arc<Writer>,
-    index: watch::Sender<Index>,
-    waiting: VecDeque<Late>,
-    suspects: VecDeque<Late>,
-    /// The highest number of a webhook that was tried.
-    tried_up_to: u64,
-}
-
-impl Task {
-    async fn run(mut self, mut arrivals: mpsc::UnboundedReceiver<Late>) {
-        loop {
-            if self.waiting.is_empty() && self.suspects.is_empty() {
-                let Some(first) = arrivals.recv().await else { return };
-                self.waiting.push_back(first);
-            }
-            let is_due = self.suspects.front().is_some_and(|suspect| suspect.due <= Instant::now());
-            let has_work = is_due || !self.waiting.is_empty() || !arrivals.is_empty();
-            // Failures during an outage say nothing about a webhook.
-            if !has_work || timeout(TRY_MAX, self.writer.parts.admissions.prove_writable()).await != Ok(Ok(())) {
-                sleep(PAUSE).await;
-                continue;
-            }
-            self.waiting.extend(std::iter::from_fn(|| arrivals.try_recv().ok()));
-            let mut group = self.next_group();
-            self.try_once(&mut group).await;
-            if !self.put_back(group) {
-                sleep(PAUSE).await;
-            }
-        }
-    }
-
-    /// The first waiting webhooks, or else one suspect.
-    fn next_group(&mut self) -> Vec<Late> {
-        if self.waiting.is_empty() {
-            return Vec::from_iter(self.suspects.pop_front());
-        }
-        let rows_max = self.writer.parts.admissions.limits().flush_rows_max;
-        let single = self.waiting.iter().take(rows_max).take_while(|late| late.webhook.can_share_a_try()).count();
-        self.waiting.drain(..single.max(1)).collect()
-    }
-
-    async fn try_once(&self, group: &mut [Late]) {
-        let now = Instant::now();
-        let patience =
-            Patience { retry_until: now, wait_until: Some(now + TRY_MAX.max(self.writer.config.store_within)) };
-        let is_alone = group.len() == 1;
-        let mut candidates = Vec::from_iter(group.iter_mut().flat_map(|late| &mut late.webhook.candidates));
-        if is_alone {
-            self.writer.store_together(&mut candidates, patience).await;
-        } else {
-            self.writer.store_each(&mut candidates, patience).await;
-        }
-    }
-
-    /// Keeps the webhooks of a try that need another one. Returns false if some of them still wait at the front.
-    fn put_back(&mut self, group: Vec<Late>) -> bool {
-        let last_number = group.last().map_or(0, |late| late.number);
-        let mut ended = Vec::new();
-        let mut again = Vec::new();
-        for mut late in group {
-            let failure =
-                late.webhook.candidates.iter().find(|candidate| candidate.is_open()).map(Candidate::admission);
-            if matches!(&failure, Some(Admission::Failed(fault)) if fault.class != Class::NotConnected) {
-                late.failures += 1;
-            }
-            if failure.is_none() || late.failures >= SUSPECT_FAILURES_MAX {
-                ended.push((late.number, late.webhook.identity));
-            } else if late.failures >= FAILURES_MAX {
-                late.due = Instant::now() + SUSPECT_PAUSE;
-                self.suspects.push_back(late);
-            } else {
-                again.push(late);
-            }
-        }
-        let has_moved = again.is_empty();
-        for late in again.into_iter().rev() {
-            self.waiting.push_front(late);
-        }
-        self.tried_up_to = self.tried_up_to.max(last_number);
-        let settled_up_to = self.waiting.front().map_or(self.tried_up_to, |first| first.number - 1);
-        self.index.send_modify(|index| {
-            index.settled_up_to = settled_up_to;
-            index.aggregates.retain(|_, number| *number > settled_up_to);
-            for (number, identity) in &ended {
-                index.numbers.remove(identity);
-                index.received_at_us.remove(number);
-            }
-            index.report(&self.writer);
-            if index.received_at_us.is_empty() {
-                tracing::info!(source = self.writer.config.name, "no webhook waits in memory any more");
-            }
-        });
-        has_moved
     }
 }

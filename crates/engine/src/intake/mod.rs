@@ -64,6 +64,7 @@ use self::{
 pub(crate) use self::{key_conflict::BODY_DIGEST, prepare::render_topic};
 use crate::{
     attributes::{Reader, Warnings},
+    forward::Outages,
     ids::Ids,
     inbox_observer::{InboxEvent, InboxObserver, Rejection},
     spans::{self, Begin, Span, Step, Tracer},
@@ -77,6 +78,8 @@ const PREPARED_AT_ONCE: usize = 16;
 pub struct IntakeParts {
     /// The queue in front of the inbox.
     pub admissions: Admissions,
+    /// Is told of the webhooks that wait for the inbox.
+    pub outages: Outages,
     /// Makes ids.
     pub ids: Arc<Ids>,
     /// Counts.

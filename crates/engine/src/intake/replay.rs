@@ -46,6 +46,7 @@ impl WebhookReplay {
             ids: Arc::new(Ids::from_environment()),
             observer: Arc::new(()),
             tracer: None,
+            outages: Default::default(),
             stop: Default::default(),
         };
         let arrives_unchanged = config.settings.consumption == Consumption::Push && config.transform.is_none();

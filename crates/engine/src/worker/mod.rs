@@ -251,6 +251,7 @@ pub struct Worker {
     relay: Arc<RelayConfig>,
     store: Arc<dyn Store>,
     admissions: Admissions,
+    outages: forward::Outages,
     ids: Arc<Ids>,
     metrics: Arc<Metrics>,
     tail: Tail,
@@ -285,7 +286,9 @@ impl Worker {
 
         let (holding, held) = watch::channel(None);
         let rests_alone = watch::Sender::new(false);
+        let outages = forward::Outages::default();
         let parts = forward::RelayParts {
+            outages: outages.clone(),
             inbox: inbox.clone(),
             holding: held.clone(),
             stored: stored.clone(),
@@ -415,6 +418,7 @@ impl Worker {
             relay: config.relay,
             store,
             admissions,
+            outages,
             ids,
             metrics,
             tail,
@@ -447,6 +451,7 @@ impl Worker {
         let parts = IntakeParts {
             ids: self.ids.clone(),
             admissions: self.admissions.clone(),
+            outages: self.outages.clone(),
             observer,
             tracer: self.tracer.clone(),
             stop: self.stop_tasks.clone(),

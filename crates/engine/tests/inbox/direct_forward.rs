@@ -39,6 +39,7 @@ fn start(lanes: LaneSet) -> World {
         ids: Arc::new(Ids::new(1, 0)),
         observer: counted.clone(),
         tracer: None,
+        outages: Default::default(),
         stop: Default::default(),
     };
     let direct = Some(DirectForward::new(parts.clone()));

@@ -45,8 +45,8 @@ pub type RefuseHook = Box<dyn Fn(&NewInboxRow) -> Option<Admitted> + Send + Sync
 /// The database.
 #[derive(Default)]
 pub struct FakeInbox {
-    rows: Mutex<Vec<Stored>>,
-    outbox: Mutex<Vec<Forward>>,
+    rows: Arc<Mutex<Vec<Stored>>>,
+    outbox: Arc<Mutex<Vec<Forward>>>,
     /// Sizes of the batches that were asked for.
     pub batches: Mutex<Vec<usize>>,
     /// Fails whole batches.
@@ -71,6 +71,8 @@ pub struct FakeInbox {
     pub stolen: Mutex<HashSet<Uuid>>,
     /// Held by every forward.
     pub forward_gate: Mutex<Option<Arc<Notify>>>,
+    /// No row is in the lanes of this worker.
+    pub has_other_lanes: AtomicBool,
     pub waiting_calls: AtomicUsize,
     /// Calls of `admit_and_forward`.
     pub direct_calls: AtomicUsize,
@@ -92,6 +94,12 @@ impl FakeInbox {
         let inbox = Self::default();
         *lock(&inbox.started) = Some(Instant::now());
         Arc::new(inbox)
+    }
+
+    /// The same tables, with faults of their own.
+    pub fn for_another_worker(&self) -> Arc<Self> {
+        let started = Mutex::new(*lock(&self.started));
+        Arc::new(Self { rows: self.rows.clone(), outbox: self.outbox.clone(), started, ..Self::default() })
     }
 
     pub fn now_us(&self) -> i64 {
@@ -265,6 +273,15 @@ impl Inbox for FakeInbox {
         }))
     }
 
+    async fn backdate(&self, source: &str, due_in_us: &[(&str, i64)]) -> Result<(), Fault> {
+        for stored in lock(&self.rows).iter_mut().filter(|stored| stored.row.source == source) {
+            if let Some((_, us)) = due_in_us.iter().find(|(key, _)| *key == stored.row.idempotency_key) {
+                stored.scheduled_at_us = stored.scheduled_at_us.min(self.now_us() + us);
+            }
+        }
+        Ok(())
+    }
+
     async fn waiting(
         &self,
         fence: &Fence,
@@ -281,6 +298,7 @@ impl Inbox for FakeInbox {
             stored.state == State::Pending
                 && stored.row.consumption == Consumption::Push
                 && stored.scheduled_at_us <= now
+                && !self.has_other_lanes.load(Ordering::SeqCst)
                 && !exclude.contains(&stored.row.id)
         });
         due.sort_by_key(|stored| (stored.scheduled_at_us, stored.created_at_us, stored.row.id));

@@ -14,6 +14,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     expression::{Bounds, Expression},
+    forward::Outages,
     ids::Ids,
     intake::{
         AdmissionLimits, Admissions, IntakeParts, KeyFallback, Origins, PublishTime, SourceConfig, SourceIntake,
@@ -77,14 +78,18 @@ pub struct World {
 }
 
 pub fn world(config: SourceConfig) -> World {
-    let inbox = FakeInbox::new();
+    world_on(config, FakeInbox::new(), Outages::default(), 1)
+}
+
+pub fn world_on(config: SourceConfig, inbox: Arc<FakeInbox>, outages: Outages, seed: u64) -> World {
     let counted = Arc::new(Counted::default());
     let stop = CancellationToken::new();
     let parts = IntakeParts {
         admissions: Admissions::start(inbox.clone(), AdmissionLimits::default(), Arc::new(Notify::new()), None),
-        ids: Arc::new(Ids::new(1, 1_790_000_000_000_000)),
+        ids: Arc::new(Ids::new(seed, 1_790_000_000_000_000)),
         observer: counted.clone(),
         tracer: None,
+        outages,
         stop: stop.clone(),
     };
     World { inbox, counted, stop, intake: SourceIntake::new(config, parts) }

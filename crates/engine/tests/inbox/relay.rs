@@ -13,7 +13,7 @@ use queuebox_core::{
     template::{Template, Vocabulary},
 };
 use queuebox_engine::{
-    forward::{InboxAssignment, Relay, RelayConfig, RelayParts},
+    forward::{InboxAssignment, Outages, Relay, RelayConfig, RelayParts},
     ids::Ids,
 };
 use tokio::{
@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::fake::{Counted, FakeInbox, push_row};
 
-struct World {
+pub struct World {
     inbox: Arc<FakeInbox>,
     counted: Arc<Counted>,
     holding: watch::Sender<Option<InboxAssignment>>,
@@ -43,7 +43,10 @@ fn holding(lanes: LaneSet) -> Option<InboxAssignment> {
 }
 
 fn start(poll_interval: Duration) -> World {
-    let inbox = FakeInbox::new();
+    start_on(poll_interval, FakeInbox::new(), Outages::default())
+}
+
+pub fn start_on(poll_interval: Duration, inbox: Arc<FakeInbox>, outages: Outages) -> World {
     let counted = Arc::new(Counted::default());
     let (holding, held) = watch::channel(holding(LaneSet::first(64)));
     let (stored, forwarded, stop) = (Arc::new(Notify::new()), Arc::new(Notify::new()), CancellationToken::new());
@@ -66,6 +69,7 @@ fn start(poll_interval: Duration) -> World {
         ids: Arc::new(Ids::new(1, 0)),
         observer: counted.clone(),
         tracer: None,
+        outages,
         stop: stop.clone(),
     };
     let relay = Relay::new(config, parts);

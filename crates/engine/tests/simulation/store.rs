@@ -426,6 +426,11 @@ impl Inbox for Line {
         Ok(None)
     }
 
+    /// These tables forward in the order of the inserts. The tests of the inbox judge the order of late webhooks.
+    async fn backdate(&self, _: &str, _: &[(&str, i64)]) -> Result<(), Fault> {
+        Ok(())
+    }
+
     async fn waiting(
         &self,
         fence: &Fence,

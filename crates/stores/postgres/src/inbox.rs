@@ -403,6 +403,10 @@ impl Inbox for PostgresStore {
         Ok(rows.first().map(|row| stored_message(&mut RowReader::of(row))).transpose()?)
     }
 
+    async fn backdate(&self, source: &str, due_in_us: &[(&str, i64)]) -> Result<(), Fault> {
+        queuebox_sql::backdate::backdate(self, source, due_in_us).await
+    }
+
     async fn waiting(
         &self,
         fence: &Fence,

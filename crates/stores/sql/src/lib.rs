@@ -7,7 +7,7 @@
 //! | Read rows | [`rows`], [`payload`], [`header_columns`], [`unreadable`], [`loaded`], [`dead_keys`] |
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`tls_bridge`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`takeover`], [`ownership`] |
-//! | Store received messages | [`admission`], [`digests`] |
+//! | Store received messages | [`admission`], [`digests`], [`backdate`] |
 //! | List, change and delete finished rows | [`history`], [`finished`], [`retention`] |
 //! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
 //! | Stop waiting rows | [`cancel`], [`expiry`], [`pauses`] |
@@ -20,6 +20,7 @@
 //! - Code that needs `sqlx::AssertSqlSafe` calls [`statement`] instead.
 
 pub mod admission;
+pub mod backdate;
 pub mod cancel;
 pub mod columns;
 pub mod conditions;

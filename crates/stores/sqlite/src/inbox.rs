@@ -336,6 +336,10 @@ impl Inbox for SqliteStore {
         row.map(|row| stored_message(&mut RowReader::at(&row, 0))).transpose()
     }
 
+    async fn backdate(&self, source: &str, due_in_us: &[(&str, i64)]) -> Result<(), Fault> {
+        queuebox_sql::backdate::backdate(self, source, due_in_us).await
+    }
+
     async fn waiting(
         &self,
         fence: &Fence,

@@ -152,6 +152,7 @@ async fn change_rows(store: &SqlServerStore, table: Scope) {
         cleanup.newest(0, 1),
         cleanup.count(0, 1),
         Statements::<SqlServerStore>::date(IDS),
+        queuebox_sql::backdate::statement::<SqlServerStore>("shop", 0, &[("k", 0)]),
     ] {
         store.count_changed(statement).await.ok();
     }
