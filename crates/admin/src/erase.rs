@@ -1,10 +1,13 @@
 //! Erases the messages of one key from both tables. The admin API, the console and the command line call the same function.
 //!
 //! Workers and handlers go on meanwhile, so the order matters:
-//! 1. The inbox comes first. What was forwarded until then is found in the outbox afterwards.
+//! 1. The inbox comes first, beginning with the bodies that a replay would make messages of.
+//!    What was forwarded until then is found in the outbox afterwards.
 //! 2. Waiting messages go before dead letters, and newest first. Otherwise the end of one would release those behind it.
 //! 3. Each table is read once more. That finds the copies that a worker made of a message between reading and erasing it.
 //!    Copies have no copies.
+
+mod kept;
 
 use std::collections::HashSet;
 
@@ -17,6 +20,7 @@ use queuebox_core::{
     },
     redact::redact,
 };
+use queuebox_engine::intake::WebhookReplay;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -87,6 +91,12 @@ pub struct Outcome {
     pub cancelled: u64,
     /// Those that were dead letters.
     pub dead_letters: u64,
+    /// Those dead letters that are batches, and keep the elements of other keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub batches: Vec<Uuid>,
+    /// Dead letters of the inbox with a body in which no key can be found, or that has this key in another place. They stay.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unsearched: Vec<Uuid>,
     /// The newest rows of each table, as they were before.
     #[serde(skip)]
     pub sample: Vec<(Scope, HistoryRow)>,
@@ -116,6 +126,7 @@ impl Outcome {
 /// The database failed; batches before that are committed. Dropping the future ends the work too.
 pub async fn erase(
     history: &dyn MessageHistory,
+    webhooks: &WebhookReplay,
     request: &Request,
     caller: &Caller,
     progress: Progress<'_>,
@@ -127,11 +138,16 @@ pub async fn erase(
     let caller = redact(&caller.0);
     let mut eraser =
         Eraser { history, request, caller, progress, outcome, written: HashSet::new(), is_complete: false };
-    for (table, states) in passes {
-        let passed = eraser.pass(table, states).await;
-        let done = if request.is_confirmed { eraser.outcome.rows() } else { 0 };
-        passed.map_err(|fault| RequestError::Database { done, fault })?;
+    let passed = async {
+        eraser.search_kept_bodies(webhooks).await?;
+        for (table, states) in passes {
+            eraser.pass(table, states).await?;
+        }
+        Ok(())
     }
+    .await;
+    let done = if request.is_confirmed { eraser.outcome.rows() } else { 0 };
+    passed.map_err(|fault| RequestError::Database { done, fault })?;
     eraser.is_complete = true;
     if request.is_confirmed {
         outlast_reads().await;

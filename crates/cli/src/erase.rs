@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 use clap::Args;
 use queuebox_admin::erase::{Outcome, Request, erase};
-use queuebox_catalog::open_store;
+use queuebox_catalog::{Catalog, open_store};
 
 use crate::{
     caller::caller,
@@ -41,7 +41,8 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
     store.check().await.context("cannot use the database")?;
     let shown = Progress::of_rows(if options.confirm { "Erasing" } else { "Searching" }, options.output);
-    let outcome = erase(store.as_ref(), &request, &caller(), &|rows| shown.at(rows)).await?;
+    let webhooks = Catalog::new(&loaded.relay, loaded.secrets.clone()).webhook_replay(store.clone())?;
+    let outcome = erase(store.as_ref(), &webhooks, &request, &caller(), &|rows| shown.at(rows)).await?;
     drop(shown);
     match options.output {
         Output::Json => print_json(&outcome)?,
@@ -52,7 +53,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
 
 fn print(key: &str, outcome: &Outcome) {
     let Outcome { erased, outbox, inbox, cancelled, dead_letters, .. } = outcome;
-    if outcome.rows() == 0 {
+    if outcome.rows() == 0 && outcome.unsearched.is_empty() {
         return outln!("Nothing to erase for the key {key:?}.");
     }
     let messages = if outcome.rows() == 1 { "message" } else { "messages" };
@@ -60,7 +61,10 @@ fn print(key: &str, outcome: &Outcome) {
     outln!("{} {messages} with the key {key:?} {would_be}erased.", outcome.rows());
     outln!("  In the outbox: {outbox}\n  In the inbox: {inbox}");
     outln!("  Of these, waiting and {would_be}cancelled: {cancelled}\n  Of these, dead letters: {dead_letters}");
-    if !erased {
+    for remark in outcome.remarks() {
+        outln!("{remark}");
+    }
+    if !erased && outcome.rows() > 0 {
         outln!("Nothing was changed. To erase them for ever, repeat the command with --confirm.");
     }
 }

@@ -249,3 +249,33 @@ async fn late_webhooks_of_two_workers_arrive_once_and_in_order(kind: Kind) {
 }
 
 on_servers!(late_webhooks_of_two_workers_arrive_once_and_in_order);
+
+async fn erasing_takes_a_key_out_of_refused_batches_and_names_what_it_cannot_search(kind: Kind) {
+    let world = verified(kind, json!({ "idempotencyKeyPath": "$.mistyped", "http": { "split": true } })).await;
+    let worker = world.start().await;
+    let ada = r#"{"id":0,"customer":"c","name":"Ada"}"#;
+    let other = |id: u32| json!({ "id": id, "customer": "d" });
+    let lines = format!("{}\n{ada}\n{}\n", other(2), other(3));
+    for body in [format!("[{ada}, {}, {ada}]", other(1)), lines, format!("[{ada}]"), "no JSON".to_owned()] {
+        assert_eq!(post(&worker, &body).await, 400);
+    }
+    let preview = worker.admin("/admin/erase", json!({ "key": "c" })).await.json();
+    assert_eq!((&preview["inbox"], preview["batches"].as_array().unwrap().len()), (&json!(3), 2), "{preview}");
+    for erased in ["3 messages", "0 messages"] {
+        let printed = world.printed(&["erase", "--key", "c", "--confirm"]).await;
+        assert!(
+            printed.starts_with(erased) && printed.contains(preview["unsearched"][0].as_str().unwrap()),
+            "{printed}"
+        );
+    }
+    let elsewhere = worker.admin("/admin/erase", json!({ "key": "1" })).await.json();
+    assert_eq!(elsewhere["unsearched"].as_array().unwrap().len(), 2, "one batch has it as an id: {elsewhere}");
+    assert!(!json!(world.db.rows("SELECT * FROM inbox").await).to_string().contains("Ada"));
+    let world = world.source("shop", json!({ "idempotencyKeyPath": "$.id" }));
+    replay(&world, &[]).await;
+    let delivered = world.receiver.wait_for(3, PATIENCE).await;
+    assert_eq!(Vec::from_iter(delivered.iter().map(|it| it.json())), [1, 2, 3].map(other));
+    world.finish().await;
+}
+
+on_every_database!(erasing_takes_a_key_out_of_refused_batches_and_names_what_it_cannot_search);

@@ -50,5 +50,5 @@ pub(super) async fn erase(
     body: Bytes,
 ) -> Result<Json<erase::Outcome>, Failure> {
     let request = erase::Request::parse(&fields(&body)?)?;
-    Ok(Json(erase::erase(admin.history.as_ref(), &request, &caller, &|_| {}).await?))
+    Ok(Json(erase::erase(admin.history.as_ref(), &admin.webhooks, &request, &caller, &|_| {}).await?))
 }

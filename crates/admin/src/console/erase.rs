@@ -62,17 +62,19 @@ pub(super) async fn preview(
         Outcome::default()
     } else {
         let (request, caller) = (Request::new(&key, false)?, Caller(visitor.name.clone()));
-        erase(console.parts.history.as_ref(), &request, &caller, &|_| {}).await?
+        erase(console.parts.history.as_ref(), &console.parts.webhooks, &request, &caller, &|_| {}).await?
     };
     let all = count(found.rows(), "message");
     let content = html! {
         h1 {
             @if let Some(done) = done { (count(done, "message")) " erased" }
             @else if key.is_empty() { "Erase messages" }
+            @else if found.rows() == 0 && !found.unsearched.is_empty() { "Some messages could not be searched" }
             @else if found.rows() == 0 { "Nothing to erase" }
             @else { "Erase " (all) "?" }
         }
         @if !key.is_empty() { p { "Key " code { (key) } } }
+        @for remark in found.remarks() { p { (remark) } }
         @if found.rows() > 0 {
             (consequences(&found))
             form.confirm method="post" action=(path(&key)) {
@@ -118,6 +120,6 @@ pub(super) async fn act(
 ) -> Result<Redirect, Problem> {
     check_form(&visitor, confirmation.token.as_deref())?;
     let (request, caller) = (Request::new(&key, true)?, Caller(visitor.name));
-    let done = erase(console.parts.history.as_ref(), &request, &caller, &|_| {}).await?.rows();
+    let done = erase(console.parts.history.as_ref(), &console.parts.webhooks, &request, &caller, &|_| {}).await?.rows();
     Ok(Redirect::to(&format!("{}&done={done}", path(&key))))
 }

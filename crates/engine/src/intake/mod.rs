@@ -24,6 +24,7 @@ mod crashes;
 pub(crate) mod delivery;
 mod difference;
 mod form;
+mod kept_body;
 mod key_conflict;
 mod late;
 mod prepare;
@@ -52,6 +53,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::{
     admissions::{AdmissionLimits, Admissions},
     config::{IntakeSettings, KeyFallback, KeyRule, Origins, PublishTime, SourceConfig, SourceKind, StoreLimits},
+    kept_body::{Found, KeptBody},
     replay::WebhookReplay,
     storing::{StoreProblem, Storing},
 };

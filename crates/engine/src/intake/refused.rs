@@ -43,7 +43,7 @@ impl SourceIntake {
     }
 
     /// Reads what can be read of a request. With its aggregate id, `queuebox erase` finds the dead letter.
-    async fn identify(&self, request: &Received) -> Attributes {
+    pub(super) async fn identify(&self, request: &Received) -> Attributes {
         if self.config.settings.body_mode == BodyMode::Bytes {
             return self.reader.without_body(&self.config, request);
         }

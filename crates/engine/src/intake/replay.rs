@@ -9,7 +9,9 @@ use queuebox_core::{
     settings::RepeatRule,
 };
 
-use super::{AdmissionLimits, Admissions, IntakeParts, Mode, SourceConfig, SourceIntake, refused::body_of};
+use super::{
+    AdmissionLimits, Admissions, Found, IntakeParts, KeptBody, Mode, SourceConfig, SourceIntake, refused::body_of,
+};
 use crate::ids::Ids;
 
 /// The HTTP Sources of a Relay, for replays. It needs no running worker.
@@ -29,18 +31,24 @@ impl WebhookReplay {
     /// JSON that the database cannot hold is taken if its receiver gets it unchanged. With `includes_rejected`, it is also
     /// taken where a pull handler gets it in another form, or a transform reads it with replaced characters.
     pub async fn receive(&self, dead_letter: HistoryEntry, includes_rejected: bool) -> Admission {
-        let name = dead_letter.row.source.unwrap_or_default();
-        let Some((config, inbox)) = self.sources.get(&name) else {
-            let reason = format!("the manifests have no HTTP Source {name:?}");
+        let Some(intake) = self.intake_for(&dead_letter, includes_rejected) else {
+            let reason = format!("the manifests have no HTTP Source {:?}", dead_letter.row.source.unwrap_or_default());
             return Admission::Refused { kind: Refusal::BadAttribute, reason };
         };
-        let request = Received {
-            body: body_of(&dead_letter.payload.into()),
-            headers: headers::parse(&dead_letter.headers).unwrap_or_default(),
-            // With this key, a replay that is interrupted and repeated stores the message once.
-            message_id: (config.settings.repeat_rule == RepeatRule::Redelivery).then(|| dead_letter.row.id.to_string()),
-            ..Received::default()
+        let request = request_of(&intake.config, dead_letter);
+        Box::pin(intake.store_request(&request, intake.receipt())).await
+    }
+
+    /// Looks for the messages of an aggregate in the body that a dead letter holds, as a replay would read them.
+    pub async fn search(&self, dead_letter: HistoryEntry, aggregate_id: &str) -> KeptBody {
+        let Some(intake) = self.intake_for(&dead_letter, true) else {
+            return KeptBody { found: Found::Nothing, has_unknown_keys: true, mentions_key: false };
         };
+        Box::pin(intake.search(request_of(&intake.config, dead_letter), aggregate_id)).await
+    }
+
+    fn intake_for(&self, dead_letter: &HistoryEntry, includes_rejected: bool) -> Option<SourceIntake> {
+        let (config, inbox) = self.sources.get(dead_letter.row.source.as_ref()?)?;
         let parts = IntakeParts {
             admissions: Admissions::start(inbox.clone(), AdmissionLimits::default(), Arc::default(), None),
             ids: Arc::new(Ids::from_environment()),
@@ -51,7 +59,16 @@ impl WebhookReplay {
         };
         let arrives_unchanged = config.settings.consumption == Consumption::Push && config.transform.is_none();
         let mode = Mode::Replaying { takes_unstorable: arrives_unchanged || includes_rejected };
-        let intake = SourceIntake::in_mode(config.clone(), parts, mode);
-        Box::pin(intake.store_request(&request, intake.receipt())).await
+        Some(SourceIntake::in_mode(config.clone(), parts, mode))
+    }
+}
+
+fn request_of(config: &SourceConfig, dead_letter: HistoryEntry) -> Received {
+    Received {
+        body: body_of(&dead_letter.payload.into()),
+        headers: headers::parse(&dead_letter.headers).unwrap_or_default(),
+        // With this key, a replay that is interrupted and repeated stores the message once.
+        message_id: (config.settings.repeat_rule == RepeatRule::Redelivery).then(|| dead_letter.row.id.to_string()),
+        ..Received::default()
     }
 }

@@ -51,7 +51,7 @@ impl SourceIntake {
     }
 
     /// Finds the elements of a body. One that has no array at `splitPath` is a single message.
-    fn split_body(&self, body: &Bytes) -> Split {
+    pub(super) fn split_body(&self, body: &Bytes) -> Split {
         let Some(path) = &self.config.split_path else { return split(body) };
         let array = path.array_in(body);
         self.reader.report(&self.config, "http.splitPath", array.is_some());
