@@ -70,8 +70,8 @@ fn unmatched_path(name: &str, field: &str, messages: u64) -> Cause {
 fn refused(name: &str, refusals: &Recent<RefusedWebhook>) -> Cause {
     let cure = if refusals.last.is_kept {
         format!(
-            "It is kept as a dead letter: correct the manifest, then run `queuebox dead-letters replay --table inbox \
-             --source {name}`"
+            "It was kept as a dead letter. Unless you have replayed it since, correct the manifest, then run \
+             `queuebox dead-letters replay --table inbox --source {name}`"
         )
     } else {
         "It is not kept: correct the manifest or the sender, then have it redelivered".to_owned()
