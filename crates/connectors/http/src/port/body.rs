@@ -16,6 +16,8 @@ use super::{
 /// How much of a refused body is still read, so that its sender receives the response instead of a connection
 /// reset.
 const DRAIN_BYTES_MAX: usize = 1 << 20;
+/// A body that has announced at most this length is read to its end.
+const DRAIN_LENGTH_MAX: u64 = 64 << 20;
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// A complete body. Its bytes count towards the limit until it is dropped.
@@ -89,10 +91,11 @@ pub(super) fn drain_in_background(head: &Parts, mut body: Incoming, spelling: He
         return;
     }
     tokio::spawn(tokio::time::timeout(DRAIN_TIME_MAX, async move {
+        let ends_soon = body.size_hint().upper().is_some_and(|length| length <= DRAIN_LENGTH_MAX);
         let mut drained = 0;
         while let Some(Ok(frame)) = body.frame().await {
             drained += frame.data_ref().map_or(0, Bytes::len);
-            if drained > DRAIN_BYTES_MAX {
+            if drained > DRAIN_BYTES_MAX && !ends_soon {
                 break;
             }
         }

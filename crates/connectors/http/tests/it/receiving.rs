@@ -72,6 +72,8 @@ async fn refusals_before_the_intake_match_the_table() {
 
     let too_large = r#"{"error":"Request body exceeds 100 bytes"}"#;
     assert_answer(&port.post(&[], "x".repeat(101)).await, 413, too_large);
+    // This sender writes more than the sockets hold before it reads.
+    assert_answer(&port.post(&[], "x".repeat(16 << 20)).await, 413, too_large);
     let chunked = "POST /inbox/orders HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n";
     assert_answer(&port.send(format!("{chunked}65\r\n{}\r\n0\r\n\r\n", "x".repeat(101))).await, 413, too_large);
 
