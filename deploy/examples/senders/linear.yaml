@@ -1,5 +1,4 @@
-# Linear, with the signing secret of the webhook. QueueBox does not check the time in the body. Your
-# handler must not check it either, or it refuses events that have waited.
+# Linear, with the signing secret of the webhook. QueueBox does not check the time in the body.
 # URL: https://hooks.example.com/inbox/linear
 apiVersion: queuebox.io/v1alpha1
 kind: Source
@@ -24,6 +23,8 @@ apiVersion: queuebox.io/v1alpha1
 kind: Destination
 metadata: {name: linear}
 spec:
+  # Linear's SDK refuses a time that is older than a minute, so each attempt gets a new one.
+  transform: {expression: '$merge([$, {"webhookTimestamp": $millis()}])'}
   http:
     url: http://127.0.0.1:8099/linear
     signing:

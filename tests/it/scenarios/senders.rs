@@ -129,6 +129,7 @@ async fn every_example_receives_its_sender_and_satisfies_its_handler_on_postgres
     let world = world_of(Kind::Postgres, &Vec::from_iter(examples.values().cloned()), &signed).await;
     let worker = world.start().await;
 
+    let began = std::time::UNIX_EPOCH.elapsed().unwrap();
     let mut total = 0;
     for (name, sender) in &senders {
         assert!(guide.contains(&format!("senders/{name}.yaml")), "the guide does not link {name}");
@@ -150,6 +151,14 @@ async fn every_example_receives_its_sender_and_satisfies_its_handler_on_postgres
         let name = text(request, "path");
         let query = text(request, "url").split_once('?').map(|(_, query)| query);
         assert_eq!(query, senders[name]["query"].as_str(), "{request}");
+        let body = text(request, "body");
+        if examples[name].contains("signing:") {
+            assert!(!body.contains(' '), "a handler that writes the JSON again would refuse {request}");
+        }
+        if name == "linear" {
+            let sent_at = serde_json::from_str::<Value>(body).unwrap()["webhookTimestamp"].as_u64().unwrap();
+            assert!(u128::from(sent_at) >= began.as_millis(), "its SDK would refuse {request}");
+        }
         // The Source has accepted the sender's credentials, so it can stand in for a handler that has no library here.
         if !examples[name].contains("HANDLER_TOKEN") && query.is_none() {
             assert_eq!(send(&worker, request, text(request, "body")).await.status / 100, 2, "{request}");

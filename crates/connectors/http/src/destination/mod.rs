@@ -197,6 +197,7 @@ pub struct HttpDestination {
     batch: Option<batch::Form>,
     responses: success::ResponseMemory,
     error_body_bytes_max: usize,
+    is_signed: bool,
 }
 
 impl HttpDestination {
@@ -230,6 +231,7 @@ impl HttpDestination {
             }),
             responses: success::ResponseMemory::new(config.response_bytes_max),
             error_body_bytes_max: config.error_body_bytes_max,
+            is_signed: config.signing.is_some(),
         })
     }
 
@@ -237,6 +239,7 @@ impl HttpDestination {
         match (&self.batch, deliveries) {
             _ if self.method == Method::GET => Ok(Bytes::new()),
             (Some(form), _) => Box::pin(batch::body(deliveries, form)).await,
+            (None, [one]) if self.is_signed => Ok(signing::body_of(one)),
             (None, [one]) => Ok(one.payload.clone()),
             (None, _) => Err(Fault::refused("batch", "this destination takes one message at a time")),
         }

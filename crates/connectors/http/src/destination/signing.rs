@@ -3,9 +3,12 @@
 
 use std::{borrow::Cow, sync::Arc};
 
+use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use queuebox_core::{
     Class, Fault, Uuid,
+    message::Format,
+    ports::Delivery,
     settings::{Encoding, TimestampUnit},
     signature::{Algorithm, BODY_DIGEST_PARAMETER, Part, Scheme, Signatures},
 };
@@ -93,6 +96,35 @@ impl Signing {
     }
 }
 
+/// Returns the body to sign. A forwarded webhook loses the spaces that a database adds to JSON, because many handlers
+/// verify JSON that they have parsed and written again.
+pub(super) fn body_of(delivery: &Delivery) -> Bytes {
+    let is_forwarded = queuebox_core::headers::last(&delivery.headers, "x-inbox-id").is_some();
+    if is_forwarded && delivery.format == Format::Json {
+        without_spaces(&delivery.payload)
+    } else {
+        delivery.payload.clone()
+    }
+}
+
+/// Removes the white space outside of strings. A parser would also change numbers and escapes.
+fn without_spaces(json: &[u8]) -> Bytes {
+    let mut compact = Vec::with_capacity(json.len());
+    let mut is_in_string = false;
+    let mut bytes = json.iter().copied();
+    while let Some(byte) = bytes.next() {
+        if is_in_string || !byte.is_ascii_whitespace() {
+            compact.push(byte);
+        }
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => compact.extend(bytes.next()),
+            _ => {}
+        }
+    }
+    compact.into()
+}
+
 fn sign_hmac(
     scheme: &Scheme,
     keys: &[Keys<'_>],
@@ -151,4 +183,13 @@ fn set(headers: &mut HeaderMap, name: &str, text: &str) -> Result<(), Fault> {
     };
     headers.insert(parsed, value);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_spaces_between_values_are_removed() {
+        let compact = super::without_spaces(br#" {"a \" b": ["\\", " ", 1.10], "\u00eb": 12345678901234567890}"#);
+        assert_eq!(compact, r#"{"a \" b":["\\"," ",1.10],"\u00eb":12345678901234567890}"#);
+    }
 }
