@@ -166,8 +166,7 @@ impl Reader {
                 self.expression_or(config, received, "aggregateIdExpression", &config.aggregate_id, aggregate).await
             }
         };
-        let aggregate_id =
-            aggregate_id.or_else(|| header(&config.aggregate_id)).or_else(|| record_key(config, received));
+        let aggregate_id = whole_aggregate_id(config, received, aggregate_id);
 
         let event_type = match header(&config.event_type).filter(|_| header_first) {
             Some(value) => Some(value),
@@ -218,7 +217,7 @@ impl Reader {
             idempotency_key,
             key_origin,
             key_error: None,
-            aggregate_id: header(received, &config.aggregate_id).or_else(|| record_key(config, received)),
+            aggregate_id: whole_aggregate_id(config, received, None),
             event_type: header(received, &config.event_type),
             published_at_us: None,
         }
@@ -280,6 +279,16 @@ impl Reader {
 
 fn header(received: &Received, origins: &Origins) -> Option<String> {
     origins.header.as_deref().and_then(|name| headers::last(&received.headers, name)).map(str::to_owned)
+}
+
+/// The aggregate id with its prefix. Unless it is `found`, it comes from the header or the broker.
+fn whole_aggregate_id(config: &SourceConfig, received: &Received, found: Option<String>) -> Option<String> {
+    let mut id = found.or_else(|| header(received, &config.aggregate_id)).or_else(|| record_key(config, received))?;
+    // An empty id means that the message has no order.
+    if !id.is_empty() {
+        id.insert_str(0, &config.settings.aggregate_id_prefix);
+    }
+    Some(id)
 }
 
 fn not_blank(text: &Option<String>) -> Option<String> {

@@ -10,6 +10,7 @@ spec:
   idempotencyKeyFrom: Digest                    # a repeat with newer details is delivered too
   eventTypePath: $.notificationItems[0].NotificationRequestItem.eventCode
   aggregateIdPath: $.notificationItems[0].NotificationRequestItem.merchantReference
+  aggregateIdPrefix: "adyen:"
   http:
     path: /adyen
     auth: {basic: {username: adyen, passwordFrom: {env: ADYEN_PASSWORD}}}

@@ -7,6 +7,7 @@ spec:
   relayRef: {name: github}
   topic: "github.{{ eventType }}"
   aggregateIdPath: $.repository.full_name
+  aggregateIdPrefix: "github:"
   http:
     path: /github
     eventTypeHeader: X-GitHub-Event

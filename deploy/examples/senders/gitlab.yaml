@@ -9,6 +9,7 @@ spec:
   topic: "gitlab.{{ eventType }}"
   eventTypePath: [$.object_kind, $.event_name]
   aggregateIdPath: $.project.id
+  aggregateIdPrefix: "gitlab:"
   http:
     path: /gitlab
     idempotencyKeyHeader: Idempotency-Key

@@ -14,6 +14,7 @@ spec:
   trustIdempotencyKey: true                     # a repeat has another attemptNumber
   eventTypePath: [$.subscriptionType, $.eventType]
   aggregateIdPath: $.objectId
+  aggregateIdPrefix: "hubspot:"
   storedHeaders: []                             # its older signature covers the whole array
   http:
     path: /hubspot

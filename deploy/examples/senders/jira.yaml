@@ -8,6 +8,7 @@ spec:
   topic: "jira.{{ eventType }}"
   eventTypePath: $.webhookEvent
   aggregateIdPath: $.issue.id
+  aggregateIdPrefix: "jira:"
   http:
     path: /jira
     idempotencyKeyHeader: X-Atlassian-Webhook-Identifier

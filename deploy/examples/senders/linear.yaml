@@ -8,6 +8,7 @@ spec:
   topic: "linear.{{ eventType }}"
   eventTypePath: $.type
   aggregateIdPath: $.data.id
+  aggregateIdPrefix: "linear:"
   trustIdempotencyKey: true                     # a repeat may have another webhookTimestamp
   http:
     path: /linear

@@ -12,6 +12,7 @@ spec:
   trustIdempotencyKey: true                     # a repeat may have another signature
   eventTypePath: $['event-data'].event
   aggregateIdPath: $['event-data'].recipient
+  aggregateIdPrefix: "mailgun:"
   http:
     path: /mailgun
     successStatus: 200

@@ -10,6 +10,7 @@ spec:
   topic: "meta.{{ eventType }}"
   eventTypePath: $.object
   aggregateIdPath: $.entry[0].id
+  aggregateIdPrefix: "meta:"
   http:
     path: /meta
     auth:

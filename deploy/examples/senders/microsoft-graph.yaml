@@ -11,6 +11,7 @@ spec:
   idempotencyKeyFrom: None                      # the id of a notification is optional
   eventTypePath: [$.changeType, $.lifecycleEvent]
   aggregateIdPath: $.subscriptionId
+  aggregateIdPrefix: "microsoft-graph:"
   http:
     path: /microsoft-graph
     splitPath: $.value

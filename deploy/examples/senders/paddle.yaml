@@ -8,6 +8,7 @@ spec:
   topic: "paddle.{{ eventType }}"
   eventTypePath: $.event_type
   aggregateIdPath: [$.data.customer_id, $.data.id]
+  aggregateIdPrefix: "paddle:"
   http:
     path: /paddle
     auth: {paddle: {secretFrom: {env: PADDLE_SECRET_KEY}}}

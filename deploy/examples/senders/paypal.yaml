@@ -10,6 +10,7 @@ spec:
   idempotencyKeyPath: $.id
   eventTypePath: $.event_type
   aggregateIdPath: $.resource.id
+  aggregateIdPrefix: "paypal:"
   http:
     path: /paypal
     auth: {queryToken: {tokenFrom: {env: PAYPAL_TOKEN}}}

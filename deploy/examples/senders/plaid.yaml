@@ -9,6 +9,7 @@ spec:
   idempotencyKeyFrom: None                      # different changes have the same body
   eventTypePath: $.webhook_type
   aggregateIdPath: $.item_id
+  aggregateIdPrefix: "plaid:"
   storedHeaders: []
   http:
     path: /plaid

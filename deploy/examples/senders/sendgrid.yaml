@@ -10,6 +10,7 @@ spec:
   topic: "sendgrid.{{ eventType }}"
   eventTypePath: $.event
   aggregateIdPath: $.sg_message_id
+  aggregateIdPrefix: "sendgrid:"
   http:
     path: /sendgrid
     split: true

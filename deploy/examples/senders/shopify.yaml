@@ -10,6 +10,7 @@ spec:
   relayRef: {name: shopify}
   topic: "shopify.{{ eventType }}"
   aggregateIdPath: $.id
+  aggregateIdPrefix: "shopify:"
   http:
     path: /shopify
     eventTypeHeader: X-Shopify-Topic

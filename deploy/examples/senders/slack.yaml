@@ -9,6 +9,7 @@ spec:
   topic: slack
   eventTypePath: [$.event.type, $.command, $.type]
   aggregateIdPath: [$.event.channel, $.channel_id]
+  aggregateIdPrefix: "slack:"
   http:
     path: /slack
     auth: {slack: {secretFrom: {env: SLACK_SIGNING_SECRET}}}

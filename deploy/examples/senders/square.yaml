@@ -10,6 +10,7 @@ spec:
   idempotencyKeyPath: $.event_id
   eventTypePath: $.type
   aggregateIdPath: $.data.id
+  aggregateIdPrefix: "square:"
   http:
     path: /square
     auth:

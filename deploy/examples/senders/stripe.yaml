@@ -8,6 +8,7 @@ spec:
   topic: "stripe.{{ eventType }}"
   eventTypePath: $.type
   aggregateIdPath: [$.data.object.customer, $.data.object.id]
+  aggregateIdPrefix: "stripe:"
   http:
     path: /stripe
     auth: {stripe: {secretFrom: {env: STRIPE_WEBHOOK_SECRET}}}

@@ -10,6 +10,7 @@ spec:
   idempotencyKeyPath: $.action.id
   eventTypePath: $.action.type
   aggregateIdPath: $.model.id
+  aggregateIdPrefix: "trello:"
   http:
     path: /trello
     successStatus: 200

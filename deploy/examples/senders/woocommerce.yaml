@@ -8,6 +8,7 @@ spec:
   topic: "woocommerce.{{ eventType }}"
   idempotencyKeyFrom: None                      # all deliveries of one second share their id
   aggregateIdPath: $.id
+  aggregateIdPrefix: "woocommerce:"
   http:
     path: /woocommerce
     eventTypeHeader: X-WC-Webhook-Topic

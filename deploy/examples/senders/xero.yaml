@@ -9,6 +9,7 @@ spec:
   idempotencyKeyFrom: Digest                    # an event has a time, but no id
   eventTypePath: $.eventCategory
   aggregateIdPath: $.resourceId
+  aggregateIdPrefix: "xero:"
   http:
     path: /xero
     splitPath: $.events

@@ -10,6 +10,7 @@ spec:
   idempotencyKeyPath: $.id
   eventTypePath: $.type
   aggregateIdPath: $.subject
+  aggregateIdPrefix: "zendesk:"
   http:
     path: /zendesk
     auth:

@@ -9,6 +9,7 @@ spec:
   idempotencyKeyFrom: Digest                    # an event has a time, but no id
   eventTypePath: $.event
   aggregateIdPath: $.payload.object.id
+  aggregateIdPrefix: "zoom:"
   http:
     path: /zoom
     successStatus: 200

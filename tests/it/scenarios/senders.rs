@@ -138,7 +138,8 @@ async fn every_example_receives_its_sender_and_satisfies_its_handler_on_postgres
         assert_eq!(rows.len(), if sender["hasNoId"] == true { 3 } else { 2 }, "{name}: {rows:?}");
         for row in &rows {
             assert_eq!(row["topic"], sender["topic"]);
-            assert_eq!(row["aggregate_id"].is_string(), examples[name].contains("  aggregateIdPath"), "{row}");
+            let has_own_aggregate = row["aggregate_id"].as_str().is_some_and(|id| id.starts_with(&format!("{name}:")));
+            assert_eq!(has_own_aggregate, examples[name].contains("  aggregateIdPath"), "{row}");
             assert!(!row.to_string().contains(text(&signed, "secret")), "{row}");
         }
         total += rows.len();

@@ -61,6 +61,13 @@ spec:
                   at a time, oldest first. With consumption pull, later ones pass a message that waits for its next attempt, unless
                   the worker sets keepOrder.
                 x-kubernetes-preserve-unknown-fields: true
+              aggregateIdPrefix:
+                description: |-
+                  Text to put before each aggregate ID, such as "shop:". Sources that forward share one order, so equal IDs of
+                  different senders would otherwise wait for each other.
+                maxLength: 64
+                minLength: 1
+                type: string
               consumption:
                 description: |-
                   How messages leave the inbox: push forwards them through the outbox, pull leaves them to workers of your

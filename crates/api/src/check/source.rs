@@ -48,6 +48,14 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
     let transform = case.transform("spec.transform", spec.transform.as_ref());
     let filter = filter(case, spec.filter.as_ref());
     body::stored_headers(case, spec.stored_headers.as_deref().unwrap_or_default());
+    if let Some(prefix) = &spec.aggregate_id_prefix {
+        let Origins { header, expression, paths } = &attributes.aggregate_id;
+        if prefix.contains(char::is_control) {
+            case.error("spec.aggregateIdPrefix", "must not contain control characters");
+        } else if header.is_none() && expression.is_none() && paths.is_empty() {
+            case.warning("spec.aggregateIdPrefix", "has no effect without an aggregate ID; set aggregateIdPath");
+        }
+    }
     let max_silence = spec.max_silence.map(|silence| silence.0);
     // Workers learn of each other's messages only after some seconds.
     if max_silence.is_some_and(|silence| silence < Duration::from_secs(60)) {
@@ -65,6 +73,7 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
                     && spec.idempotency_key_path.is_none()
                     && attributes.settings.body_mode != BodyMode::Bytes,
                 repeat_rule,
+                aggregate_id_prefix: spec.aggregate_id_prefix.clone().unwrap_or_default(),
                 initial_delay,
                 stored_headers: spec.stored_headers.clone(),
                 filter,

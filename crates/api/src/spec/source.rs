@@ -79,6 +79,10 @@ pub struct SourceSpec {
     /// JSONata expression for the aggregate ID.
     #[schemars(length(min = 1, max = 16384))]
     pub aggregate_id_expression: Option<String>,
+    /// Text to put before each aggregate ID, such as "shop:". Sources that forward share one order, so equal IDs of
+    /// different senders would otherwise wait for each other.
+    #[schemars(length(min = 1, max = 64))]
+    pub aggregate_id_prefix: Option<String>,
     /// JSONata expression for the event type.
     #[schemars(length(min = 1, max = 16384))]
     pub event_type_expression: Option<String>,

@@ -19,6 +19,8 @@ pub struct IntakeSettings {
     pub key_fallback: KeyFallback,
     /// The last origin of a webhook's idempotency key is the digest of its body, for senders that give some events no id.
     pub key_from_digest: bool,
+    /// Stands before each aggregate id.
+    pub aggregate_id_prefix: String,
     /// Each message is held for this long.
     pub initial_delay: Duration,
     pub body_mode: BodyMode,

@@ -47,6 +47,7 @@ pub fn source(kind: SourceKind) -> SourceConfig {
             key_from_digest: false,
             keeps_invalid_elements: false,
             keeps_refused: false,
+            aggregate_id_prefix: String::new(),
             initial_delay: Duration::ZERO,
             body_mode: BodyMode::Whole,
             stored_headers: None,

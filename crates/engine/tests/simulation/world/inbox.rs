@@ -44,6 +44,7 @@ fn source() -> SourceConfig {
             key_from_digest: false,
             keeps_invalid_elements: false,
             keeps_refused: false,
+            aggregate_id_prefix: String::new(),
             initial_delay: Duration::ZERO,
             body_mode: Default::default(),
             stored_headers: None,
