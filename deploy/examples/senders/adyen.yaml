@@ -27,4 +27,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: adyen}
 spec:
-  routes: [{topics: ["adyen.**"], destinations: [adyen]}]
+  routes:
+    - topics: ["adyen.**", "adyen."]   # with and without a type
+      destinations: [adyen]

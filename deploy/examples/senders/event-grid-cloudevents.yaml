@@ -23,4 +23,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: event-grid-cloudevents}
 spec:
-  routes: [{topics: ["event-grid-cloudevents.**"], destinations: [event-grid-cloudevents]}]
+  routes:
+    - topics: ["event-grid-cloudevents.**", "event-grid-cloudevents."]   # with and without a type
+      destinations: [event-grid-cloudevents]

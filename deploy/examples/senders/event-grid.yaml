@@ -28,4 +28,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: event-grid}
 spec:
-  routes: [{topics: ["event-grid.**"], destinations: [event-grid]}]
+  routes:
+    - topics: ["event-grid.**", "event-grid."]   # with and without a type
+      destinations: [event-grid]

@@ -25,4 +25,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: github}
 spec:
-  routes: [{topics: ["github.**"], destinations: [github]}]
+  routes:
+    - topics: ["github.**", "github."]   # with and without a type
+      destinations: [github]

@@ -27,4 +27,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: gitlab}
 spec:
-  routes: [{topics: ["gitlab.**"], destinations: [gitlab]}]
+  routes:
+    - topics: ["gitlab.**", "gitlab."]   # with and without a type
+      destinations: [gitlab]

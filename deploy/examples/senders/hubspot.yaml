@@ -1,5 +1,6 @@
 # HubSpot, with the client secret of your app. HubSpot signs the URL, so write yours into
-# signedText.
+# signedText. This is for the subscriptions of an app. The webhooks of workflows have no eventId, and
+# are refused and kept: give them a Source with idempotencyKeyFrom: None and a fixed topic.
 # URL: https://hooks.example.com/inbox/hubspot
 apiVersion: queuebox.io/v1alpha1
 kind: Source
@@ -9,6 +10,7 @@ spec:
   topic: "hubspot.{{ eventType }}"
   # The eventId alone may repeat.
   idempotencyKeyExpression: >-
+    $exists(portalId) and $exists(eventId) and $exists(occurredAt) ?
     $join([portalId, subscriptionId, eventId, occurredAt, objectId, propertyName,
     fromObjectId, toObjectId, associationType].$string(), ":")
   trustIdempotencyKey: true                     # a repeat has another attemptNumber
@@ -40,4 +42,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: hubspot}
 spec:
-  routes: [{topics: ["hubspot.**"], destinations: [hubspot]}]
+  routes:
+    - topics: ["hubspot.**", "hubspot."]   # with and without a type
+      destinations: [hubspot]

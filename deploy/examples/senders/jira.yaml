@@ -33,4 +33,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: jira}
 spec:
-  routes: [{topics: ["jira.**"], destinations: [jira]}]
+  routes:
+    - topics: ["jira.**", "jira."]   # with and without a type
+      destinations: [jira]

@@ -38,4 +38,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: linear}
 spec:
-  routes: [{topics: ["linear.**"], destinations: [linear]}]
+  routes:
+    - topics: ["linear.**", "linear."]   # with and without a type
+      destinations: [linear]

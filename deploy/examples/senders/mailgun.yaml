@@ -7,11 +7,10 @@ spec:
   relayRef: {name: mailgun}
   topic: "mailgun.{{ eventType }}"
   # An id is unique only within a day.
-  idempotencyKeyExpression: '`event-data`[id].(id & ":" & $floor(timestamp))'
-  idempotencyKeyPath: $['event-data'].id        # if the body has a number too long for JSONata
+  idempotencyKeyExpression: '`event-data`[id and timestamp].(id & ":" & $floor(timestamp))'
   trustIdempotencyKey: true                     # a repeat may have another signature
   eventTypePath: $['event-data'].event
-  aggregateIdPath: $['event-data'].recipient
+  aggregateIdPath: $['event-data'].message.headers['message-id']   # erasing keeps keys, so use no address
   aggregateIdPrefix: "mailgun:"
   http:
     path: /mailgun
@@ -30,4 +29,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: mailgun}
 spec:
-  routes: [{topics: ["mailgun.**"], destinations: [mailgun]}]
+  routes:
+    - topics: ["mailgun.**", "mailgun."]   # with and without a type
+      destinations: [mailgun]

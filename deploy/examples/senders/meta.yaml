@@ -31,4 +31,6 @@ kind: Relay
 metadata: {name: meta}
 spec:
   inbox: {maxBodySize: 4MiB}                    # WhatsApp sends up to 3 MB
-  routes: [{topics: ["meta.**"], destinations: [meta]}]
+  routes:
+    - topics: ["meta.**", "meta."]   # with and without a type
+      destinations: [meta]

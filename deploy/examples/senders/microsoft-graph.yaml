@@ -31,4 +31,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: microsoft-graph}
 spec:
-  routes: [{topics: ["microsoft-graph.**"], destinations: [microsoft-graph]}]
+  routes:
+    - topics: ["microsoft-graph.**", "microsoft-graph."]   # with and without a type
+      destinations: [microsoft-graph]

@@ -25,4 +25,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: paddle}
 spec:
-  routes: [{topics: ["paddle.**"], destinations: [paddle]}]
+  routes:
+    - topics: ["paddle.**", "paddle."]   # with and without a type
+      destinations: [paddle]

@@ -27,4 +27,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: paypal}
 spec:
-  routes: [{topics: ["paypal.**"], destinations: [paypal]}]
+  routes:
+    - topics: ["paypal.**", "paypal."]   # with and without a type
+      destinations: [paypal]

@@ -28,4 +28,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: plaid}
 spec:
-  routes: [{topics: ["plaid.**"], destinations: [plaid]}]
+  routes:
+    - topics: ["plaid.**", "plaid."]   # with and without a type
+      destinations: [plaid]

@@ -28,4 +28,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: sendgrid}
 spec:
-  routes: [{topics: ["sendgrid.**"], destinations: [sendgrid]}]
+  routes:
+    - topics: ["sendgrid.**", "sendgrid."]   # with and without a type
+      destinations: [sendgrid]

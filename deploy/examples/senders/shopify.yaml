@@ -28,4 +28,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: shopify}
 spec:
-  routes: [{topics: ["shopify.**"], destinations: [shopify]}]
+  routes:
+    - topics: ["shopify.**", "shopify."]   # with and without a type
+      destinations: [shopify]

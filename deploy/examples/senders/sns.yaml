@@ -25,4 +25,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: sns}
 spec:
-  routes: [{topics: ["sns.**"], destinations: [sns]}]
+  routes:
+    - topics: ["sns.**", "sns."]   # with and without a type
+      destinations: [sns]

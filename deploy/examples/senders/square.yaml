@@ -40,4 +40,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: square}
 spec:
-  routes: [{topics: ["square.**"], destinations: [square]}]
+  routes:
+    - topics: ["square.**", "square."]   # with and without a type
+      destinations: [square]

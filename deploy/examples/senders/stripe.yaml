@@ -25,4 +25,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: stripe}
 spec:
-  routes: [{topics: ["stripe.**"], destinations: [stripe]}]
+  routes:
+    - topics: ["stripe.**", "stripe."]   # with and without a type
+      destinations: [stripe]

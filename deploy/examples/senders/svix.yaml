@@ -24,4 +24,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: svix}
 spec:
-  routes: [{topics: ["svix.**"], destinations: [svix]}]
+  routes:
+    - topics: ["svix.**", "svix."]   # with and without a type
+      destinations: [svix]

@@ -44,4 +44,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: trello}
 spec:
-  routes: [{topics: ["trello.**"], destinations: [trello]}]
+  routes:
+    - topics: ["trello.**", "trello."]   # with and without a type
+      destinations: [trello]

@@ -39,4 +39,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: woocommerce}
 spec:
-  routes: [{topics: ["woocommerce.**"], destinations: [woocommerce]}]
+  routes:
+    - topics: ["woocommerce.**", "woocommerce."]   # with and without a type
+      destinations: [woocommerce]

@@ -34,4 +34,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: xero}
 spec:
-  routes: [{topics: ["xero.**"], destinations: [xero]}]
+  routes:
+    - topics: ["xero.**", "xero."]   # with and without a type
+      destinations: [xero]

@@ -39,4 +39,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: zendesk}
 spec:
-  routes: [{topics: ["zendesk.**"], destinations: [zendesk]}]
+  routes:
+    - topics: ["zendesk.**", "zendesk."]   # with and without a type
+      destinations: [zendesk]

@@ -46,4 +46,6 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: zoom}
 spec:
-  routes: [{topics: ["zoom.**"], destinations: [zoom]}]
+  routes:
+    - topics: ["zoom.**", "zoom."]   # with and without a type
+      destinations: [zoom]

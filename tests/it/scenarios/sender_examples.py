@@ -97,6 +97,8 @@ def requests_of(name, sender):
         "events": [request(name, sender, SECRET, number, attempt) for number, attempt in [(1, 1), (2, 1), (1, 2)]],
         "forged": [request(name, sender, WRONG_SECRET, 3)],
     }
+    for kind in sender.keys() & {"keyless", "untyped"}:
+        requests[kind] = request(name, {"body": sender[kind]}, SECRET)
     if handshake := sender.get("handshake"):
         requests["handshake"] = request(name, handshake, SECRET)
         if not handshake.get("isOpen"):

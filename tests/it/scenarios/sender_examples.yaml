@@ -2,8 +2,9 @@
 #
 # In an event, @N is its number and @TRY that of the attempt. `status` is the only one that the sender accepts, if it
 # does not accept every 2xx. With `hasNoId`, a repeat cannot be told from a new event. A handshake with `isOpen` has no
-# credentials.
+# credentials. `keyless` is a body that lacks a part of its key, and `untyped` one without an event type.
 adyen:
+  untyped: '{"live":"false"}'
   topic: adyen.AUTHORISATION
   body: '{"live":"false","notificationItems":[{"NotificationRequestItem":{"eventCode":"AUTHORISATION","pspReference":"P@N","merchantReference":"order-7","success":"true"}}]}'
 app-store:
@@ -31,6 +32,7 @@ gitlab:
   headers: {Idempotency-Key: k-@N, X-Gitlab-Event: Push Hook, X-Gitlab-Webhook-UUID: u-@N-@TRY}
   body: '{"object_kind":"push","project":{"id":15}}'
 hubspot:
+  keyless: '{"portalId":3,"objectId":7,"objectType":"DEAL"}'
   topic: hubspot.contact.creation
   body: '[{"eventId":1,"subscriptionId":2,"portalId":3,"occurredAt":1700000000123,"subscriptionType":"contact.creation","attemptNumber":@TRY,"objectId":@N}]'
 jira:
@@ -44,9 +46,10 @@ linear:
   headers: {Linear-Delivery: d-@N, Linear-Event: Issue}
   body: '{"action":"update","type":"Issue","data":{"id":"i-1"},"webhookTimestamp":170000000000@TRY}'
 mailgun:
+  keyless: '{"event-data":{"id":"same","event":"delivered"}}'
   topic: mailgun.delivered
   status: 200
-  body: '{"signature":{"token":"t@TRY"},"event-data":{"id":"same","timestamp":170@N000000.3295743,"event":"delivered","recipient":"a@example.com"}}'
+  body: '{"signature":{"token":"t@TRY"},"event-data":{"id":"same","timestamp":170@N000000.3295743,"event":"delivered","recipient":"a@example.com","message":{"headers":{"message-id":"m-1"}}}}'
 meta:
   topic: meta.page
   status: 200

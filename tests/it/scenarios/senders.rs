@@ -143,6 +143,13 @@ async fn every_example_receives_its_sender_and_satisfies_its_handler_on_postgres
             assert!(!row.to_string().contains(text(&signed, "secret")), "{row}");
         }
         total += rows.len();
+        if let Some(request) = signed["requests"][name].get("keyless") {
+            assert_eq!(send(&worker, request, text(request, "body")).await.status, 400, "{request}");
+        }
+        if let Some(request) = signed["requests"][name].get("untyped") {
+            assert_eq!(send(&worker, request, text(request, "body")).await.status, 202, "{request}");
+            total += 1;
+        }
     }
 
     let requests = forwarded(&world, total).await;
