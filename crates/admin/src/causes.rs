@@ -195,6 +195,9 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
         found
             .extend(state.sources.get(&source.name).into_iter().flat_map(|activity| sources::causes(source, activity)));
     }
+    found.extend(
+        state.unrouted.iter().filter(|(_, it)| it.affects_all()).map(|(name, it)| watched::unrouted(name, it.in_a_row)),
+    );
     found.extend(state.rejections.iter().filter_map(watched::webhooks_rejected));
     found.extend((parts.deleted)().into_iter().map(deleted));
     found.extend(dead_letters(state));

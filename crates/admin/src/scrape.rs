@@ -41,10 +41,20 @@ pub(crate) fn text(parts: &ManagementParts) -> String {
         metrics.destination_up.with_label_values(&[name]).set(is_up.into());
         metrics.destination_messages.with_label_values(&[name, "success"]);
         metrics.destination_messages.with_label_values(&[name, "failure"]);
+        set_unrouted(metrics, name, state.unrouted.get(name).map_or(0, |it| it.total));
         metrics.latency.with_label_values(&[name]);
         metrics.publish.with_label_values(&[destination.connector.kind()]);
     }
     metrics.encode()
+}
+
+/// Raises the counter to the connector's own count.
+fn set_unrouted(metrics: &Metrics, destination: &str, total: u64) {
+    // Two scrapes at once would both add the difference.
+    static RAISING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+    let _raising = RAISING.lock();
+    let counter = metrics.unrouted.with_label_values(&[destination]);
+    counter.inc_by(total.saturating_sub(counter.get()));
 }
 
 fn set_activity(metrics: &Metrics, source: &checked::Source, activity: &SourceActivity) {

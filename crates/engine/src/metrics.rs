@@ -76,6 +76,7 @@ metrics! {
     SOURCE_SILENCE = "queuebox_source_silence_seconds" "gauge" ["source"] "Time since the last message, or since the start of the worker if none is known";
     SOURCE_MAX_SILENCE = "queuebox_source_max_silence_seconds" "gauge" ["source"] "The maxSilence of a Source that sets it and is not paused";
     SOURCE_LAG = "queuebox_source_lag_messages" "gauge" ["source"] "Messages that wait at the broker, for Kafka in this worker's partitions. Absent if the broker does not tell, and 0 for webhooks";
+    UNROUTED = "queuebox_destination_unrouted_total" "counter" ["destination"] "Messages that have reached no queue of RabbitMQ, and count as sent because of `mandatory: false`";
     SOURCE_GAPS = "queuebox_source_gaps_total" "counter" ["source"] "Times that a broker no longer had the place where the source left off, so that messages may be missing";
     SOURCE_HANDSHAKES = "queuebox_source_handshakes_total" "counter" ["source"] "Verified requests with a body that were answered as handshakes, and not stored";
     INBOX_OLDEST = "queuebox_inbox_oldest_pending_age_seconds" "gauge" [] "Age of the oldest waiting inbox message";
@@ -157,6 +158,7 @@ pub struct Metrics {
     pub source_max_silence: GaugeVec,
     pub source_lag: IntGaugeVec,
     pub source_gaps: IntCounterVec,
+    pub unrouted: IntCounterVec,
     pub source_handshakes: IntCounterVec,
     pub inbox_oldest: Gauge,
     pub source_pending: IntGaugeVec,
@@ -269,6 +271,7 @@ impl Metrics {
             source_silence: to.gauges(SOURCE_SILENCE)?,
             source_max_silence: to.gauges(SOURCE_MAX_SILENCE)?,
             source_lag: to.int_gauges(SOURCE_LAG)?,
+            unrouted: to.counters(UNROUTED)?,
             source_gaps: to.counters(SOURCE_GAPS)?,
             source_handshakes: to.counters(SOURCE_HANDSHAKES)?,
             inbox_oldest: to.gauge(INBOX_OLDEST)?,

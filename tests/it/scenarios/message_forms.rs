@@ -135,10 +135,18 @@ async fn an_unrouted_message_that_is_not_mandatory_releases_its_key() {
     let (world, line) = sending_to(BrokerKind::RabbitMq, json!({ "rabbitmq": { "mandatory": false } })).await;
     line.unbind("#").await;
     line.bind("paid").await;
-    world.start().await;
+    let worker = world.start().await;
     let ids = world.db.insert_all(["viewed", "paid"].map(|topic| OutboxRow::new(topic, 1).key("k"))).await;
     world.db.wait_states("outbox", &[("sent", 2)]).await;
     assert!(line.arrived().await.iter().map(|it| it.id()).eq([ids[1].as_str()]));
+    assert!(!worker.get("/status").await.body.contains("MessagesUnrouted"));
+
+    line.unbind("paid").await;
+    world.db.insert_all((0..10).map(|n| OutboxRow::new("paid", n))).await;
+    world.db.wait_states("outbox", &[("sent", 12)]).await;
+    assert!(worker.get("/status").await.body.contains("MessagesUnrouted"));
+    assert_eq!(worker.metric("queuebox_destination_unrouted_total", &[]).await, Some(11.0));
+    assert_eq!(worker.get("/health").await.status, 200);
     world.finish().await;
 }
 

@@ -151,6 +151,8 @@ pub enum CauseKind {
     EndpointsUnreadable,
     /// No recent message of a Destination has matched an endpoint.
     NoSubscribers,
+    /// The last messages of a Destination have reached no queue, and count as sent.
+    MessagesUnrouted,
     /// The last attempts at a Destination failed.
     DestinationFailing,
     /// A Destination has not responded to deliveries in progress.

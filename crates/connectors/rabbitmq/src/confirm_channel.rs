@@ -47,7 +47,6 @@ pub(crate) struct Publish {
     pub(crate) exchange: ShortString,
     pub(crate) routing_key: ShortString,
     pub(crate) properties: BasicProperties,
-    pub(crate) mandatory: bool,
     pub(crate) body: Bytes,
     pub(crate) verdict: oneshot::Sender<Verdict>,
 }
@@ -184,7 +183,7 @@ impl Flow {
 
     /// The frames are handed over when the future is first polled, in the order of the calls.
     fn send(&mut self, message: Publish) {
-        let Publish { id, exchange, routing_key, properties, mandatory, body, verdict } = message;
+        let Publish { id, exchange, routing_key, properties, body, verdict } = message;
         if verdict.is_closed() {
             return;
         }
@@ -195,7 +194,7 @@ impl Flow {
         let channel = self.channel.clone();
         let ticket = Ticket { id, bytes: body.len(), verdict };
         self.unconfirmed.push(Box::pin(async move {
-            let options = BasicPublishOptions { mandatory, immediate: false };
+            let options = BasicPublishOptions { mandatory: true, immediate: false };
             let confirmation = match channel.basic_publish(exchange, routing_key, options, &body, properties).await {
                 Ok(confirm) => confirm.await,
                 Err(error) => Err(error),

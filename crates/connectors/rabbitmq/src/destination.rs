@@ -4,6 +4,7 @@
 //! need it. It is dropped when its channel ends. The connection is kept if it is still up.
 
 mod properties;
+mod returns;
 
 use std::{
     collections::HashSet,
@@ -24,7 +25,11 @@ use queuebox_connect::{Caller, Reconnecting, locate_outage};
 use queuebox_core::{
     Class, Fault, headers,
     message::Format,
-    ports::{Delivery, Destination, destination::Outgoing, endpoints::Endpoint},
+    ports::{
+        Delivery, Destination,
+        destination::{Outgoing, Unrouted},
+        endpoints::Endpoint,
+    },
     template::TemplateContext,
 };
 use tokio::{
@@ -51,13 +56,16 @@ pub struct RabbitDestination {
     sessions: Reconnecting<Session, Error>,
     /// Largest payload in bytes, as the broker reported it. `usize::MAX` until then.
     size_max: Arc<AtomicUsize>,
+    /// Only with `mandatory: false`.
+    returns: Option<parking_lot::Mutex<returns::Returns>>,
 }
 
 impl RabbitDestination {
     /// Creates a destination that connects when it is first needed.
     pub fn new(config: DestinationConfig) -> Self {
         let size_max = Arc::new(AtomicUsize::new(usize::MAX));
-        Self { config: Arc::new(config), sessions: Reconnecting::default(), size_max }
+        let returns = (!config.settings.mandatory).then(Default::default);
+        Self { config: Arc::new(config), sessions: Reconnecting::default(), size_max, returns }
     }
 
     async fn deliver(&self, delivery: &Delivery) -> Result<(), Error> {
@@ -208,7 +216,7 @@ impl RabbitDestination {
             // The properties share their frame with the headers.
             header_bytes += 1 + text.len();
         }
-        Ok(Message { exchange, routing_key, properties, mandatory: self.config.settings.mandatory, header_bytes })
+        Ok(Message { exchange, routing_key, properties, header_bytes })
     }
 }
 
@@ -223,7 +231,7 @@ impl Destination for RabbitDestination {
         let message = self.prepare(delivery).map_err(|error| classify(&error))?;
         let mut address =
             format!("exchange {:?}, routing key {:?}", message.exchange.as_str(), message.routing_key.as_str());
-        if !message.mandatory {
+        if !self.config.settings.mandatory {
             address.push_str(", not mandatory");
         }
         Ok(Outgoing { address, body: delivery.payload.clone() })
@@ -231,7 +239,15 @@ impl Destination for RabbitDestination {
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         delivery.demand_json_if(|| self.reads_payload(&delivery))?;
-        self.deliver(&delivery).await.map_err(|error| locate_outage(self, &delivery, classify(&error)))
+        let mut outcome = self.deliver(&delivery).await;
+        if let Some(returns) = &self.returns {
+            outcome = returns.lock().accept(outcome);
+        }
+        outcome.map_err(|error| locate_outage(self, &delivery, classify(&error)))
+    }
+
+    fn unrouted(&self) -> Option<Unrouted> {
+        self.returns.as_ref().map(|returns| returns.lock().counts)
     }
 
     /// A publisher cannot see queues, so the exchange and the routing key stand for them.
@@ -290,7 +306,6 @@ struct Message {
     exchange: ShortString,
     routing_key: ShortString,
     properties: BasicProperties,
-    mandatory: bool,
     header_bytes: usize,
 }
 
@@ -311,7 +326,6 @@ impl Message {
             exchange: self.exchange.clone(),
             routing_key: self.routing_key.clone(),
             properties: self.properties.clone(),
-            mandatory: self.mandatory,
             body: delivery.payload.clone(),
             verdict,
         }

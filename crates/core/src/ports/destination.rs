@@ -87,6 +87,26 @@ pub struct Outgoing {
     pub body: Bytes,
 }
 
+/// See [`Destination::unrouted`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Unrouted {
+    pub total: u64,
+    /// Those since the last message that has reached a queue.
+    pub in_a_row: u64,
+    /// Some message has reached a queue.
+    pub has_routed: bool,
+}
+
+impl Unrouted {
+    /// Fewer messages in a row may just have topics without a subscriber.
+    const IN_A_ROW_MIN: u64 = 10;
+
+    /// Whether all messages seem to go nowhere.
+    pub fn affects_all(&self) -> bool {
+        self.in_a_row >= if self.has_routed { Self::IN_A_ROW_MIN } else { 1 }
+    }
+}
+
 /// Something that takes messages.
 ///
 /// Laws (tested by `queuebox_conformance::destination`):
@@ -160,6 +180,11 @@ pub trait Destination: Send + Sync + 'static {
 
     /// For `queuebox doctor`: a setting at the broker that is a risk for this destination, and what to do about it.
     async fn warning(&self) -> Option<String> {
+        None
+    }
+
+    /// The messages that count as delivered although the broker had no queue for them. `None` if such messages fail.
+    fn unrouted(&self) -> Option<Unrouted> {
         None
     }
 

@@ -31,7 +31,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use queuebox_core::{
     LaneSet,
     message::Consumption,
-    ports::{Intake, MessageHistory, Scope, Source, Store, schema::Hazard},
+    ports::{Intake, MessageHistory, Scope, Source, Store, destination::Unrouted, schema::Hazard},
 };
 use tokio::{
     sync::{Notify, mpsc, watch},
@@ -117,6 +117,8 @@ pub struct WorkerState {
     pub rejections: Vec<Rejections>,
     /// What each Source has received, by name.
     pub sources: BTreeMap<String, SourceActivity>,
+    /// Messages that have reached no queue, by the name of their Destination.
+    pub unrouted: BTreeMap<String, Unrouted>,
 }
 
 pub use held_keys::{ExpiredHolders, HeldKey, HeldKeys};
@@ -128,6 +130,7 @@ pub use waits::DatabaseWaits;
 /// A look at a running worker that may be kept while the worker itself is stopped.
 #[derive(Clone)]
 pub struct WorkerView {
+    relay: Arc<RelayConfig>,
     lease: watch::Receiver<LeaseState>,
     dispatcher: watch::Receiver<DispatcherState>,
     storing: Storing,
@@ -226,7 +229,9 @@ impl WorkerView {
     /// A snapshot for health and status.
     pub fn state(&self) -> WorkerState {
         let lease = self.lease.borrow().clone();
+        let destinations = self.relay.destinations.iter();
         WorkerState {
+            unrouted: destinations.filter_map(|(name, it)| Some((name.to_string(), it.port.unrouted()?))).collect(),
             startable: self.findings.startable.borrow().of_lanes(LaneSet::from_bits(lease.outbox_lanes)),
             lease,
             dispatcher: self.dispatcher.borrow().clone(),
@@ -402,6 +407,7 @@ impl Worker {
         }
         let storing = admissions.storing();
         let view = WorkerView {
+            relay: config.relay.clone(),
             lease: spine.lease,
             dispatcher: spine.dispatcher,
             storing,

@@ -152,7 +152,6 @@ async fn channel_that_closed_while_nothing_was_on_it_takes_no_message() {
         exchange: "".into(),
         routing_key: "q".into(),
         properties: BasicProperties::default(),
-        mandatory: true,
         body: Bytes::new(),
         verdict,
     };
