@@ -202,7 +202,7 @@ impl RabbitSource {
                 queue = %self.config.settings.queue,
                 deliveries,
                 "RabbitMQ has delivered a message many times, and drops it when the queue has a delivery limit; \
-                 give the queue a dead-letter exchange, or x-delivery-limit: -1"
+                 give the queue a dead-letter exchange"
             );
         }
     }

@@ -7,6 +7,7 @@ mod backlog;
 mod cancelled_consumer;
 mod contract;
 mod delivery;
+mod delivery_limit;
 mod existing_objects;
 mod futures_that_never_resolve;
 mod login;

@@ -69,7 +69,7 @@ async fn message_near_the_delivery_limit_is_a_warning() {
     running.intake.stores(1).await;
     running.stop().await;
     let log = String::from_utf8(log.lock().unwrap().clone()).unwrap();
-    assert!(log.contains("x-delivery-limit") && log.contains("deliveries=10"), "{log}");
+    assert!(log.contains("dead-letter exchange") && log.contains("deliveries=10"), "{log}");
 }
 
 struct Lines(Arc<Mutex<Vec<u8>>>);
