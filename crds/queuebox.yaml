@@ -1240,15 +1240,16 @@ spec:
                                     minLength: 1
                             type: object
                           mode:
-                            description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
-                              googleIam is set and for sqlserver, otherwise Prefer.
+                            description: |-
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
+                              VerifyCAOnly accepts any host name, but only certificates from caFrom.
                             enum:
                             - Disable
                             - Prefer
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                             type: string
                         type: object
                       urlFrom:
@@ -1641,15 +1642,16 @@ spec:
                                     minLength: 1
                             type: object
                           mode:
-                            description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
-                              googleIam is set and for sqlserver, otherwise Prefer.
+                            description: |-
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
+                              VerifyCAOnly accepts any host name, but only certificates from caFrom.
                             enum:
                             - Disable
                             - Prefer
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                             type: string
                         type: object
                       urlFrom:
@@ -2040,15 +2042,16 @@ spec:
                                     minLength: 1
                             type: object
                           mode:
-                            description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
-                              googleIam is set and for sqlserver, otherwise Prefer.
+                            description: |-
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
+                              VerifyCAOnly accepts any host name, but only certificates from caFrom.
                             enum:
                             - Disable
                             - Prefer
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                             type: string
                         type: object
                       urlFrom:
@@ -3932,15 +3935,16 @@ spec:
                                     minLength: 1
                             type: object
                           mode:
-                            description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
-                              googleIam is set and for sqlserver, otherwise Prefer.
+                            description: |-
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
+                              VerifyCAOnly accepts any host name, but only certificates from caFrom.
                             enum:
                             - Disable
                             - Prefer
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                             type: string
                         type: object
                       username:
@@ -4112,6 +4116,7 @@ spec:
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                       username:
                         type: string
                         maxLength: 255
@@ -6767,6 +6772,13 @@ spec:
                   at a time, oldest first. With consumption pull, later ones pass a message that waits for its next attempt, unless
                   the worker sets keepOrder.
                 x-kubernetes-preserve-unknown-fields: true
+              aggregateIdPrefix:
+                description: |-
+                  Text to put before each aggregate ID, such as "shop:". Sources that forward share one order, so equal IDs of
+                  different senders would otherwise wait for each other.
+                maxLength: 64
+                minLength: 1
+                type: string
               consumption:
                 description: |-
                   How messages leave the inbox: push forwards them through the outbox, pull leaves them to workers of your

@@ -13,7 +13,7 @@ spec:
       username: queuebox@my-project.iam
       googleIam: true
       tls:
-        mode: VerifyCA
+        mode: VerifyCAOnly
         caFrom: {configMapKeyRef: {name: shop-db, key: server-ca.pem}}
   routes:
     - topics: ["order.**"]

@@ -43,6 +43,9 @@ pub enum TlsMode {
     VerifyCa,
     /// Encrypted, and the certificate must come from a trusted CA and contain the host name.
     VerifyFull,
+    /// Encrypted, and the certificate must come from `caFrom`, but need not name the host. For PostgreSQL and MySQL.
+    #[serde(rename = "VerifyCAOnly")]
+    VerifyCaOnly,
 }
 
 /// Whether PostgreSQL is behind a connection pooler in transaction mode.

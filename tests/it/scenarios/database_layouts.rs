@@ -74,6 +74,63 @@ async fn a_version_1_certificate_works_unless_it_is_verified_on_mysql() {
     world.finish().await;
 }
 
+/// The server of `world` has a certificate from `ca` that names no host. The system trusts that authority too.
+async fn only_the_explicit_mode_with_the_right_ca_connects(
+    world: World,
+    field: &str,
+    ca: &Path,
+    restart: impl Future<Output = ()>,
+) {
+    let tls = |mode, ca: &Path| json!({ "database": { field: { "tls": { "mode": mode, "caFrom": { "file": ca } } } } });
+    let mut world = world.env("SSL_CERT_FILE", ca.to_str().unwrap());
+    let other = testkit::Authority::new();
+    for (mode, ca) in [("VerifyCA", ca), ("VerifyCAOnly", other.ca_path())] {
+        world = world.relay(tls(mode, ca));
+        let (is_ok, out, _) = world.command(&["doctor"]).await;
+        assert!(!is_ok && out.contains("invalid peer certificate"), "{out}");
+    }
+    assert!(include_str!("../../../docs/guide/google-cloud.md").contains("tls: {mode: VerifyCAOnly, caFrom:"));
+    let temporary = tempfile::tempdir().unwrap();
+    let world = world.relay(tls("VerifyCAOnly", ca)).env("TMPDIR", temporary.path().to_str().unwrap());
+    world.start().await;
+    delivers(&world).await;
+    // As a job does that deletes old files.
+    std::fs::remove_dir_all(temporary.path()).unwrap();
+    std::fs::create_dir(temporary.path()).unwrap();
+    restart.await;
+    delivers(&world).await;
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn a_certificate_without_a_host_is_verified_by_its_ca_on_postgres() {
+    let authority = testkit::Authority::new();
+    let identity = authority.issue("my-project:shop-db", "URI:urn:shop-db", 1);
+    let [cert, key] = [&identity.cert, &identity.key].map(|path| path.to_str().unwrap());
+    let server = testkit::private_postgres_with(&[("ssl", "on"), ("ssl_cert_file", cert), ("ssl_key_file", key)]).await;
+    let world = World::with(Db::postgres(server.url_of("postgres")).await, tempfile::tempdir().unwrap()).await;
+    let restart = async {
+        server.stop().await;
+        server.start().await;
+    };
+    only_the_explicit_mode_with_the_right_ca_connects(world, "postgres", authority.ca_path(), restart).await;
+}
+
+/// With the certificate that the server has generated for itself.
+#[tokio::test]
+async fn a_certificate_without_a_host_is_verified_by_its_ca_on_mysql() {
+    let server = testkit::private_mysql().await;
+    let db = Db::mysql(server.url_of(&server.fresh_database_name().await)).await;
+    let settings = db.rows("SELECT @@datadir AS directory").await;
+    let ca = Path::new(settings[0]["directory"].as_str().unwrap()).join("ca.pem");
+    let world = World::with(db, tempfile::tempdir().unwrap()).await;
+    let restart = async {
+        server.stop().await;
+        server.start().await;
+    };
+    only_the_explicit_mode_with_the_right_ca_connects(world, "mysql", &ca, restart).await;
+}
+
 #[tokio::test]
 async fn one_outbox_serves_a_schema_for_each_tenant_on_postgres() {
     let world = World::on(Kind::Postgres)

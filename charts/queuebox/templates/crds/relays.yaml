@@ -1244,15 +1244,16 @@ spec:
                                     minLength: 1
                             type: object
                           mode:
-                            description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
-                              googleIam is set and for sqlserver, otherwise Prefer.
+                            description: |-
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
+                              VerifyCAOnly accepts any host name, but only certificates from caFrom.
                             enum:
                             - Disable
                             - Prefer
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                             type: string
                         type: object
                       urlFrom:
@@ -1645,15 +1646,16 @@ spec:
                                     minLength: 1
                             type: object
                           mode:
-                            description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
-                              googleIam is set and for sqlserver, otherwise Prefer.
+                            description: |-
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
+                              VerifyCAOnly accepts any host name, but only certificates from caFrom.
                             enum:
                             - Disable
                             - Prefer
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                             type: string
                         type: object
                       urlFrom:
@@ -2044,15 +2046,16 @@ spec:
                                     minLength: 1
                             type: object
                           mode:
-                            description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
-                              googleIam is set and for sqlserver, otherwise Prefer.
+                            description: |-
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
+                              VerifyCAOnly accepts any host name, but only certificates from caFrom.
                             enum:
                             - Disable
                             - Prefer
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                             type: string
                         type: object
                       urlFrom:
@@ -3936,15 +3939,16 @@ spec:
                                     minLength: 1
                             type: object
                           mode:
-                            description: >-
-                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or
-                              googleIam is set and for sqlserver, otherwise Prefer.
+                            description: |-
+                              How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
+                              VerifyCAOnly accepts any host name, but only certificates from caFrom.
                             enum:
                             - Disable
                             - Prefer
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                             type: string
                         type: object
                       username:
@@ -4116,6 +4120,7 @@ spec:
                             - Require
                             - VerifyCA
                             - VerifyFull
+                            - VerifyCAOnly
                       username:
                         type: string
                         maxLength: 255

@@ -247,7 +247,9 @@ fn advice(error: &sqlx::Error, target: &Target) -> String {
         }
         // The driver reports a failed handshake as an error of the connection.
         None if error.to_string().contains("invalid peer certificate") => {
-            format!("; set {fields}.tls.caFrom to the authority of the server's certificate, which must name this host")
+            format!(
+                "; set {fields}.tls.caFrom to the authority of the server's certificate, which must name this host unless tls.mode is VerifyCAOnly"
+            )
         }
         None if matches!(error, sqlx::Error::Tls(_)) => format!("; look at {fields}.tls"),
         None => target.address_advice(fields),
@@ -376,6 +378,7 @@ impl Args {
 /// Options of a new connection.
 fn options(target: &Target, credentials: &Credentials) -> MySqlConnectOptions {
     let Credentials { username, password, ca, cert, key } = credentials;
+    let bridge = target.bridge();
     let mut options = MySqlConnectOptions::new()
         .port(target.port)
         .database(&target.database)
@@ -384,7 +387,9 @@ fn options(target: &Target, credentials: &Credentials) -> MySqlConnectOptions {
             TlsMode::Disable => MySqlSslMode::Disabled,
             TlsMode::Prefer => MySqlSslMode::Preferred,
             TlsMode::Require => MySqlSslMode::Required,
-            TlsMode::VerifyCa | TlsMode::VerifyFull => MySqlSslMode::VerifyIdentity,
+            // The bridge verifies the server.
+            TlsMode::VerifyCaOnly if bridge.is_some() => MySqlSslMode::Required,
+            TlsMode::VerifyCa | TlsMode::VerifyCaOnly | TlsMode::VerifyFull => MySqlSslMode::VerifyIdentity,
         })
         // Tokens of RDS and Entra ID, and LDAP: the password is sent as it is, so only where TLS is certain.
         .enable_cleartext_plugin(!matches!(target.tls.mode, TlsMode::Disable | TlsMode::Prefer))
@@ -401,7 +406,7 @@ fn options(target: &Target, credentials: &Credentials) -> MySqlConnectOptions {
     if let Some(ca) = ca {
         options = options.ssl_ca_from_pem(ca.as_bytes().to_vec());
     }
-    if let Some(socket) = target.bridge() {
+    if let Some(socket) = bridge {
         options = options.socket(socket);
     } else if let (Some(cert), Some(key)) = (cert, key) {
         options = options.ssl_client_cert_from_pem(cert.as_bytes()).ssl_client_key_from_pem(key.as_bytes());

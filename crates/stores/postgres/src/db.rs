@@ -332,7 +332,7 @@ fn advice(error: &sqlx::Error, target: &Target, username: &str) -> String {
         Some("42501") => format!("; GRANT CONNECT ON DATABASE \"{database}\" TO \"{username}\""),
         Some(_) => String::new(),
         None if matches!(error, sqlx::Error::Tls(_)) || error.to_string().contains("invalid peer certificate") => {
-            format!("; check {fields}.tls")
+            format!("; check {fields}.tls; a certificate that names no host needs the mode VerifyCAOnly")
         }
         None => target.address_advice(fields),
     }
@@ -490,6 +490,7 @@ impl Args {
 /// Options of a new connection. Time zone UTC is the driver's own start-up parameter, which poolers keep track of.
 pub fn options(target: &Target, mode: Mode, statement_timeout: Duration) -> Result<PgConnectOptions, Error> {
     let Credentials { username, password, ca, cert, key } = target.credentials().map_err(Error::Secret)?;
+    let bridge = target.bridge();
     let mut options = PgConnectOptions::new_without_pgpass()
         .host(&target.host)
         .port(target.port)
@@ -501,7 +502,9 @@ pub fn options(target: &Target, mode: Mode, statement_timeout: Duration) -> Resu
             TlsMode::Disable => PgSslMode::Disable,
             TlsMode::Prefer => PgSslMode::Prefer,
             TlsMode::Require => PgSslMode::Require,
-            TlsMode::VerifyCa | TlsMode::VerifyFull => PgSslMode::VerifyFull,
+            // The bridge verifies the server.
+            TlsMode::VerifyCaOnly if bridge.is_some() => PgSslMode::Require,
+            TlsMode::VerifyCa | TlsMode::VerifyCaOnly | TlsMode::VerifyFull => PgSslMode::VerifyFull,
         })
         // The variants of the poll alone are some dozens.
         .statement_cache_capacity(200)
@@ -510,7 +513,7 @@ pub fn options(target: &Target, mode: Mode, statement_timeout: Duration) -> Resu
     if let Some(ca) = ca {
         options = options.ssl_root_cert_from_pem(ca.as_bytes().to_vec());
     }
-    if let Some(directory) = target.bridge().as_deref().and_then(std::path::Path::parent) {
+    if let Some(directory) = bridge.as_deref().and_then(std::path::Path::parent) {
         options = options.socket(directory);
     } else if let (Some(cert), Some(key)) = (cert, key) {
         options = options.ssl_client_cert_from_pem(cert.as_bytes()).ssl_client_key_from_pem(key.as_bytes());

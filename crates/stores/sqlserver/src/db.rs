@@ -266,7 +266,9 @@ impl Server {
         let encryption = match self.config.target.tls.mode {
             TlsMode::Disable => EncryptionLevel::NotSupported,
             _ if self.config.is_strict => EncryptionLevel::Strict,
-            TlsMode::Prefer | TlsMode::Require | TlsMode::VerifyCa | TlsMode::VerifyFull => EncryptionLevel::Required,
+            TlsMode::Prefer | TlsMode::Require | TlsMode::VerifyCa | TlsMode::VerifyCaOnly | TlsMode::VerifyFull => {
+                EncryptionLevel::Required
+            }
         };
         let mut connection = match self.connect(credentials, encryption).await {
             // The server cannot encrypt.
@@ -347,8 +349,10 @@ fn options(
     options.lossy_utf16_decoding(true);
     match (tls.mode, &credentials.ca) {
         (TlsMode::Disable | TlsMode::Prefer | TlsMode::Require, _) => options.trust_cert(),
-        (TlsMode::VerifyCa | TlsMode::VerifyFull, Some(ca)) => options.trust_cert_ca_bundle(ca.as_bytes()),
-        (TlsMode::VerifyCa | TlsMode::VerifyFull, None) => {}
+        (TlsMode::VerifyCa | TlsMode::VerifyCaOnly | TlsMode::VerifyFull, Some(ca)) => {
+            options.trust_cert_ca_bundle(ca.as_bytes())
+        }
+        (TlsMode::VerifyCa | TlsMode::VerifyCaOnly | TlsMode::VerifyFull, None) => {}
     }
     // Ours are around it.
     options.handshake_timeout(None);

@@ -66,6 +66,13 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
             it.username = Some(oauth2.client_id.clone().unwrap_or_default());
         }
         let server = server(case, &format!("{at}.sqlserver"), &it, 1433, TlsMode::VerifyFull);
+        if server.tls.mode == TlsMode::VerifyCaOnly {
+            case.error_with_hint(
+                &format!("{at}.sqlserver.tls.mode"),
+                "VerifyCAOnly is not supported on SQL Server",
+                "use VerifyFull",
+            );
+        }
         found = Some(DatabaseServer::SqlServer(server));
     }
     if let Some(it) = &spec.mysql {
@@ -331,6 +338,9 @@ fn database_tls(case: &Case<'_>, at: &str, spec: Option<&DatabaseTlsSpec>, defau
     };
     let files = case.tls_files(at, spec.ca_from.as_ref(), spec.cert_from.as_ref(), spec.key_from.as_ref());
     let mode = spec.mode.or(spec.ca_from.as_ref().map(|_| TlsMode::VerifyFull));
+    if mode == Some(TlsMode::VerifyCaOnly) && spec.ca_from.is_none() {
+        case.error(&format!("{at}.caFrom"), "required with the mode VerifyCAOnly");
+    }
     let unused = match mode {
         Some(TlsMode::Disable) if spec.ca_from.is_some() || spec.cert_from.is_some() => "Disable does not encrypt",
         Some(TlsMode::Prefer | TlsMode::Require) if spec.ca_from.is_some() => "this mode does not verify certificates",

@@ -155,6 +155,7 @@ fn server_rule() -> Rules {
 #[schemars(extend("x-kubernetes-validations" = together("certFrom", "keyFrom")))]
 pub struct DatabaseTlsSpec {
     /// How strictly the server is verified. Default VerifyFull if caFrom, awsIam or googleIam is set and for sqlserver, otherwise Prefer.
+    /// VerifyCAOnly accepts any host name, but only certificates from caFrom.
     pub mode: Option<TlsMode>,
     /// CA certificates that are trusted, instead of those of the system.
     pub ca_from: Option<CaRef>,

@@ -3,14 +3,22 @@
 use std::sync::Arc;
 
 use tokio_rustls::rustls::{
-    ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme,
-    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::aws_lc_rs::{default_provider, sign::any_supported_type},
+    ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
+    client::{
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_cert_signed_by_trust_anchor,
+    },
+    crypto::{
+        WebPkiSupportedAlgorithms,
+        aws_lc_rs::{default_provider, sign::any_supported_type},
+        verify_tls12_signature, verify_tls13_signature,
+    },
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject as _},
+    server::ParsedCertificate,
     sign::{CertifiedKey, SingleCertAndKey},
 };
 
-use crate::server::Credentials;
+use crate::server::{Credentials, TlsMode};
 
 /// What stands before the 32 bytes of an Ed25519 key in PKCS #8 (RFC 8410).
 const KEY_START: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
@@ -31,10 +39,12 @@ pub(super) fn towards_driver() -> Result<ServerConfig, Error> {
 }
 
 /// The client's own certificate is not parsed, so it may have version 1 too. No error quotes the key.
-pub(super) fn towards_server(credentials: &Credentials) -> Result<ClientConfig, String> {
+pub(super) fn towards_server(mode: TlsMode, credentials: &Credentials) -> Result<ClientConfig, String> {
     let builder = ClientConfig::builder_with_provider(default_provider().into()).with_safe_default_protocol_versions();
-    let builder =
-        builder.map_err(|error| error.to_string())?.dangerous().with_custom_certificate_verifier(Arc::new(AnyServer));
+    let builder = builder
+        .map_err(|error| error.to_string())?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Verifier::new(mode, credentials.ca.as_deref())?));
     let (Some(cert), Some(key)) = (&credentials.cert, &credentials.key) else {
         return Ok(builder.with_no_client_auth());
     };
@@ -44,41 +54,70 @@ pub(super) fn towards_server(credentials: &Credentials) -> Result<ClientConfig, 
     Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key)))))
 }
 
-/// Accepts every server. A signature would only prove that it has the key of a certificate which anyone can make.
 #[derive(Debug)]
-struct AnyServer;
+enum Verifier {
+    /// A signature would only prove that the server has the key of a certificate which anyone can make.
+    AnyServer,
+    /// Checks everything but the host name.
+    IssuedBy(RootCertStore),
+}
 
-impl ServerCertVerifier for AnyServer {
+impl Verifier {
+    fn new(mode: TlsMode, ca: Option<&str>) -> Result<Self, &'static str> {
+        if matches!(mode, TlsMode::Prefer | TlsMode::Require) {
+            return Ok(Self::AnyServer);
+        }
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(ca.unwrap_or_default().as_bytes()).flatten());
+        if roots.is_empty() { Err("tls.caFrom has no certificate in PEM format") } else { Ok(Self::IssuedBy(roots)) }
+    }
+}
+
+fn algorithms() -> WebPkiSupportedAlgorithms {
+    default_provider().signature_verification_algorithms
+}
+
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
-        _: UnixTime,
+        now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if let Self::IssuedBy(roots) = self {
+            let certificate = ParsedCertificate::try_from(certificate)?;
+            verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, algorithms().all)?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
+        match self {
+            Self::AnyServer => Ok(HandshakeSignatureValid::assertion()),
+            Self::IssuedBy(_) => verify_tls12_signature(message, certificate, signature, &algorithms()),
+        }
     }
 
     fn verify_tls13_signature(
         &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
+        match self {
+            Self::AnyServer => Ok(HandshakeSignatureValid::assertion()),
+            Self::IssuedBy(_) => verify_tls13_signature(message, certificate, signature, &algorithms()),
+        }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        default_provider().signature_verification_algorithms.supported_schemes()
+        algorithms().supported_schemes()
     }
 }

@@ -1,7 +1,8 @@
-//! Connects to servers whose certificate has X.509 version 1, in the modes that verify nothing.
+//! Connects to servers whose certificate sqlx cannot judge as the manifest asks.
 //!
-//! sqlx refuses such a certificate in every mode, and takes neither a verifier nor a socket from its caller. So after that
-//! error, and only then, it connects through a task of this process:
+//! sqlx refuses X.509 version 1 even in the modes that verify nothing. It also trusts the public authorities next to `caFrom`,
+//! which would let anyone pass `VerifyCAOnly`. It takes neither a verifier nor a socket from its caller. So after that error,
+//! and always in that mode, it connects through a task of this process:
 //!
 //! ```text
 //! sqlx ── TLS on a private Unix socket ──► bridge ── TLS ──► server
@@ -9,19 +10,17 @@
 //!
 //! The first part has TLS too, because the driver of MySQL sends some passwords only then. The bridge never passes on a login
 //! without TLS. When it cannot reach the server, the driver connects directly again, and so reports the real reason.
+//! With `VerifyCAOnly` it must not, and the bridge reports the reason.
 
 mod configs;
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, hash_map::Entry},
     fs::Permissions,
     io,
     os::unix::fs::PermissionsExt as _,
     path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::Arc,
     time::Duration,
 };
 
@@ -58,7 +57,8 @@ pub struct Bridges(Arc<Mutex<HashMap<(String, u16), Bridge>>>);
 #[derive(Debug)]
 struct Bridge {
     socket: PathBuf,
-    is_used: Arc<AtomicBool>,
+    /// Why its last connection to the server has failed.
+    failure: Arc<Mutex<Option<String>>>,
     _task: AbortOnDropHandle<()>,
     _directory: tempfile::TempDir,
 }
@@ -68,7 +68,7 @@ impl Target {
     pub fn bridge(&self) -> Option<PathBuf> {
         let bridges = self.tls.bridges.0.lock();
         let (_, bridge) = bridges.iter().find(|((host, port), _)| *host == self.host && *port == self.port)?;
-        bridge.is_used.load(Relaxed).then(|| bridge.socket.clone())
+        (self.tls.mode == TlsMode::VerifyCaOnly || bridge.failure.lock().is_none()).then(|| bridge.socket.clone())
     }
 
     /// Runs `connect`, and again if the way to the server has changed. Its argument says that it needs new options.
@@ -77,13 +77,37 @@ impl Target {
         protocol: Protocol,
         connect: impl Fn(bool) -> Connecting,
     ) -> Result<T, Error<D>> {
+        if self.tls.mode == TlsMode::VerifyCaOnly {
+            let is_new = self.bridge().is_none();
+            let failure = self
+                .open_bridge(protocol)
+                .map_err(|error| Error::Secret(format!("tls.mode: VerifyCAOnly needs a socket in TMPDIR: {error}")))?;
+            return connect(is_new).await.map_err(|mut error| {
+                self.note_failure(protocol, &error);
+                if let (Error::Connect { advice, .. }, Some(reason)) = (&mut error, &*failure.lock()) {
+                    *advice = format!("; the cause: {reason}; check that the server runs with a certificate that tls.caFrom has issued");
+                }
+                error
+            });
+        }
         let mut changes = 0;
         loop {
             let had_bridge = self.bridge().is_some();
             match connect(changes > 0).await {
                 Err(error) if changes < 2 && self.changes_way(protocol, had_bridge, &error.to_string()) => changes += 1,
-                result => return result.inspect_err(|error| self.report_failure(error)),
+                result => return result.inspect_err(|error| self.note_failure(protocol, error)),
             }
+        }
+    }
+
+    fn note_failure<D: Driver>(&self, protocol: Protocol, error: &Error<D>) {
+        self.report_failure(error);
+        // A job that cleans TMPDIR may have deleted the socket.
+        if let Some(bridge) = self.tls.bridges.0.lock().get_mut(&(self.host.clone(), self.port))
+            && !bridge.socket.exists()
+            && let Ok(new) = Bridge::open(self.clone(), protocol)
+        {
+            *bridge = new;
         }
     }
 
@@ -92,15 +116,18 @@ impl Target {
         if !may_bridge || !error.contains(OLD_CERTIFICATE) {
             return had_bridge && self.bridge().is_none();
         }
-        let (mut bridges, address) = (self.tls.bridges.0.lock(), (self.host.clone(), self.port));
-        if let Some(bridge) = bridges.get(&address) {
-            bridge.is_used.store(true, Relaxed);
-            return true;
-        }
-        let opened = Bridge::open(self.clone(), protocol).map(|bridge| bridges.insert(address, bridge));
-        opened
+        self.open_bridge(protocol)
+            .map(|failure| *failure.lock() = None)
             .inspect_err(|error| tracing::error!(%error, "a certificate of version 1 needs a socket in TMPDIR"))
             .is_ok()
+    }
+
+    /// Opens the bridge to this host unless there is one, and returns its last failure.
+    fn open_bridge(&self, protocol: Protocol) -> io::Result<Arc<Mutex<Option<String>>>> {
+        Ok(match self.tls.bridges.0.lock().entry((self.host.clone(), self.port)) {
+            Entry::Occupied(known) => known.get().failure.clone(),
+            Entry::Vacant(free) => free.insert(Bridge::open(self.clone(), protocol)?).failure.clone(),
+        })
     }
 }
 
@@ -112,9 +139,9 @@ impl Bridge {
             tempfile::Builder::new().prefix("queuebox-").permissions(Permissions::from_mode(0o700)).tempdir()?;
         // The driver of PostgreSQL knows only this name.
         let socket = directory.path().join(format!(".s.PGSQL.{}", target.port));
-        let (listener, is_used) = (UnixListener::bind(&socket)?, Arc::new(AtomicBool::new(true)));
+        let (listener, failure) = (UnixListener::bind(&socket)?, Arc::new(Mutex::new(None)));
         let acceptor = Arc::new(configs::towards_driver().map_err(io::Error::other)?).into();
-        let forwarder = Arc::new(Forwarder { target, protocol, acceptor, is_used: is_used.clone() });
+        let forwarder = Arc::new(Forwarder { target, protocol, acceptor, failure: failure.clone() });
         let task = tokio::spawn(async move {
             loop {
                 match listener.accept().await {
@@ -124,7 +151,7 @@ impl Bridge {
                 }
             }
         });
-        Ok(Self { socket, is_used, _task: AbortOnDropHandle::new(task), _directory: directory })
+        Ok(Self { socket, failure, _task: AbortOnDropHandle::new(task), _directory: directory })
     }
 }
 
@@ -132,15 +159,17 @@ struct Forwarder {
     target: Target,
     protocol: Protocol,
     acceptor: TlsAcceptor,
-    is_used: Arc<AtomicBool>,
+    failure: Arc<Mutex<Option<String>>>,
 }
 
 impl Forwarder {
     async fn forward(self: Arc<Self>, mut driver: UnixStream) -> io::Result<u64> {
-        let server = timeout(HANDSHAKE_MAX, self.connect(&mut driver)).await?.inspect_err(|error| {
+        let server = timeout(HANDSHAKE_MAX, self.connect(&mut driver)).await?;
+        *self.failure.lock() = server.as_ref().err().map(ToString::to_string);
+        if let Some(error) = server.as_ref().err().filter(|_| self.target.tls.mode != TlsMode::VerifyCaOnly) {
             tracing::warn!(%error, "cannot connect to the database with a certificate of version 1");
-            self.is_used.store(false, Relaxed);
-        })?;
+        }
+        let server = server?;
         let (mut from_driver, mut to_driver) = tokio::io::split(self.acceptor.accept(driver).await?);
         let (mut from_server, mut to_server) = tokio::io::split(server);
         // Either end closes both, because a server that is gone would never close its half.
@@ -169,7 +198,11 @@ impl Forwarder {
         if !starts_tls {
             return Err(io::Error::other("the server does not offer TLS"));
         }
-        let config = self.target.credentials().and_then(|it| configs::towards_server(&it)).map_err(io::Error::other)?;
+        let config = self
+            .target
+            .credentials()
+            .and_then(|it| configs::towards_server(self.target.tls.mode, &it))
+            .map_err(io::Error::other)?;
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         TlsConnector::from(Arc::new(config)).connect(name, server).await
     }
