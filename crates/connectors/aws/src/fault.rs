@@ -16,7 +16,7 @@ use crate::{config::Target, identity::Identity};
 /// Why a request, or one entry of a batch, failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Nothing was sent, or the service said that it is unavailable.
+    /// Nothing was sent.
     Unreachable,
     /// No credentials, or AWS does not accept them.
     Credentials,
@@ -29,7 +29,9 @@ pub(crate) enum Kind {
     Invalid,
     /// Not accepted, for a reason that is not known here.
     Rejected,
-    /// The messages may have arrived.
+    /// The service has failed this request, and may serve the next. The messages may have arrived.
+    Failed,
+    /// There is no usable response. The messages may have arrived.
     Unknown,
 }
 
@@ -47,8 +49,11 @@ impl Error {
     /// From the error code of a response or an entry. `otherwise` is for codes that are not known here.
     pub fn of_code(code: &str, message: Option<&str>, otherwise: Kind) -> Self {
         let kind = match code.trim_start_matches("AWS.SimpleQueueService.").trim_end_matches("Exception") {
-            "ServiceUnavailable" => Kind::Unreachable,
-            "NonExistentQueue" | "QueueDoesNotExist" | "NotFound" => Kind::Missing,
+            "ServiceUnavailable" => Kind::Failed,
+            "NonExistentQueue" | "QueueDoesNotExist" | "NotFound" | "InvalidAddress" => Kind::Missing,
+            "InvalidParameter" if message.is_some_and(|text| text.starts_with("Invalid parameter: TopicArn")) => {
+                Kind::Missing
+            }
             "ExpiredToken"
             | "RequestExpired"
             | "InvalidClientTokenId"
@@ -81,7 +86,7 @@ impl Error {
                 let status = failure.raw().status().as_u16();
                 let otherwise = match status {
                     429 => Kind::Throttled,
-                    503 => Kind::Unreachable,
+                    500.. => Kind::Failed,
                     401 | 403 => Kind::Denied,
                     300..500 => Kind::Rejected,
                     _ => Kind::Unknown,
@@ -92,7 +97,7 @@ impl Error {
                 }
             }
             SdkError::ConstructionFailure(_) => Self::new(Kind::Unreachable, causes(error)),
-            // After any failure the destination checks the connection before it sends again. So only the messages that
+            // After such a failure the destination checks the connection before it sends again. So only the messages that
             // are on their way when an outage begins get here.
             _ => Self::new(Kind::Unknown, causes(error)),
         }
@@ -100,12 +105,16 @@ impl Error {
 
     /// Whether no other message would be accepted either.
     pub fn is_of_connection(&self) -> bool {
-        !matches!(self.kind, Kind::Invalid | Kind::Rejected)
+        !self.may_blame_a_message() && self.kind != Kind::Failed
+    }
+
+    pub fn may_blame_a_message(&self) -> bool {
+        matches!(self.kind, Kind::Invalid | Kind::Rejected)
     }
 
     /// The failure of a request without messages.
     pub fn without_messages(self) -> Self {
-        let may_cost_an_attempt = matches!(self.kind, Kind::Invalid | Kind::Rejected | Kind::Unknown);
+        let may_cost_an_attempt = matches!(self.kind, Kind::Invalid | Kind::Rejected | Kind::Failed | Kind::Unknown);
         Self { kind: if may_cost_an_attempt { Kind::Unreachable } else { self.kind }, ..self }
     }
 
@@ -118,10 +127,10 @@ impl Error {
             Kind::Missing => (Class::NotConnected, "not_found", "does not exist"),
             Kind::Invalid => (Class::Refused, "invalid_message", "cannot accept the message"),
             Kind::Rejected => (Class::Transient, "rejected", "rejected the request"),
-            Kind::Unknown => (Class::Ambiguous, "no_response", "did not confirm the request"),
+            Kind::Failed | Kind::Unknown => (Class::Ambiguous, "no_response", "did not confirm the request"),
         };
         let mut fault = Fault::new(class, code, redact(&format!("{target} {what}: {}", self.reason)));
-        fault.is_outage = self.kind == Kind::Unknown;
+        fault.is_outage = class == Class::Ambiguous;
         if matches!(class, Class::Transient | Class::Ambiguous) {
             fault.signal = queuebox_core::Signal::FailedTogether;
         }

@@ -1,7 +1,7 @@
 //! The requests for one topic or subscription.
 //!
-//! A client stands for a connection. A request without messages opens it, and it is lost after a failure that no message
-//! is to blame for. The next client has new sockets and new credentials.
+//! A client stands for a connection. A request without messages opens it, and it is lost after a failure that the next
+//! request would meet too. The next client has new sockets and new credentials.
 
 use std::{
     sync::{
@@ -97,7 +97,7 @@ impl Client {
         let result = timeout_at(deadline, self.exchange(method, login, body)).await;
         result.unwrap_or_else(|_| Err(Error::new(Kind::Unknown, "timed out waiting for the response"))).map_err(
             |error| {
-                self.is_lost.fetch_or(!error.is_of_content(), Relaxed);
+                self.is_lost.fetch_or(!error.is_of_one_request(), Relaxed);
                 error.of_identity(self.identity.as_ref().map(|identity| identity.name.as_str()))
             },
         )

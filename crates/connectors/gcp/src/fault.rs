@@ -11,7 +11,7 @@ const REASON_MAX: usize = 500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Nothing was sent, or the service said that it is unavailable.
+    /// Nothing was sent, or something else than Pub/Sub has responded.
     Unreachable,
     /// There are no credentials, or Google does not accept them.
     Credentials,
@@ -25,7 +25,9 @@ pub(crate) enum Kind {
     TooLarge,
     /// The service has stopped waiting. The messages may have arrived.
     Expired,
-    /// The messages may have arrived.
+    /// The service has failed this request, and may serve the next. The messages may have arrived.
+    Failed,
+    /// There is no usable response. The messages may have arrived.
     Unknown,
 }
 
@@ -46,9 +48,15 @@ impl Error {
         let body: Value = serde_json::from_str(body).unwrap_or_default();
         let code = body["error"]["status"].as_str();
         let message = body["error"]["message"].as_str().unwrap_or("no details");
+        // Google's front end judges projects, quotas and keys, and never reads a message.
+        let is_of_front_end = body["error"]["details"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|detail| detail["domain"] == "googleapis.com");
         let kind = match (status, code) {
             (400, Some("INVALID_ARGUMENT")) if message.contains("Invalid resource name") => Kind::Missing,
-            (400, Some("INVALID_ARGUMENT")) => Kind::Invalid,
+            (400, Some("INVALID_ARGUMENT")) if !is_of_front_end => Kind::Invalid,
             (400, Some(_)) => Kind::Unusable,
             (401, _) => Kind::Credentials,
             (403, _) => Kind::Denied,
@@ -56,9 +64,8 @@ impl Error {
             (413, _) => Kind::TooLarge,
             (429, _) => Kind::Throttled,
             (504, Some(_)) => Kind::Expired,
-            (408 | 409 | 499, _) => Kind::Unknown,
-            (300..500 | 503, _) => Kind::Unreachable,
-            _ => Kind::Unknown,
+            (408 | 409 | 499 | 500.., _) => Kind::Failed,
+            _ => Kind::Unreachable,
         };
         match code {
             Some(code) => Self::new(kind, format!("{message} ({code})")),
@@ -71,16 +78,16 @@ impl Error {
         Self { identity: identity.map(str::to_owned), ..self }
     }
 
-    /// Whether a request with other content could succeed.
-    pub fn is_of_content(&self) -> bool {
-        matches!(self.kind, Kind::Invalid | Kind::TooLarge)
+    /// Whether the next request of the same client could succeed.
+    pub fn is_of_one_request(&self) -> bool {
+        matches!(self.kind, Kind::Invalid | Kind::TooLarge | Kind::Expired | Kind::Failed)
     }
 
     /// Turns this into the failure of a request that had no messages.
     pub fn without_messages(self) -> Self {
         let kind = match self.kind {
             Kind::Invalid | Kind::TooLarge => Kind::Unusable,
-            Kind::Expired | Kind::Unknown => Kind::Unreachable,
+            Kind::Expired | Kind::Failed | Kind::Unknown => Kind::Unreachable,
             other => other,
         };
         Self { kind, ..self }
@@ -95,7 +102,9 @@ impl Error {
             Kind::Missing => (Class::NotConnected, "not_found", "does not exist"),
             Kind::Unusable => (Class::NotConnected, "rejected", "cannot be used"),
             Kind::Invalid | Kind::TooLarge => (Class::Refused, "invalid_message", "cannot accept the message"),
-            Kind::Expired | Kind::Unknown => (Class::Ambiguous, "no_response", "did not confirm the request"),
+            Kind::Expired | Kind::Failed | Kind::Unknown => {
+                (Class::Ambiguous, "no_response", "did not confirm the request")
+            }
         };
         let mut fault =
             Fault::new(class, code, format!("{target} {what}{}: {}", self.about_login(target), self.reason));

@@ -139,7 +139,7 @@ async fn send(client: &Client, batch: &[Entry]) -> Vec<Result<(), Error>> {
     match Box::pin(client.send(&messages)).await {
         Ok(outcomes) => outcomes,
         // AWS does not say which message it was.
-        Err(error) if !error.is_of_connection() && messages.len() > 1 => {
+        Err(error) if error.may_blame_a_message() && messages.len() > 1 => {
             let alone = async |message| Box::pin(client.send(&[message])).await?.pop().unwrap_or(Err(error.clone()));
             join_all(batch.iter().map(|entry| alone(&entry.message)).collect::<Vec<_>>()).await
         }

@@ -127,7 +127,7 @@ impl Client {
 }
 
 fn failed(code: &str, message: Option<&str>, is_sender_fault: bool) -> Result<(), Error> {
-    Err(Error::of_code(code, message, if is_sender_fault { Kind::Rejected } else { Kind::Unknown }))
+    Err(Error::of_code(code, message, if is_sender_fault { Kind::Rejected } else { Kind::Failed }))
 }
 
 fn incomplete(error: BuildError) -> Error {

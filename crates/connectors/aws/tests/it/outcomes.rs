@@ -54,7 +54,8 @@ async fn throttling_expired_credentials_and_outages_cost_no_attempt() {
         (400, "AccessDeniedException", Class::NotConnected),
         (400, "KmsDisabled", Class::NotConnected),
         (400, "QueueDoesNotExist", Class::NotConnected),
-        (503, "ServiceUnavailable", Class::NotConnected),
+        (404, "InvalidAddress", Class::NotConnected),
+        (503, "ServiceUnavailable", Class::Ambiguous),
         (500, "InternalFailure", Class::Ambiguous),
         (400, "Unheard", Class::Transient),
         (400, "InvalidMessageContents", Class::Refused),
@@ -102,6 +103,7 @@ async fn the_attempt_after_an_unknown_outcome_has_the_same_deduplication_id() {
         (message.attempt, message.scheduled_at) = round;
         assert!(destination.publish(message.clone()).await.unwrap_err().is_outage);
     }
+    assert_eq!(sqs.count(), 4, "a passing error needs no further probe");
     let ids = sqs.requests().into_iter().map(|request| request.json()["Entries"][0]["MessageDeduplicationId"].clone());
     assert_eq!(ids.filter(Value::is_string).collect::<Vec<_>>(), vec![format!("{}.0", message.id); 3]);
 }

@@ -40,7 +40,10 @@ fn with_bytes(count: usize) -> Delivery {
 #[tokio::test]
 async fn only_an_invalid_message_uses_an_attempt() {
     let (server, destination) = topic().await;
+    let details = json!([{ "reason": "USER_PROJECT_DENIED", "domain": "googleapis.com" }]);
+    let of_project = json!({ "error": { "status": "INVALID_ARGUMENT", "details": details } });
     for (response, class, text) in [
+        (Answer::status(400).body(of_project.to_string()), Class::NotConnected, "cannot be used"),
         (error(400, "INVALID_ARGUMENT"), Class::Refused, "scripted"),
         (error(400, "FAILED_PRECONDITION"), Class::NotConnected, "cannot be used"),
         (Answer::status(400), Class::NotConnected, "not from Pub/Sub"),
@@ -48,7 +51,7 @@ async fn only_an_invalid_message_uses_an_attempt() {
         (error(403, "PERMISSION_DENIED"), Class::NotConnected, "denies access"),
         (error(404, "NOT_FOUND"), Class::NotConnected, "does not exist"),
         (error(429, "RESOURCE_EXHAUSTED"), Class::NotConnected, "quota"),
-        (error(503, "UNAVAILABLE"), Class::NotConnected, "cannot be reached"),
+        (error(503, "UNAVAILABLE"), Class::Ambiguous, "did not confirm"),
         (error(500, "INTERNAL"), Class::Ambiguous, "did not confirm"),
         (Answer::ok().body("{}"), Class::Ambiguous, "not one of Pub/Sub"),
         (Answer::ok().body(r#"{"messageIds":[]}"#), Class::Ambiguous, "0 ids for 1"),
@@ -126,4 +129,14 @@ async fn a_message_is_held_through_an_outage_and_its_late_acknowledgement_stops_
     assert_eq!(bodies, [json!({}), json!({ "ackIds": ["a"] })], "a reconnect would add an empty one");
     let (_, stored, _) = intake.log().pop().unwrap();
     assert_eq!((stored.message_id.as_deref(), stored.record_key.as_deref()), (Some("own"), Some("k")));
+}
+
+#[tokio::test]
+async fn a_passing_error_keeps_the_client() {
+    let (server, destination) = topic().await;
+    destination.probe().await.unwrap();
+    server.answer_next([error(503, "UNAVAILABLE")]);
+    destination.publish(delivery(0)).await.unwrap_err();
+    destination.publish(delivery(1)).await.unwrap();
+    assert_eq!(server.count(), 3, "a new client would add an empty request");
 }
