@@ -152,3 +152,20 @@ async fn a_denied_message_waits_while_identity_and_permission_are_named() {
         world.finish().await;
     }
 }
+
+#[tokio::test]
+async fn a_login_of_gcloud_asks_for_no_scope_and_doctor_quotes_its_refusal() {
+    let (world, google) = with_identity(World::on(Kind::Sqlite).await, true).await;
+    let login = json!({
+        "type": "authorized_user", "client_id": "a", "client_secret": CANARY, "refresh_token": CANARY,
+        "token_uri": google.url_for("/token"),
+    });
+    std::fs::write(world.folder().join("key"), login.to_string()).unwrap();
+    google.answer_always(Answer::status(400).body(r#"{"error":"invalid_grant","error_description":"It was revoked"}"#));
+    let pubsub = json!({ "topic": "projects/shop/topics/orders", "endpoint": google.url().replace("http:", "https:") });
+    let world = world.destination("receiver", json!({ "http": null, "pubsub": pubsub }));
+    let (is_ok, said, _) = world.command(&["doctor"]).await;
+    assert!(!is_ok && said.contains("It was revoked"), "{said}");
+    assert!(!google.requests()[0].text().contains("auth/pubsub"));
+    world.finish().await;
+}

@@ -14,7 +14,6 @@ use http::{Extensions, HeaderMap};
 use crate::fault::{one_line, root_cause};
 
 pub(crate) const FILE_VARIABLE: &str = "GOOGLE_APPLICATION_CREDENTIALS";
-const SCOPE: &str = "https://www.googleapis.com/auth/pubsub";
 
 /// Only error messages need the name of the identity, so it must not delay a login for long.
 const NAME_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -26,7 +25,8 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub async fn load() -> Result<Self, String> {
-        let credentials = Builder::default().with_scopes([SCOPE]).build().map_err(unusable)?;
+        // A login with gcloud cannot get the narrower scope of Pub/Sub.
+        let credentials = Builder::default().build().map_err(unusable)?;
         let email = async { Builder::default().build_signer().ok()?.client_email().await.ok() };
         let email = tokio::time::timeout(NAME_WAIT_MAX, email).await.ok().flatten();
         Ok(Self { credentials, name: one_line(&email.unwrap_or_else(|| format!("the identity of {}", origin()))) })
@@ -61,9 +61,24 @@ pub(crate) fn unusable(error: build_errors::Error) -> String {
 }
 
 pub(crate) fn no_token(error: impl std::error::Error + 'static) -> String {
-    let cause = root_cause(&error);
+    let cause = match refusal(&error) {
+        Some(reason) => format!("{reason} ({})", root_cause(&error)),
+        None => root_cause(&error),
+    };
     // The parser quotes the line that it cannot read, which may be the whole key.
     failed_login(if cause.contains("PEM") { "private_key is not valid PEM" } else { &cause })
+}
+
+/// Finds Google's reason in the response that one of the errors quotes. The rest of a response may have secrets.
+fn refusal(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+    std::iter::successors(Some(error), |&it| it.source()).find_map(|error| {
+        let text = error.to_string();
+        let (body, _) = text.split_once("body=<")?.1.rsplit_once('>')?;
+        let body: serde_json::Value = serde_json::from_str(body).ok()?;
+        ["/error_description", "/error/message", "/error"]
+            .iter()
+            .find_map(|at| Some(body.pointer(at)?.as_str()?.to_owned()))
+    })
 }
 
 pub(crate) fn failed_login(reason: &str) -> String {
