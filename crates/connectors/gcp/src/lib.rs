@@ -22,3 +22,6 @@ pub use self::{
     source::PubSubSource,
     tokens::{TOKEN_LIFETIME, fetch_token},
 };
+
+/// The attribute in which Google's own clients have the `traceparent`.
+const GOOGLE_TRACE_PARENT: &str = "googclient_traceparent";

@@ -12,7 +12,10 @@ use queuebox_core::{
 use serde::Serialize;
 
 use super::DestinationConfig;
-use crate::fault::{Error, Kind};
+use crate::{
+    GOOGLE_TRACE_PARENT,
+    fault::{Error, Kind},
+};
 
 const REQUEST_BYTES_MAX: usize = 10_000_000;
 const KEY_BYTES_MAX: usize = 1_024;
@@ -81,7 +84,11 @@ fn encode(config: &DestinationConfig, delivery: &Delivery) -> Result<String, Str
             return Err(format!("the header \"{name:.64}\" cannot be an attribute: {problem}; {HINT}"));
         }
     }
-    let attributes = attributes.into_iter().collect();
+    let mut attributes = BTreeMap::from_iter(attributes);
+    let is_wanted = config.settings.sends(GOOGLE_TRACE_PARENT) && !config.omitted_headers.contains(GOOGLE_TRACE_PARENT);
+    if let Some(context) = attributes.get("traceparent").filter(|_| is_wanted && attributes.len() < ATTRIBUTES_MAX) {
+        attributes.insert(GOOGLE_TRACE_PARENT.to_owned(), context.clone());
+    }
     let message = Message { data: STANDARD.encode(&delivery.payload), attributes, ordering_key };
     serde_json::to_string(&message).map_err(|error| error.to_string())
 }

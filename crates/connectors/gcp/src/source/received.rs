@@ -41,7 +41,12 @@ impl Pulled {
 
     pub fn received(&self, subscription: &str) -> Received {
         let message = &self.message;
-        let headers = Vec::from_iter(message.attributes.clone());
+        let mut headers = Vec::from_iter(message.attributes.clone());
+        if let (None, Some(context)) =
+            (headers::last(&headers, "traceparent"), message.attributes.get(crate::GOOGLE_TRACE_PARENT))
+        {
+            headers::set(&mut headers, "traceparent", context);
+        }
         // A repeated publish gets a new id from Pub/Sub, but keeps that of its sender.
         let own_id = headers::last(&headers, "x-message-id").filter(|id| !id.trim().is_empty());
         let mut received = Received {

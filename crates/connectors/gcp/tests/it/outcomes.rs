@@ -102,7 +102,8 @@ async fn a_run_ends_before_a_limit_or_a_refused_message() {
 #[tokio::test]
 async fn a_message_is_held_through_an_outage_and_its_late_acknowledgement_stops_nothing() {
     let (server, intake) = (Recorder::start().await, FakeIntake::new());
-    let message = json!({ "messageId": "1", "orderingKey": "k", "attributes": { "x-message-id": "own" } });
+    let attributes = json!({ "x-message-id": "own", "googclient_traceparent": "context" });
+    let message = json!({ "messageId": "1", "orderingKey": "k", "attributes": attributes });
     let pulled = json!({ "receivedMessages": [{ "ackId": "a", "message": message }] });
     server.answer_next([error(400, "INVALID_ARGUMENT"), Answer::ok().body(pulled.to_string())]);
     server.answer_with(|request| match request.path().rsplit(':').next() {
@@ -129,6 +130,7 @@ async fn a_message_is_held_through_an_outage_and_its_late_acknowledgement_stops_
     assert_eq!(bodies, [json!({}), json!({ "ackIds": ["a"] })], "a reconnect would add an empty one");
     let (_, stored, _) = intake.log().pop().unwrap();
     assert_eq!((stored.message_id.as_deref(), stored.record_key.as_deref()), (Some("own"), Some("k")));
+    assert_eq!(queuebox_core::headers::last(&stored.headers, "traceparent"), Some("context"));
 }
 
 #[tokio::test]
@@ -139,4 +141,12 @@ async fn a_passing_error_keeps_the_client() {
     destination.publish(delivery(0)).await.unwrap_err();
     destination.publish(delivery(1)).await.unwrap();
     assert_eq!(server.count(), 3, "a new client would add an empty request");
+}
+
+#[tokio::test]
+async fn the_trace_context_is_sent_under_both_names() {
+    let (server, destination) = topic().await;
+    destination.publish(with_header("traceparent", "context")).await.unwrap();
+    let attributes = &server.requests()[1].json()["messages"][0]["attributes"];
+    assert_eq!([&attributes["traceparent"], &attributes["googclient_traceparent"]], ["context"; 2]);
 }
