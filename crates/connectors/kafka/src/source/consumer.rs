@@ -218,7 +218,10 @@ impl<'w> Session<'w> {
                     self.hand_out();
                     self.check_if_due();
                 }
-                Some(until) if self.in_flight() == 0 || Instant::now() >= until => return End::Stopped,
+                Some(until) if self.in_flight() == 0 || Instant::now() >= until => {
+                    self.store_positions();
+                    return End::Stopped;
+                }
                 Some(_) => {}
             }
             let mut wake = self.worker.wakes.recv_timeout(self.time_until_next_task());

@@ -42,6 +42,11 @@ impl Progress {
         self.busy.is_empty() && self.paused_until.is_none()
     }
 
+    /// Every record that went to the intake is stored.
+    pub(super) fn has_stored_all(&self) -> bool {
+        self.is_idle() && self.trouble.is_none()
+    }
+
     /// Records with the intake.
     pub(super) fn in_flight(&self) -> usize {
         self.busy.len()

@@ -39,7 +39,7 @@ async fn latest_goes_on_at_the_oldest_record_and_reports_the_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn markers_of_transactions_are_no_backlog() {
+async fn markers_of_transactions_are_no_backlog_and_no_gap() {
     const WAIT: Duration = Duration::from_secs(60);
     let world = world().await;
     let direct = world.direct();
@@ -52,10 +52,20 @@ async fn markers_of_transactions_are_no_backlog() {
         producer.flush(WAIT).unwrap();
         if is_committed { producer.commit_transaction(WAIT) } else { producer.abort_transaction(WAIT) }.unwrap();
     }
-    let config = source(world.cluster(), &unique("qb-"), &[&topic], 100);
-    let running = Running::start(Arc::new(KafkaSource::new(config)), FakeIntake::new());
+    let group = unique("qb-");
+    let config = source(world.cluster(), &group, &[&topic], 100);
+    let start = || Running::start(Arc::new(KafkaSource::new(config.clone())), FakeIntake::new());
+    let running = start();
     running.intake.stores(1).await;
     until("the lag is 0", || async { running.source.backlog().await.filter(|backlog| backlog.waiting == 0) }).await;
+    running.stop().await;
+    assert_eq!(direct.committed(&group, &topic).await, [Some(4)]);
+
+    direct.delete_records(&topic, 4).await;
+    direct.produce(&topic, numbered(0, 0..1)).await;
+    let running = start();
+    running.intake.stores(1).await;
+    assert!(running.intake.gaps().is_empty());
     running.stop().await;
 }
 

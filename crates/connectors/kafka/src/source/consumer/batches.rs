@@ -39,6 +39,8 @@ pub(super) struct Assigned {
     pub progress: Progress,
     /// Why the next record could not be stored, as long as that is so.
     pub unstored: Option<String>,
+    /// The position of the consumer when it was last marked as done.
+    pub stored_position: Option<i64>,
     /// No record was taken yet. The last owner of the partition may have had the first ones.
     is_new: bool,
 }
@@ -97,6 +99,7 @@ impl Session<'_> {
             early: VecDeque::new(),
             progress: Progress::default(),
             unstored: None,
+            stored_position: None,
             is_new: true,
         });
     }
@@ -114,6 +117,7 @@ impl Session<'_> {
     pub(super) fn hand_out(&mut self) {
         if self.swept.elapsed() > SWEEP_PAUSE {
             self.swept = Instant::now();
+            self.store_positions();
             self.partitions.iter().for_each(|assigned| assigned.filled.store(true, Ordering::Release));
         }
         let mut ready: Vec<usize> = (0..self.partitions.len()).filter(|at| self.partitions[*at].is_ready()).collect();

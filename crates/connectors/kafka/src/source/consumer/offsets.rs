@@ -44,6 +44,24 @@ impl Session<'_> {
         }
     }
 
+    /// Also marks as done what the library has skipped: the markers of transactions, and aborted records. An offset that
+    /// stayed before them would look like a gap once Kafka has deleted them.
+    pub(super) fn store_positions(&mut self) {
+        let Ok(positions) = self.consumer.position() else { return };
+        let mut moved = Vec::new();
+        for assigned in self.partitions.iter_mut().filter(|it| it.progress.has_stored_all() && it.early.is_empty()) {
+            let position = positions.find_partition(&assigned.place.0, assigned.place.1).map(|it| it.offset());
+            if let Some(Offset::Offset(offset)) = position
+                && assigned.stored_position.replace(offset) != Some(offset)
+            {
+                moved.push((assigned.place.clone(), offset));
+            }
+        }
+        for (place, offset) in moved {
+            self.store_offset(&place, offset);
+        }
+    }
+
     /// Marks everything before `offset` as done. The library commits it soon, and before it gives the partition away.
     fn store_offset(&self, place: &Place, offset: i64) {
         let mut done = TopicPartitionList::new();
