@@ -8,11 +8,11 @@ const WORLDS: u64 = 2_100;
 /// The name of a module in the path of a test selects its tier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tier {
-    /// The first seeds, in all tests outside of the next two modules. `./dev test engine` and `.ci/run` run them.
+    /// The first seeds, in all tests outside of the next two modules. `.ci/run` runs them.
     Quick,
-    /// They also run those in a module `thorough`.
+    /// `./dev test engine` also runs those in a module `thorough`.
     Thorough,
-    /// `.ci/full worlds` runs those in a module `full`.
+    /// `.ci/full worlds` also runs those in a module `full`.
     Full,
 }
 
@@ -33,7 +33,7 @@ pub fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }
 
-/// Makes tests of functions that take a [`Tier`]: one in each tier, or only in the two tiers of `.ci/run`.
+/// Makes tests of functions that take a [`Tier`]: one in each tier, or only in the first two.
 macro_rules! in_tiers {
     (all: $($test:ident),+ $(,)?) => {
         in_tiers!(without_full: $($test),+);

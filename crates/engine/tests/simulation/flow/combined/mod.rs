@@ -42,7 +42,7 @@ fn judge(seeds: impl IntoIterator<Item = u64>, prints_requests: bool) {
 in_tiers!(all: promises_hold_for_combined_settings);
 
 #[test]
-fn the_gate_has_each_pair_of_settings_and_judges_each_promise() {
+fn the_thorough_tier_has_each_pair_of_settings_and_judges_each_promise() {
     let worlds: Vec<World> = (0..Tier::Thorough.seeds(SEEDS).end).map(World::generate).collect();
     let names = worlds[0].settings().map(|(name, _)| name);
     for (one, other) in (0..names.len()).flat_map(|other| (0..other).map(move |one| (one, other))) {
