@@ -152,6 +152,9 @@ fn limit(relay: &Relay, destination: &Destination, state: &WorkerState) -> Optio
         Some(SharedLimit::Receiver) if settings.group_by.is_some() => {
             format!("a group has its whole share of limits.maxInFlight, which is {}; {RAISE}", settings.max_in_flight)
         }
+        _ if seen.flow.has_paused_batch => {
+            "a batch has failed, and is sent again after the receiver's Retry-After, or else after a second".to_owned()
+        }
         Some(SharedLimit::Receiver) | None => return None,
     })
 }

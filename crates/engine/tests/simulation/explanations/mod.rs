@@ -227,3 +227,10 @@ fn causes_that_do_not_read_the_table_are_caught() {
 fn scheduled_messages_cost_a_healthy_relay_no_statement() {
     run(World { troubles: [Trouble::None; 2], has_many_scheduled: true, ..World::generate(0) }, true).unwrap();
 }
+
+#[test]
+fn a_batch_that_waits_for_retry_after_is_named() {
+    let world = World::generate(31);
+    assert!(world.has_batches && world.has_one_key && world.troubles.contains(&Trouble::Throttled));
+    run(world, true).unwrap();
+}

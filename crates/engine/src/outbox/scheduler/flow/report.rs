@@ -41,6 +41,8 @@ pub struct FlowState {
     pub has_common_failure: bool,
     /// The payloads of its requests fill most of its share of `outbox.maxInFlightBytes`.
     pub lacks_memory: bool,
+    /// A batch has failed, and waits to be sent again. Its rows do not show that.
+    pub has_paused_batch: bool,
     /// Decides the share of the limits that the worker asks the others for.
     pub usage: LimitUsage,
 }

@@ -66,6 +66,10 @@ impl Divisions {
         self.marks.get(&id).is_some_and(|mark| mark.is_paused)
     }
 
+    pub fn has_pause_for(&self, destination: usize) -> bool {
+        self.pauses.values().any(|(to, _)| *to == destination)
+    }
+
     pub fn halve(&mut self, ids: &[Uuid]) {
         self.mark(ids, Mark { max_messages: ids.len().div_ceil(2), failures: 0, is_paused: false });
     }

@@ -191,6 +191,7 @@ impl Queues {
             state.flow.usage = self.outlets[to].flow.limit_usage(keys, has_busy_key[to], now);
             let is_full = self.loads.destinations[to].bytes * 2 > self.config.bytes_per_destination();
             let has_read_ahead = state.queued >= state.in_flight as usize;
+            state.flow.has_paused_batch = self.divisions.has_pause_for(to);
             state.flow.lacks_memory = (is_full && !has_read_ahead) || self.outlets[to].lacks_memory();
         }
         states
