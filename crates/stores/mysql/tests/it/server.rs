@@ -70,6 +70,7 @@ async fn a_rotated_password_is_read_again(server: MySql) {
     let password = Arc::new(Mutex::new("old".to_owned()));
     let source = password.clone();
     let mut config = h.config();
+    config.target.is_from_url = false;
     config.target.username = Secret::fixed(user.clone());
     config.target.password = Some(Secret::from_fn(move || Ok(source.lock().unwrap().as_str().into())));
     let store = Arc::new(MysqlStore::open(config).unwrap());
