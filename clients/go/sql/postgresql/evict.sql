@@ -1,11 +1,17 @@
 -- Ends the sessions of lost workers, and with them their locks. Such a session has sent nothing for a lease, and its message was taken
 -- over or has had no lease for a third of that time. The name of a transaction ends with it, so later work of a session is safe.
-WITH named AS MATERIALIZED (
-    SELECT pid, state_change, CAST(split_part(application_name, ' ', 2) AS uuid) AS id, split_part(application_name, ' ', 3) AS token,
+WITH names AS MATERIALIZED (
+    SELECT pid, string_agg(lpad(to_hex(CAST(objid AS bigint)), 8, '0'), '' ORDER BY classid) AS digits FROM pg_locks
+     WHERE locktype = 'advisory' AND objsubid = 2 AND classid BETWEEN 1902273400 AND 1902273404
+     GROUP BY pid HAVING count(*) = 5
+    UNION
+    SELECT pid, translate(substr(application_name, 10), '- ', '') FROM pg_stat_activity
+     WHERE application_name ~ '^queuebox [0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12} [0-9a-f]{8}$'
+), named AS MATERIALIZED (
+    SELECT pid, state_change, CAST(left(digits, 32) AS uuid) AS id, right(digits, 8) AS token,
            CAST(:lease_ms AS bigint) * interval '1 millisecond' AS lease
-      FROM pg_stat_activity
-     WHERE datname = current_database() AND application_name ~ '^queuebox [0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12} [0-9a-f]{8}$'
-       AND (state = 'active' AND query ~* '^(commit|rollback)') IS NOT TRUE
+      FROM names JOIN pg_stat_activity USING (pid)
+     WHERE datname = current_database() AND (state = 'active' AND query ~* '^(commit|rollback)') IS NOT TRUE
 ), lost AS MATERIALIZED (
     SELECT pid FROM named, LATERAL (SELECT source, claim_token, claimed_at, lease_expires_at FROM inbox WHERE id = named.id LIMIT 1) i
      WHERE source = CAST(:source AS varchar)
