@@ -7,9 +7,9 @@ from pathlib import Path
 parts = runpy.run_path(str(Path(__file__).with_name("parts")))
 
 
-def assign(*names, quick=(), ignored=()):
+def assign(*names, quick=(), ignored=(), module="health"):
     def named(some):
-        return [f"queuebox-tests::it scenarios::new::{name}" for name in some]
+        return [f"queuebox-tests::it scenarios::{module}::{name}" for name in some]
 
     found = parts["assign"](set(named(names)), set(named(quick)), set(named(ignored)))
     return [found.get(test) for test in named(names)]
@@ -19,6 +19,9 @@ class Parts(unittest.TestCase):
     def test_the_gate_runs_a_scenario_on_one_server(self):
         self.assertEqual(assign("a::on_sqlite", "a::on_postgres", "a::on_mysql"), ["databases", "gate", "mysql"])
         self.assertEqual(assign("a_on_mysql::on_kafka", "a_on_mysql::on_nats"), ["brokers", "gate"])
+
+    def test_a_further_scenario_has_its_own_part(self):
+        self.assertEqual(assign("a::on_sqlite", "a::on_postgres", "b", module="new"), ["databases", "scenarios", "scenarios"])
 
     def test_a_quick_scenario_is_not_repeated(self):
         self.assertEqual(assign("a::on_sqlite", "a::on_postgres", quick=["a::on_sqlite"]), ["quick", "databases"])
@@ -33,9 +36,9 @@ class Parts(unittest.TestCase):
     def test_a_change_selects_the_parts_that_it_touches(self):
         self.assertEqual(parts["changed"](["docs/guide/faq.md", ""]), [])
         self.assertEqual(parts["changed"](["crates/stores/mysql/src/lib.rs"]), ["mysql"])
-        self.assertEqual(parts["changed"](["crates/stores/sql/src/lib.rs"]), ["databases", "mysql", "sqlserver"])
-        self.assertEqual(parts["changed"](["crates/engine/src/forward.rs"]), ["worlds"])
-        self.assertEqual(parts["changed"](["crates/cli/src/completions.rs"]), [])
+        self.assertEqual(parts["changed"](["crates/stores/sql/src/lib.rs"]), ["scenarios", "databases", "mysql", "sqlserver"])
+        self.assertEqual(parts["changed"](["crates/engine/src/forward.rs"]), ["scenarios", "worlds"])
+        self.assertEqual(parts["changed"](["crates/cli/src/completions.rs"]), ["scenarios"])
         self.assertEqual(parts["changed"](["Cargo.lock"]), list(parts["PARTS"]))
 
 
