@@ -419,7 +419,8 @@ pub async fn nothing_is_acknowledged_before_the_answer<H: SourceHarness>() {
     let running = run(&harness).await;
     running.intake.hold();
     harness.publish(numbered(0..5)).await;
-    running.intake.holds(5).await;
+    // A source whose first read got only some of them reads no more until it has the answer.
+    running.intake.holds(1).await;
     assert_eq!(harness.outstanding().await, 5);
     running.intake.release();
     all_acknowledged(&harness).await;
