@@ -30,6 +30,8 @@ use crate::plan::{
 const REPORTS_PER_INTERVAL: usize = 200;
 /// When a Relay is checked again whose rollout lacks only the report of a worker.
 const REPORT_EXPECTED_IN: Duration = Duration::from_secs(1);
+/// After this number of failures in a row, as by a broken webhook of its namespace, no other Relay waits for a Relay.
+const FAILURES_MAX: u32 = 3;
 
 /// How often things are done although nothing has changed.
 #[derive(Debug, Clone, Copy)]
@@ -57,6 +59,8 @@ struct Known {
     memory: Memory,
     /// The last refusal of the API server.
     refused: Option<String>,
+    /// Whether its Deployment has yet to get the operator's release.
+    awaits_upgrade: bool,
     /// Failures in a row.
     failures: u32,
 }
@@ -86,6 +90,9 @@ impl Reconcile for Reconciler {
         self.metrics.reconciles.with_label_values(&[if outcome.is_ok() { "ok" } else { "error" }]).inc();
         if let Some(known) = self.known().get_mut(&subject) {
             known.failures = if outcome.is_ok() { 0 } else { known.failures.saturating_add(1) };
+            if known.awaits_upgrade && known.failures >= FAILURES_MAX {
+                self.fleet().record(&title(&subject), Some(Role::Aside));
+            }
         }
         // The scheduler prefers its own work when it is always busy, so half of the time is left for changes.
         let objects = u32::try_from(self.cache.count(subject.kind)).unwrap_or(u32::MAX);
@@ -94,7 +101,9 @@ impl Reconcile for Reconciler {
     }
 
     fn failures(&self, subject: &Subject) -> u32 {
-        self.known().get(subject).map_or(0, |known| known.failures)
+        let failures = self.known().get(subject).map_or(0, |known| known.failures);
+        // The pauses stay short while other Relays wait for news of this one.
+        if self.fleet().is_upgrading(&title(subject)) { failures.min(FAILURES_MAX) } else { failures }
     }
 }
 
@@ -196,12 +205,13 @@ impl Reconciler {
     /// Holds the fleet's lock, so that two Relays cannot take the same turn.
     fn plan(&self, subject: &Subject, observed: &mut Observed) -> Plan {
         let (mut known, mut fleet) = (self.known(), self.fleet());
-        let memory = &mut known.entry(subject.clone()).or_default().memory;
+        let Known { memory, awaits_upgrade, .. } = known.entry(subject.clone()).or_default();
         if subject.kind != Kind::Relay {
             return plan::plan(observed, &self.settings, memory, Timestamp::now());
         }
         observed.turn = fleet.turn(&title(subject), self.cache.count(Kind::Relay));
         let plan = plan::plan(observed, &self.settings, memory, Timestamp::now());
+        *awaits_upgrade = plan.is_upgrade || matches!(plan.role, Role::Candidate(_));
         fleet.record(&title(subject), observed.has_subject().then_some(plan.role));
         plan
     }

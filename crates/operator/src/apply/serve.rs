@@ -16,11 +16,7 @@ use super::{
     metrics::Metrics,
     poll::Samples,
 };
-use crate::plan::{
-    self, Settings,
-    upgrade_progress::{has_stopped, unfinished},
-    workload::Owned,
-};
+use crate::plan::{self, Settings, upgrade_progress::Progress, workload::Owned};
 
 /// What the port shows.
 #[derive(Clone)]
@@ -85,21 +81,17 @@ async fn upgrade(State(parts): State<Parts>) -> Response {
     if !*parts.cache.synced().borrow() {
         return error(StatusCode::SERVICE_UNAVAILABLE, "still reading objects from the API server");
     }
-    let mut relays = Vec::new();
-    let mut stopped_at = Vec::new();
+    let mut progress = Progress::default();
     for namespace in parts.cache.namespaces() {
         let deployments = parts.cache.list(&namespace, Watched::Owned(Owned::Deployment));
         for relay in parts.cache.list(&namespace, Watched::User(Kind::Relay)) {
-            let deployment = deployments.iter().find(|it| it.is_of(&relay));
-            relays.extend(deployment.and_then(|it| unfinished(&relay, it, &parts.settings)));
-            if deployment.is_some_and(|it| has_stopped(&relay, it, &parts.settings)) {
-                stopped_at.push(format!("{namespace}/{}", relay.name()));
+            if let Some(deployment) = deployments.iter().find(|it| it.is_of(&relay)) {
+                progress.add(&relay, deployment, &parts.settings);
             }
         }
     }
-    let status =
-        if relays.is_empty() && stopped_at.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    (status, Json(json!({"unfinished": relays, "stoppedAt": stopped_at}))).into_response()
+    let status = if progress.conclude() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    (status, Json(progress)).into_response()
 }
 
 /// A replica that stands by polls the workers itself. An old count is an error, so that the scaler keeps the number of

@@ -12,8 +12,8 @@ use super::{cause::Cause, object_view::from_json, reason};
 const MESSAGE_BYTES_MAX: usize = 1_000;
 /// Size limit of a summary, which is one line of `kubectl get`.
 const SUMMARY_BYTES_MAX: usize = 240;
-/// Sources of a summary: the first of these that is true and has a message.
-const WORST_FIRST: [(ConditionType, State); 10] = [
+/// The faults in a summary: the first of these that is true and has a message. Warnings and then notices follow them.
+const WORST_FIRST: [(ConditionType, State); 8] = [
     (ConditionType::Crashing, State::True),
     (ConditionType::Stalled, State::True),
     (ConditionType::Ready, State::False),
@@ -22,8 +22,6 @@ const WORST_FIRST: [(ConditionType, State); 10] = [
     (ConditionType::Receiving, State::False),
     (ConditionType::Delivering, State::Unknown),
     (ConditionType::Receiving, State::Unknown),
-    (ConditionType::Reconciling, State::True),
-    (ConditionType::UpgradePending, State::True),
 ];
 
 /// State of a condition.
@@ -120,9 +118,20 @@ impl Conditions {
             find_in_state(&self.list, kind, state).map(|it| it.message.split_whitespace().collect::<Vec<_>>().join(" "))
         };
         let worst = WORST_FIRST.iter().filter_map(|(kind, state)| message(*kind, *state)).find(|it| !it.is_empty());
-        // The warnings of `queuebox check` may stay for good, and would hide whether messages move.
-        let warning = find(&self.list, ConditionType::Warning).filter(|it| it.reason != reason::CHECK_WARNINGS);
-        let worst = worst.or_else(|| warning.and(message(ConditionType::Warning, State::True)));
+        let reason_of = |kind| find(&self.list, kind).map_or("", |it| &it.reason);
+        let is_set_aside = reason_of(ConditionType::UpgradePending) == reason::SET_ASIDE;
+        let warning = reason_of(ConditionType::Warning);
+        // The warnings of `queuebox check` may stay for good, and would hide whether messages move. `Unproven` is a
+        // part of most rollouts.
+        let lesser = [
+            (ConditionType::Warning, ![reason::CHECK_WARNINGS, reason::UNPROVEN].contains(&warning)),
+            (ConditionType::Reconciling, !is_set_aside),
+            (ConditionType::UpgradePending, true),
+            (ConditionType::Warning, warning == reason::UNPROVEN),
+        ];
+        let mut lesser =
+            lesser.into_iter().filter(|(_, counts)| *counts).filter_map(|(kind, _)| message(kind, State::True));
+        let worst = worst.or_else(|| lesser.find(|it| !it.is_empty()));
         let works = [ConditionType::Delivering, ConditionType::Receiving].into_iter();
         let works = works.filter(|kind| message(*kind, State::True).is_some()).map(ConditionType::as_str).next();
         shortened(worst.as_deref().or(works).unwrap_or("Ready"), SUMMARY_BYTES_MAX)
@@ -179,6 +188,16 @@ mod tests {
         let mut conditions = Conditions::new(before.clone(), 2, later);
         conditions.set(ConditionType::Ready, State::False, "Other", "why");
         assert_eq!(conditions.list()[0].last_transition_time.0.to_string(), "2027-01-15T08:01:40Z");
+    }
+
+    #[test]
+    fn a_warning_goes_before_the_notices_of_an_upgrade() {
+        for notice in [ConditionType::UpgradePending, ConditionType::Reconciling] {
+            let mut conditions = Conditions::new(Vec::new(), 1, Timestamp::UNIX_EPOCH);
+            conditions.set(notice, State::True, reason::WAITING_FOR_TURN, "it waits");
+            conditions.set(ConditionType::Warning, State::True, reason::SECRET_DELETED, "Secret db is gone");
+            assert_eq!(conditions.summary(), "Secret db is gone");
+        }
     }
 
     #[test]

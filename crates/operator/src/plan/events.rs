@@ -50,9 +50,10 @@ pub fn transitions(kind: Kind, seen: &ObjectView, after: &[Condition]) -> Vec<Ev
     let is_stalled = find_in_state(after, Type::Stalled, State::True).is_some();
     let mut events = Vec::new();
     for Condition { type_, status, reason, message, .. } in after {
-        let Some(name) = SPOKEN_OF.into_iter().find(|it| it.as_str() == type_) else { continue };
+        let set_aside = (reason == reason::SET_ASIDE).then_some(Type::UpgradePending);
+        let Some(name) = SPOKEN_OF.into_iter().find(|it| it.as_str() == type_).or(set_aside) else { continue };
         let (is_true, is_false) = (status == State::True.as_str(), status == State::False.as_str());
-        let is_bad_when_true = BAD_WHEN_TRUE.contains(&name);
+        let is_bad_when_true = BAD_WHEN_TRUE.contains(&name) || set_aside.is_some();
         let has_no_workers = reason == reason::NO_READY_WORKERS;
         let is_news = match find(&before, name) {
             Some(old) => {

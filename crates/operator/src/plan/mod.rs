@@ -23,6 +23,7 @@ mod history;
 pub mod names;
 pub mod object_view;
 mod observed;
+mod own_fault;
 pub mod pods;
 pub(crate) mod reason;
 pub mod release;

@@ -77,7 +77,27 @@ impl Faults {
 
 /// Whether the worker of a pod is ready.
 pub fn is_ready(pod: &Pod) -> bool {
-    pod.status.iter().flat_map(containers).any(|it| it.name == names::CONTAINER && it.ready)
+    worker(pod).is_some_and(|it| it.ready)
+}
+
+/// Whether the kubelet cannot get the image of a pod's worker.
+pub fn lacks_image(pod: &Pod) -> bool {
+    worker(pod).and_then(waiting).is_some_and(|it| text(&it.reason).contains("Image"))
+}
+
+/// For how long a pod has existed without any start of its worker.
+pub fn unstarted_for(pod: &Pod, now: Timestamp) -> Option<Duration> {
+    let is_preparing = |it: &ContainerStateWaiting| {
+        matches!(text(&it.reason), "ContainerCreating" | "PodInitializing" | "CreateContainerConfigError")
+    };
+    let is_pending = pod.status.as_ref().and_then(|it| it.phase.as_deref()).is_none_or(|phase| phase == "Pending");
+    let is_unstarted = worker(pod).is_none_or(|it| waiting(it).is_some_and(is_preparing));
+    let created = time(&pod.metadata.creation_timestamp).filter(|_| pod.metadata.deletion_timestamp.is_none())?;
+    (is_pending && is_unstarted).then(|| age(created, now))
+}
+
+fn worker(pod: &Pod) -> Option<&ContainerStatus> {
+    pod.status.iter().flat_map(containers).find(|it| it.name == names::CONTAINER)
 }
 
 fn text(field: &Option<String>) -> &str {

@@ -82,6 +82,7 @@ pub const NOT_PAUSED: &str = "NotPaused";
 // UpgradePending.
 pub const WAITING_FOR_TURN: &str = "WaitingForTurn";
 pub const HELD: &str = "Held";
+pub const SET_ASIDE: &str = "SetAside";
 pub const NOT_WAITING: &str = "NotWaiting";
 
 // RolledOut, which also has the reasons of Stalled.

@@ -26,6 +26,8 @@ pub enum Problem {
     Trial,
     /// Workers that wait for an upgrade have a fault.
     Broken,
+    /// Workers that wait for an upgrade are being started or stopped.
+    Unsettled,
 }
 
 /// Since when the problems of one Relay last.

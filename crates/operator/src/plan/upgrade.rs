@@ -7,8 +7,11 @@
 //! - The Relay that tries it, the canary, returns to its earlier release before it would lose its old workers.
 //! - A broken Relay is neither canary nor obstacle. It gets an unproven release only if no Relay could prove it, since
 //!   that release may be its repair. Kubernetes keeps its old pods until new ones are ready.
+//! - A Relay whose upgrade cannot go on for a reason of its own is set aside. It keeps trying, and nobody waits for it.
 //! - A change that users make to their own Relay never waits, and never brings another release with it. So a
 //!   blocked rollout has one cause, and the mistake of one team does not stop the upgrade of all.
+
+use std::time::Duration;
 
 use jiff::Timestamp;
 use queuebox_api::{
@@ -29,6 +32,9 @@ use super::{
     workers::RelayView,
     workload::Workload,
 };
+
+/// How long other Relays wait for a better canary to finish a rollout of its own, or its scaling.
+const SETTLE_MAX: Duration = Duration::from_secs(40);
 
 /// What the Deployment of a Relay gets.
 #[derive(Debug, Clone)]
@@ -83,6 +89,7 @@ struct Case<'a> {
     health: Health,
     /// The operator's release, and the digest of the pods that it makes.
     wanted: (Release, String),
+    has_own_image: bool,
     /// Whether those pods have the operator's image and defaults.
     can_prove: bool,
     rank: Rank,
@@ -115,13 +122,17 @@ pub fn choose(
     let healthy_for = timers.lasting(Problem::Trial, has_wanted && health == Health::Healthy, now);
     // Pods that were just given up still show their faults.
     let broken_for = timers.lasting(Problem::Broken, !has_wanted && !is_changed && health == Health::Broken, now);
+    let unsettled_for =
+        timers.lasting(Problem::Unsettled, !has_wanted && (is_changed || health != Health::Healthy), now);
+    let has_own_image = own.image.as_ref().is_some_and(|image| *image != release.image);
     let case = Case {
         view,
         live,
         turn,
         health: if health == Health::Broken && broken_for < trial { Health::Changing } else { health },
-        can_prove: own.image.as_ref().is_none_or(|image| *image == release.image) && has_all_defaults(wanted, written),
-        rank: rank(view, now),
+        has_own_image,
+        can_prove: !has_own_image && has_all_defaults(wanted, written),
+        rank: rank(view, turn, unsettled_for, now),
         hold: hold(view.seen, wanted.settings),
         now,
         previous: Release::read(live.object, names::PREVIOUS_RELEASE_ANNOTATION, &release),
@@ -138,16 +149,27 @@ pub fn choose(
 
 /// What holds the upgrade of a Relay.
 pub fn hold(relay: &ObjectView, settings: &Settings) -> Option<String> {
-    if relay.annotation(HOLD_UPGRADE_ANNOTATION).is_some_and(|it| it != "false") {
+    if is_held_alone(relay) {
         return Some(format!("the annotation {HOLD_UPGRADE_ANNOTATION}"));
     }
     settings.holds_upgrade.then(|| "upgrade.hold of the chart".to_owned())
 }
 
-fn rank(view: &RelayView<'_>, now: Timestamp) -> Rank {
+fn is_held_alone(relay: &ObjectView) -> bool {
+    relay.annotation(HOLD_UPGRADE_ANNOTATION).is_some_and(|it| it != "false")
+}
+
+fn set_aside(why: &str) -> Cause {
+    Cause::new(reason::SET_ASIDE, format!("the upgrade goes on without this Relay: {why}"))
+}
+
+fn rank(view: &RelayView<'_>, turn: &Turn, unsettled_for: Duration, now: Timestamp) -> Rank {
     let mut attempts = view.fresh(now).flat_map(|sample| &sample.status.destinations).filter_map(|it| it.recent);
-    if view.seen.label(CANARY_LABEL).is_some_and(|it| it != "false") {
+    let is_named = view.seen.label(CANARY_LABEL).is_some_and(|it| it != "false");
+    if is_named && (!turn.is_held_back || is_held_alone(view.seen)) {
         Rank::Named
+    } else if turn.goes_last || unsettled_for >= SETTLE_MAX {
+        Rank::Last
     } else if attempts.any(|it| it.delivered > it.failed) {
         Rank::Busy
     } else {
@@ -203,27 +225,31 @@ impl Case<'_> {
             let proves = self.can_prove && self.health == Health::Healthy;
             return Choice::of(wanted, if proves { Role::Proof } else { Role::Aside });
         }
-        let role = if !is_awaited || self.fails_by_itself() {
+        let waits = self.why_set_aside().filter(|_| is_awaited).map(|why| set_aside(&why));
+        let role = if !is_awaited {
             Role::Aside
+        } else if waits.is_some() {
+            Role::SetAside { is_down: self.live.ready_pods() == 0 }
         } else if self.live.is_overdue() || self.view.rollout_blocked(self.now).is_some() {
             Role::Stuck
         } else {
             Role::Upgrading
         };
-        Choice { previous, awaited: is_awaited.then(|| digest.clone()), ..Choice::of(wanted, role) }
+        Choice { previous, waits, awaited: is_awaited.then(|| digest.clone()), ..Choice::of(wanted, role) }
     }
 
-    /// Whether no release could start here. Old workers look healthy while their connections outlive a password.
-    fn fails_by_itself(&self) -> bool {
-        let is_refused = self.view.faults.crash.as_ref().is_some_and(|it| it.is_login_refused)
-            || self.view.is_login_refused_at_start(self.now);
-        self.live.has_old_pods() && (is_refused || self.view.has_lost_database())
+    fn why_set_aside(&self) -> Option<String> {
+        let is_held = is_held_alone(self.view.seen) && (self.rank != Rank::Named || self.turn.has_run);
+        let held = || is_held.then(|| format!("it has the annotation {HOLD_UPGRADE_ANNOTATION}"));
+        self.view.own_fault(self.live, self.has_own_image || self.turn.has_run, self.now).or_else(held)
     }
 
     /// The Deployment has other pods than the wanted ones. `is_changed`: by users.
     fn replace(&self, current: &Release, is_changed: bool) -> Choice {
         let (wanted, digest) = &self.wanted;
-        let Turn { is_proven, obstacle, candidate } = self.turn;
+        let Turn { is_proven, obstacle, candidate, has_outage, .. } = self.turn;
+        // If the pods of a release fit nowhere, each Relay without a spare pod would go down in turn.
+        let is_at_risk = *has_outage && self.live.stops_all_pods();
         let is_healthy = self.health == Health::Healthy;
         let is_idle = self.view.decision.replicas == 0 || self.live.replicas() == 0;
         let has_run = is_healthy && (*is_proven || current != wanted);
@@ -239,11 +265,17 @@ impl Case<'_> {
                 Health::Changing => false,
                 Health::Broken => candidate.is_none(),
             };
-            is_next && obstacle.is_none() && !is_changed && !is_idle && safe == current
+            is_next && obstacle.is_none() && !is_changed && !is_idle && !is_at_risk && safe == current
         };
         if may_begin && self.hold.is_none() {
             return Choice {
                 is_upgrade: true,
+                waits: self
+                    .view
+                    .refused
+                    .as_ref()
+                    .filter(|it| it.reason == reason::REFUSED)
+                    .map(|it| set_aside(&it.message)),
                 previous: (is_healthy || !is_proven).then(|| current.clone()),
                 awaited: is_healthy.then(|| digest.clone()),
                 ..Choice::of(wanted, if is_healthy { Role::Upgrading } else { Role::Aside })
@@ -258,10 +290,12 @@ impl Case<'_> {
             && self.can_prove
             && self.view.decision.replicas > 0
             && may_recover
+            && !is_at_risk
             && self.view.refused.is_none();
         let waits = obstacle.clone().unwrap_or_else(|| match candidate {
             _ if *is_proven => "the upgrade waits until its workers are ready".to_owned(),
             Some((candidate, _)) => format!("the upgrade waits for Relay {candidate}"),
+            None if is_at_risk => "the upgrade waits, since it has left another Relay without workers".to_owned(),
             None => "the upgrade waits for a Relay with ready workers".to_owned(),
         });
         let waits = match &self.hold {

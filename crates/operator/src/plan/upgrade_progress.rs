@@ -15,6 +15,47 @@ use super::{
     upgrade::hold,
 };
 
+/// The state of an upgrade. Relays are named as `namespace/name`.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Progress {
+    unfinished: Vec<Unfinished>,
+    stopped_at: Vec<String>,
+    set_aside: Vec<String>,
+    #[serde(skip)]
+    has_run: bool,
+}
+
+impl Progress {
+    /// Adds one Relay.
+    pub fn add(&mut self, relay: &ObjectView, deployment: &ObjectView, settings: &Settings) {
+        let name = format!("{}/{}", relay.namespace(), relay.name());
+        self.unfinished.extend(unfinished(relay, deployment, settings));
+        if has_stopped(relay, deployment, settings) {
+            self.stopped_at.push(name.clone());
+        }
+        if relay.conditions().iter().any(|it| it.reason == reason::SET_ASIDE) {
+            self.set_aside.push(name);
+        }
+        let live = DeploymentView::new(deployment);
+        let image = live.pod_spec().and_then(names::worker).and_then(|it| it.image.as_ref());
+        let is_upgraded =
+            !is_behind(deployment, settings) && deployment.annotation(names::UPGRADE_ANNOTATION).is_none();
+        let is_running = live.ready_pods() > 0 && live.is_rolled_out();
+        self.has_run |= is_upgraded && is_running && image == Some(&Release::of(settings).image);
+    }
+
+    /// Leaves out the Relays that are set aside, unless the release runs nowhere. Returns whether nothing is left.
+    pub fn conclude(&mut self) -> bool {
+        let has_others = self.unfinished.iter().any(|it| !self.set_aside.contains(&it.relay));
+        if self.has_run || has_others {
+            self.unfinished.retain(|it| !self.set_aside.contains(&it.relay));
+            self.stopped_at.retain(|it| !self.set_aside.contains(it));
+        }
+        self.unfinished.is_empty() && self.stopped_at.is_empty() && (self.has_run || self.set_aside.is_empty())
+    }
+}
+
 /// A Relay whose workers are being replaced, or wait for that.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct Unfinished {
@@ -45,7 +86,8 @@ pub fn has_stopped(relay: &ObjectView, deployment: &ObjectView, settings: &Setti
     }
     if is_behind(deployment, settings) {
         // If it does not wait for its turn, the checks or the API server refuse its new workers.
-        let waits = find_in_state(&conditions, ConditionType::UpgradePending, State::True).is_some();
+        let waits = find_in_state(&conditions, ConditionType::UpgradePending, State::True)
+            .is_some_and(|it| it.reason != reason::SET_ASIDE);
         return !waits && unfinished(relay, deployment, settings).is_some();
     }
     let of_workers = [reason::ROLLOUT_BLOCKED, reason::PROGRESS_DEADLINE_EXCEEDED, reason::NO_READY_WORKERS];

@@ -15,6 +15,15 @@ pub const WRONG_PORT: u16 = 4_430;
 /// No message has it. New workers notice that only next to workers that have delivered.
 pub const WRONG_TOPIC: &str = "mistyped";
 
+/// What keeps new pods of a namespace from starting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lack {
+    Quota,
+    Node,
+    /// The kubelet gives no reason for a volume that it cannot mount.
+    Volume,
+}
+
 /// The pods of one template.
 #[derive(Debug, Clone)]
 struct ReplicaSet {
@@ -34,7 +43,7 @@ struct ReplicaSet {
     comparison: Option<Comparison>,
 }
 
-/// A Relay in a namespace of its own.
+/// A Relay, by default in a namespace of its own.
 pub struct Team {
     pub observed: Observed,
     /// Whether new workers can log in. Those that run keep their connections.
@@ -42,6 +51,12 @@ pub struct Team {
     pub needs_ca: bool,
     pub is_busy: bool,
     pub is_receiver_down: bool,
+    pub shared_namespace: Option<&'static str>,
+    pub lacks: Option<Lack>,
+    /// Its namespace is deleted, or the operator has lost its rights there.
+    pub is_unreadable: bool,
+    /// The reasons of its Events.
+    pub events: Vec<String>,
     memory: Memory,
     sets: Vec<ReplicaSet>,
     /// The last template that workers have checked, if it is blocked. They keep it in the database.
@@ -78,6 +93,10 @@ impl Team {
             needs_ca: false,
             is_busy: false,
             is_receiver_down: false,
+            shared_namespace: None,
+            lacks: None,
+            is_unreadable: false,
+            events: Vec::new(),
             memory: Memory::default(),
             sets: Vec::new(),
             verdict: None,
@@ -214,7 +233,9 @@ impl Team {
         let wanted = self.deployment().number("/spec/replicas");
         let set = self.wanted_set(second);
         let template = set.template.clone();
-        self.start_workers(second);
+        if self.lacks.is_none() {
+            self.start_workers(second);
+        }
         if !self.sets.iter().any(|it| it.template == template) {
             self.sets.push(set);
         }
@@ -233,8 +254,16 @@ impl Team {
             "updatedReplicas": if surge { 1 } else { wanted }, "readyReplicas": ready, "availableReplicas": ready,
             "conditions": [{"type": "Progressing", "reason": reason}],
         });
+        let is_refused = |set: &ReplicaSet| self.lacks == Some(Lack::Quota) && set.is_ready.is_none();
+        if self.sets.iter().any(is_refused) {
+            let status = &mut deployment.body["status"];
+            status["replicas"] = json!(ready);
+            status["updatedReplicas"] = json!(0);
+            let failure = json!({"type": "ReplicaFailure", "status": "True", "message": "exceeded quota"});
+            status["conditions"].as_array_mut().unwrap().push(failure);
+        }
+        self.observed.pods = self.sets.iter().filter(|it| !is_refused(it)).map(|it| pod(it, self.lacks)).collect();
         self.store_replica_sets(&template);
-        self.observed.pods = self.sets.iter().map(pod).collect();
         let sample =
             |set: &ReplicaSet| Some(Sample { pod: set.template.clone(), at: at(second), status: self.report_of(set)? });
         let samples = self.sets.iter().filter_map(sample).collect();
@@ -277,7 +306,7 @@ impl Team {
     }
 }
 
-fn pod(set: &ReplicaSet) -> Pod {
+fn pod(set: &ReplicaSet, lacks: Option<Lack>) -> Pod {
     let mut container = match set.is_ready {
         Some(true) => json!({"ready": true}),
         None => json!({"state": {"waiting": {"reason": "ContainerCreating"}}}),
@@ -292,7 +321,12 @@ fn pod(set: &ReplicaSet) -> Pod {
     let metadata = json!({
         "name": set.template, "labels": {(names::RELAY_LABEL): "shop", (names::CONFIG_LABEL): set.config},
         "ownerReferences": [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": set.template, "uid": set.template}],
+        "creationTimestamp": at(set.created).to_string(),
     });
+    if lacks == Some(Lack::Node) && set.is_ready.is_none() {
+        let unscheduled = json!({"type": "PodScheduled", "status": "False", "message": "no node fits"});
+        return typed(json!({"metadata": metadata, "status": {"conditions": [unscheduled]}}));
+    }
     typed(json!({"metadata": metadata, "status": {"containerStatuses": [container]}}))
 }
 
@@ -324,8 +358,14 @@ impl Cluster {
     }
 
     pub fn reconcile(&mut self, index: usize) {
-        let name = format!("team-{index}/shop");
-        let turn = self.fleet.turn(&name, self.teams.len());
+        let name = match self.teams[index].shared_namespace {
+            Some(namespace) => format!("{namespace}/shop-{index}"),
+            None => format!("team-{index}/shop"),
+        };
+        if self.teams[index].is_unreadable {
+            return self.fleet.record(&name, None);
+        }
+        let turn = self.fleet.turn(&name, self.teams.iter().filter(|it| !it.is_unreadable).count());
         if self.teams[index].observed.owned(Owned::Deployment).is_empty() {
             self.teams[index].observed.fallback = Release::fallback(&self.deployments(), &self.settings);
         }
@@ -339,6 +379,7 @@ impl Cluster {
             plan_with(&team.observed, &team.observed, outcome, &self.settings, &mut team.memory, at(self.second))
         };
         self.fleet.record(&name, Some(plan.role));
+        team.events.extend(plan.events.iter().map(|it| it.reason.clone()));
         carry_out(&mut team.observed, &plan);
         let after = &mut team.observed.owned.get_mut(&Owned::Deployment).unwrap()[0];
         if let Some(revision) = before.as_ref().and_then(|it| it.annotation(names::REVISION_ANNOTATION)) {

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod fleet_defaults;
+mod neighbours;
 mod rollouts;
 mod through_zero;
 mod worlds;

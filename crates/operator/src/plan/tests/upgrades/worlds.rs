@@ -106,7 +106,10 @@ impl World {
         let is_served =
             |team: &Team| team.deployment().number("/spec/replicas") == 0 || team.running() == Some(team.image());
         self.check(self.able().all(is_served), "the new workers run");
-        let waits = |team: &Team| condition(team.relay(), "UpgradePending").0 == "True";
+        let waits = |team: &Team| match condition(team.relay(), "UpgradePending") {
+            (_, "SetAside") => team.has_password,
+            (state, _) => state == "True",
+        };
         self.check(!self.cluster.teams.iter().any(waits), "none waits in the end");
     }
 }
