@@ -167,7 +167,7 @@ fn plan_with(
         plan.events.extend(events::ignored_replicas(view, before));
         let Some(configuration) = view.configuration else {
             let scaled = view.deployment.as_ref().map(|live| workload::scaled(view.seen, live, view.decision.replicas));
-            plan.desired.extend(scaled.map(|it| fallback::apply(it, view, &observed.replica_sets, now)));
+            plan.desired.extend(scaled.map(|it| fallback::apply(it, view, observed, now)));
             continue;
         };
         let timers = memory.timers.entry(view.seen.name().to_owned()).or_default();
@@ -187,7 +187,7 @@ fn plan_with(
                 view.refused.get_or_insert(Cause::new(reason::LEFTOVER, message));
             }
         }
-        plan.desired.extend(objects.into_iter().map(|it| fallback::apply(it, view, &observed.replica_sets, now)));
+        plan.desired.extend(objects.into_iter().map(|it| fallback::apply(it, view, observed, now)));
     }
     plan.garbage = garbage(observed, &views, &plan.desired);
     plan.desired.retain(|it| !it.is_kept && !held.contains(it.owner.as_str()));

@@ -1,6 +1,7 @@
 //! Keeps the pod template that passed, because Kubernetes starts only the newest one from zero.
 //!
-//! > A stalled Relay that has any workers has its last good ones. Manifests that users replace at zero never run again.
+//! > A stalled Relay that has any workers has its last good ones. After users have corrected it at zero, no earlier
+//! > manifests run. A change that leaves the [blamed](blame) part as it is counts as a restart.
 //!
 //! ```text
 //!   wanted template ──the stalled Relay is scaled, or has lost its good pods──► passed template
@@ -12,6 +13,7 @@
 //! rollout that has no new pods yet.
 
 mod adoption;
+mod blame;
 mod record;
 
 use jiff::Timestamp;
@@ -22,8 +24,9 @@ pub use self::{
     record::{Fallback, Stall, StallKind, Template},
 };
 use super::{
+    Observed,
     deployment::DeploymentView,
-    names,
+    group, names,
     object_view::{ObjectView, sorted, to_json},
     pods,
     workers::RelayView,
@@ -31,10 +34,10 @@ use super::{
 };
 
 /// Adds the record to a desired Deployment, and gives it the passed template while the wanted one has to wait.
-pub fn apply(desired: Desired, view: &RelayView<'_>, replica_sets: &[ObjectView], now: Timestamp) -> Desired {
+pub fn apply(desired: Desired, view: &RelayView<'_>, observed: &Observed, now: Timestamp) -> Desired {
     let Some(live) = view.deployment.as_ref().filter(|_| desired.kind == Owned::Deployment) else { return desired };
     let mut object = ObjectView::from(desired.value);
-    let record = Transition { view, live, wanted: &DeploymentView::new(&object), now }.record(replica_sets);
+    let record = Transition { view, live, wanted: &DeploymentView::new(&object), observed, now }.record();
     if let Some(record) = &record {
         if let (Some(passed), Some(_)) = (&record.passed, &record.postponed) {
             object.body["spec"]["template"] = passed.pod.clone();
@@ -54,24 +57,27 @@ struct Transition<'a> {
     view: &'a RelayView<'a>,
     live: &'a DeploymentView<'a>,
     wanted: &'a DeploymentView<'a>,
+    observed: &'a Observed,
     now: Timestamp,
 }
 
 impl Transition<'_> {
     /// The record after this step. There is none between rollouts.
-    fn record(&self, replica_sets: &[ObjectView]) -> Option<Fallback> {
-        let Fallback { mut passed, mut stall, .. } = self.current_record(replica_sets)?;
+    fn record(&self) -> Option<Fallback> {
+        let Fallback { mut passed, mut stall, .. } = self.current_record()?;
         let id = self.wanted.rollout_id();
         let is_at_zero = self.live.replicas() == 0 || self.wanted.replicas() == 0;
         // This configuration has the defaults of the Deployment's release, so only users change it.
         let is_changed = self.view.configuration.is_some_and(|it| Some(&*it.hash) != self.live.config_hash());
-        if is_changed && is_at_zero {
+        let is_correction = is_changed
+            && stall.as_mut().zip(passed.as_ref()).is_none_or(|(stall, passed)| self.corrects(stall, passed));
+        if is_correction && is_at_zero {
             passed = None;
         }
         let is_return = passed.as_ref().is_some_and(|it| it.id == id);
         // Users choose such a strategy to free a rollout that waits for a spare pod.
         let is_freed = stall.as_ref().is_some_and(|it| it.kind == StallKind::Overdue) && self.wanted.stops_all_pods();
-        if is_changed || is_return || is_freed || self.wanted.is_forced() {
+        if is_correction || is_return || is_freed || self.wanted.is_forced() {
             stall = None;
         }
         let mut postponed = None;
@@ -87,12 +93,28 @@ impl Transition<'_> {
         Some(Fallback { passed, stall, postponed })
     }
 
+    /// Whether the changed manifests may have removed the cause of a stall.
+    fn corrects(&self, stall: &mut Stall, passed: &Template) -> bool {
+        let Self { view, live, observed, .. } = self;
+        let mut maps = observed.owned(Owned::ConfigMap).iter().filter(|it| it.is_of(view.seen));
+        let stalled = maps.find(|it| it.label(names::CONFIG_LABEL) == live.config_hash());
+        let stalled = stalled.and_then(|it| it.body["data"][group::FILE].as_str());
+        let (Some(stalled), Some(changed)) = (stalled, view.configuration) else { return true };
+        // Manifests that have passed are not at fault, and good workers that no longer start need any repair.
+        if [live.config_hash(), Some(&changed.hash)].contains(&passed.config_hash()) || view.unready.is_some() {
+            return true;
+        }
+        let blamed = stall.blamed.take().unwrap_or_else(|| blame::blamed(stall, stalled));
+        blame::is_corrected(stall.blamed.insert(blamed), &changed.text)
+    }
+
     /// The record with what the pods have shown since it was written. `None` if no rollout is going on or begins.
-    fn current_record(&self, replica_sets: &[ObjectView]) -> Option<Fallback> {
-        let Self { view, live, wanted, now } = *self;
+    fn current_record(&self) -> Option<Fallback> {
+        let Self { view, live, wanted, observed, now } = *self;
         let has_passed = view.has_ready_new_worker();
         if !has_passed
-            && let Some(record) = live.fallback().cloned().or_else(|| adoption::adopt(view, live, replica_sets))
+            && let Some(record) =
+                live.fallback().cloned().or_else(|| adoption::adopt(view, live, &observed.replica_sets))
         {
             let is_known = record.stall.as_ref().is_some_and(|it| it.is_of(live.rollout_id()));
             let awaits_delivery = record.stall.as_ref().is_some_and(|it| it.awaits_delivery);

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::blame::Digests;
 use crate::plan::{names, object_view::ObjectView};
 
 /// What the operator can return to until the wanted pods have passed.
@@ -23,7 +24,7 @@ pub struct Template {
     pub pod: Value,
 }
 
-/// It lasts until a new worker is ready, or until users change the manifests or force the rollout.
+/// It lasts until a new worker is ready, or until users change what it blames or force the rollout.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Stall {
@@ -33,6 +34,9 @@ pub struct Stall {
     pub rollout: Option<String>,
     /// The Relay has had no ready worker, and none has delivered since. So its workers know no topics to compare.
     pub awaits_delivery: bool,
+    /// What the check has blamed, as it was then. It is noted at the first change of the manifests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blamed: Option<Digests>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,7 +65,7 @@ impl Template {
 
 impl Stall {
     pub fn new(kind: StallKind, why: &str, rollout: &str) -> Self {
-        Self { kind, why: why.to_owned(), rollout: Some(rollout.to_owned()), awaits_delivery: false }
+        Self { kind, why: why.to_owned(), rollout: Some(rollout.to_owned()), awaits_delivery: false, blamed: None }
     }
 
     pub fn is_of(&self, rollout: &str) -> bool {

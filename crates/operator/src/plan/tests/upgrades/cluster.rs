@@ -173,7 +173,8 @@ impl Team {
             status["destinations"][0]["recent"] = json!({"delivered": u8::from(set.has_delivered)});
             return Some(typed(status));
         }
-        let reason = set.failures.first().map_or("no route for topic".to_owned(), Failure::to_string);
+        let no_route = r#"no route for topic "order.paid", which the running workers deliver (to drop it, add a `drop` route that names it)"#;
+        let reason = set.failures.first().map_or(no_route.to_owned(), Failure::to_string);
         set.is_blocked.then(|| typed(json!({"causes": [{"kind": "RolloutBlocked", "reason": reason}]})))
     }
 

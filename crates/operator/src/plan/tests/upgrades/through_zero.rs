@@ -1,8 +1,8 @@
 //! To zero and back: single cases, and seeded worlds that judge these promises.
 //!
 //! 1. A stalled Relay that has any workers has its last good ones, and no worse one becomes ready.
-//! 2. It stays stalled at zero.
-//! 3. After users have changed the manifests at zero, no earlier manifests run.
+//! 2. It stays stalled at zero, also through changes of what the check has not blamed.
+//! 3. After users have corrected the manifests at zero, no earlier manifests run.
 //! 4. A good commit always heals it.
 
 use queuebox_api::condition::{FORCE_ROLLOUT_ANNOTATION, RESTARTED_AT_ANNOTATION};
@@ -106,6 +106,46 @@ fn the_good_workers_keep_their_service_account_until_the_rollout_ends() {
     }
 }
 
+#[test]
+fn only_a_change_of_what_the_check_has_blamed_ends_a_stall_at_zero() {
+    let mut cluster = Cluster::new("old", vec![team(|it| it.is_busy = true)]);
+    let good = cluster.teams[0].ready_template();
+    route(&mut cluster.teams[0], WRONG_TOPIC);
+    cluster.rounds(4);
+    scale(&mut cluster, 0);
+    cluster.teams[0].set("pod", json!({"resources": {"limits": {"memory": "300Mi"}}}));
+    cluster.teams[0].commit(444);
+    let routes = [WRONG_TOPIC, "invoice.paid"].map(|topic| json!({"topics": [topic], "destinations": ["out"]}));
+    cluster.teams[0].set("routes", json!(routes));
+    for replicas in [0, 1, 0] {
+        scale(&mut cluster, replicas);
+        assert!(is_blocked(&cluster.teams[0]));
+        assert_eq!(cluster.teams[0].ready_template(), good.clone().filter(|_| replicas > 0));
+    }
+    route(&mut cluster.teams[0], "order.**");
+    cluster.rounds(2);
+    assert_eq!(condition(cluster.teams[0].relay(), "Warning"), ("True", "Unproven"));
+}
+
+#[test]
+fn routing_past_a_blamed_destination_is_a_correction() {
+    let mut cluster = blocked_cluster();
+    route(&mut cluster.teams[0], "invoice.paid");
+    scale(&mut cluster, 0);
+    assert_eq!(condition(cluster.teams[0].relay(), "Warning"), ("True", "Unproven"));
+}
+
+#[test]
+fn a_stall_by_an_image_keeps_no_old_routes_after_a_change_at_zero() {
+    let mut cluster = Cluster::new("old", vec![team(|it| it.needs_ca = true)]);
+    cluster.install(NO_CA);
+    cluster.rounds(6);
+    assert!(is_blocked(&cluster.teams[0]));
+    route(&mut cluster.teams[0], "order.**");
+    scale(&mut cluster, 0);
+    assert_eq!(condition(cluster.teams[0].relay(), "Warning"), ("True", "Unproven"));
+}
+
 /// The first Relay is judged. The second one proves the images of upgrades.
 struct World {
     cluster: Cluster,
@@ -167,6 +207,14 @@ impl World {
         let mut returns = 0;
         for _ in 0..120 {
             let was_at_zero = self.team().templates().is_empty();
+            let has_verdict = self.team().relay().spec()["pod"].is_null();
+            if has_verdict && self.rng.random_bool(0.05) {
+                let seconds = self.rng.random_range(31..60);
+                self.team().set("drainTimeout", json!(format!("{seconds}s")));
+                // The status describes the change only after its Deployment is written.
+                self.cluster.reconcile(0);
+                self.cluster.reconcile(0);
+            }
             self.step();
             let templates = self.team().templates();
             returns += usize::from(was_at_zero && !templates.is_empty());

@@ -1,0 +1,101 @@
+//! What the rollout check has blamed for a stall. Only a change of that corrects the manifests.
+//!
+//! Workers of all releases report their verdict as a text, which names each Source, Destination and topic at fault.
+
+use std::collections::BTreeMap;
+
+use queuebox_api::{Kind, Manifests, Target, check, checked::Route};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{Stall, StallKind};
+use crate::plan::{names, object_view::sorted};
+
+/// A part of a Relay's manifests.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Part {
+    Database,
+    Source(String),
+    /// With the routes that lead to it.
+    Destination(String),
+    /// The routes that match a topic.
+    Routes(String),
+    /// The same with their Destinations, which have transforms and tenants too.
+    Delivery(String),
+}
+
+/// Parts with their digests.
+pub type Digests = Vec<(Part, String)>;
+
+/// The parts of these manifests that a stall blames. There are none if the pods did not get as far as a verdict.
+pub fn blamed(stall: &Stall, manifests: &str) -> Digests {
+    let (specs, why) = (Specs::read(manifests), &stall.why);
+    let mut parts = Vec::new();
+    for (kind, name) in specs.connectors.keys().filter(|(kind, name)| why.contains(&format!("{kind} {name}: "))) {
+        parts.push(if *kind == Kind::Source { Part::Source(name.clone()) } else { Part::Destination(name.clone()) });
+    }
+    for (topic, rest) in why.split("topic \"").filter_map(|it| it.split_once("\", which the running workers deliver")) {
+        let is_unrouted = rest.contains("`drop` route") || rest.contains("`no_route`");
+        parts.push(if is_unrouted { Part::Routes(topic.to_owned()) } else { Part::Delivery(topic.to_owned()) });
+    }
+    if why.contains("spec.database") || why.starts_with("database refuses") {
+        parts.push(Part::Database);
+    }
+    parts.iter().filter(|_| stall.kind == StallKind::Blocked).map(|part| (part.clone(), specs.digest(part))).collect()
+}
+
+/// Whether these manifests have changed or removed every blamed part.
+pub fn is_corrected(blamed: &Digests, manifests: &str) -> bool {
+    let specs = Specs::read(manifests);
+    blamed.iter().all(|(part, digest)| specs.digest(part) != *digest)
+}
+
+#[derive(Default)]
+struct Specs {
+    relay: Value,
+    routes: Vec<Route>,
+    connectors: BTreeMap<(Kind, String), Value>,
+}
+
+impl Specs {
+    fn read(text: &str) -> Self {
+        let mut manifests = Manifests::default();
+        manifests.add_text("", text);
+        let routes = check(&manifests, Target::Cluster).relays.pop().map(|it| it.routes).unwrap_or_default();
+        let mut specs = Self { routes, ..Self::default() };
+        for object in manifests.objects {
+            match object.kind {
+                Kind::Relay => specs.relay = object.spec,
+                kind => drop(specs.connectors.insert((kind, object.name), object.spec)),
+            }
+        }
+        specs
+    }
+
+    fn digest(&self, part: &Part) -> String {
+        let connector = |kind: Kind, name: &String| self.connectors.get(&(kind, name.clone()));
+        let mut values = match part {
+            Part::Database => vec![self.relay.get("database")],
+            Part::Source(name) => vec![connector(Kind::Source, name)],
+            Part::Destination(name) => vec![connector(Kind::Destination, name)],
+            Part::Routes(_) | Part::Delivery(_) => Vec::new(),
+        };
+        for (index, route) in self.routes.iter().enumerate().filter(|(_, route)| part.has(route)) {
+            values.push(self.relay["routes"].get(index));
+            if matches!(part, Part::Delivery(_)) {
+                values.extend(route.destinations.iter().map(|name| connector(Kind::Destination, name)));
+            }
+        }
+        names::digest(&sorted(&json!(values)).to_string(), 10)
+    }
+}
+
+impl Part {
+    fn has(&self, route: &Route) -> bool {
+        match self {
+            Self::Database | Self::Source(_) => false,
+            Self::Destination(name) => route.destinations.contains(name),
+            Self::Routes(topic) | Self::Delivery(topic) => route.topics.iter().any(|it| it.matches(topic)),
+        }
+    }
+}
