@@ -22,6 +22,7 @@ use queuebox_api::{Kind, Manifests, Problem, Target, check, checked, load::Objec
 use serde_json::{Value, json};
 
 use super::{
+    cause::Cause,
     controls::Controls,
     history::History,
     names,
@@ -63,6 +64,8 @@ pub struct Outcome {
     pub configurations: BTreeMap<String, Configuration>,
     /// Why no new configuration can be made for workers that have one, by Relay.
     pub kept: BTreeMap<String, Vec<Problem>>,
+    /// The Relays that get no configuration because fields of their manifests are hidden.
+    pub hidden: BTreeMap<String, Cause>,
     /// Why an object is not used in its current state.
     pub problems: BTreeMap<Key, Vec<Problem>>,
     /// Warnings: settings that look wrong, but work.

@@ -63,6 +63,6 @@ impl History {
     }
 }
 
-fn rendering(object: &ObjectView) -> u64 {
+pub fn rendering(object: &ObjectView) -> u64 {
     object.annotation(names::RENDERING_ANNOTATION).and_then(|number| number.parse().ok()).unwrap_or(0)
 }

@@ -19,6 +19,7 @@ pub mod fleet;
 mod garbage;
 pub mod group;
 pub mod health;
+mod hidden_fields;
 mod history;
 pub mod names;
 pub mod object_view;
@@ -123,7 +124,14 @@ pub fn plan(written: &Observed, settings: &Settings, memory: &mut Memory, now: T
     // With the defaults that its workers have, the configuration of a Relay changes only when users change it.
     let defaults_of = |relay: &ObjectView| Release::of_relay(relay, written, settings).within(settings).relay_defaults;
     let observed = defaults::apply(written, defaults_of);
-    plan_with(written, &observed, &configure(&observed), settings, memory, now)
+    let mut outcome = configure(&observed);
+    for relay in &written.relays {
+        if let Some(cause) = hidden_fields::find(relay, written) {
+            outcome.configurations.remove(relay.name());
+            outcome.hidden.insert(relay.name().to_owned(), cause);
+        }
+    }
+    plan_with(written, &observed, &outcome, settings, memory, now)
 }
 
 fn configure(observed: &Observed) -> Outcome {
@@ -224,7 +232,7 @@ fn objects(
     let configuration = &*configured(settings);
     let pod = workload::pod(settings, &configuration.relay.pod);
     let objects = Workload { configuration, pod, settings, choice: Some(&choice), ..wanted }.objects();
-    (choice, objects)
+    (choice, objects.into_iter().map(|it| hidden_fields::record(it, seen, written)).collect())
 }
 
 impl Memory {
@@ -274,7 +282,7 @@ fn view<'a>(
         }),
         controls,
         status: from_json(relay.status()),
-        refused: taken.or_else(kept).or_else(refused),
+        refused: outcome.hidden.get(relay.name()).cloned().or(taken).or_else(kept).or_else(refused),
         hands_off: relay.annotation(RECONCILE_ANNOTATION) == Some("false"),
         upgrade_waits: None,
         last_in_sync: sync_waves::last_after(relay, observed),

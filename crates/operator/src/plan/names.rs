@@ -42,6 +42,8 @@ pub const RELEASE_ANNOTATION: &str = "queuebox.io/release";
 pub const PREVIOUS_RELEASE_ANNOTATION: &str = "queuebox.io/previous-release";
 /// Annotation of Deployments during a rollout: the pod template that passed last, and why the rollout has stalled.
 pub const FALLBACK_ANNOTATION: &str = "queuebox.io/fallback";
+/// Annotation of ConfigMaps: the fields that the manifests had, and in which generations.
+pub const FIELDS_ANNOTATION: &str = "queuebox.io/fields";
 /// Annotation that Kubernetes counts up for each pod template of a Deployment, and copies to its ReplicaSet.
 pub const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 /// Name of the worker's container.

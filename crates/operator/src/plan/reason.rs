@@ -31,6 +31,7 @@ pub const PROGRESS_DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
 pub const ROLLOUT_BLOCKED: &str = "RolloutBlocked";
 pub const REFUSED: &str = "Refused";
 pub const NAME_TAKEN: &str = "NameTaken";
+pub const FIELDS_HIDDEN: &str = "FieldsHidden";
 pub const LEFTOVER: &str = "Leftover";
 
 // Delivering and Receiving.

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::{
     last_good::running,
-    support::{World, client_config, condition, shop_relay},
+    support::{PATIENCE, World, client_config, condition, shop_relay},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,4 +89,34 @@ async fn deprecated_fields_reach_the_workers_and_are_a_warning() {
         assert_eq!(condition(&object, "Accepted").unwrap()["status"], "True");
     }
     operator.settled().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_field_that_an_older_crd_hides_stays_with_the_workers() {
+    let world = World::on(queuebox_testkit::private_kubernetes().await).await;
+    let destination = json!({"http": {"url": "http://out.example/"}, "omitHeaders": ["X-Secret"]});
+    world.apply("Destination", "out", destination.clone()).await;
+    world.apply("Relay", "shop", shop_relay(json!({}))).await;
+    let operator = world.operator().await;
+    let before = running(&world).await;
+    assert!(before.contains("X-Secret"));
+
+    let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/destinations.queuebox.io";
+    let newer = queuebox_api::crd::crd(Kind::Destination);
+    let mut older = newer.clone();
+    let fields = older.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties").unwrap();
+    fields.as_object_mut().unwrap().shift_remove("omitHeaders").unwrap();
+    world.kubernetes.api("PATCH", path, Some(older)).await;
+    world.condition("relays", "shop", "Stalled", "True", "FieldsHidden").await;
+    world.apply("Relay", "shop", shop_relay(json!({"replicas": 2}))).await;
+    world.until("deployments", "shop-relay", "it is scaled", |it| it["spec"]["replicas"] == 2).await;
+    assert_eq!(running(&world).await, before);
+
+    world.kubernetes.api("PATCH", path, Some(newer)).await;
+    let apply = || world.try_apply("Destination", "out", destination.clone());
+    queuebox_testkit::eventually_ok("the field is known again", PATIENCE, apply).await;
+    let is_free = |it: &Value| condition(it, "Stalled").unwrap()["reason"] != "FieldsHidden";
+    world.until("relays", "shop", "no field is hidden", is_free).await;
+    assert_eq!(running(&world).await, before);
+    operator.stop().await;
 }

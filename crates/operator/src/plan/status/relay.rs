@@ -146,7 +146,9 @@ fn progress(view: &RelayView<'_>, fault: Option<Cause>, has_run: bool, step: Ste
         }
         None => down,
     });
-    let stalled = fault.clone().or_else(|| view.refused.clone()).or(down).or(stuck);
+    // A manifest may be invalid only because of its hidden fields.
+    let hidden = view.refused.clone().filter(|it| it.reason == reason::FIELDS_HIDDEN);
+    let stalled = hidden.or_else(|| fault.clone()).or_else(|| view.refused.clone()).or(down).or(stuck);
     let unready =
         if has_run { fault.or_else(|| view.unready.clone()) } else { stalled.clone().or_else(|| going.clone()) };
     Progress { unready, stalled, going }

@@ -4,9 +4,10 @@
 use super::*;
 use crate::plan::object_view::sorted;
 
-/// Kind and digest of each object, without the operator's record of its own options.
+/// Kind and digest of each object, without the operator's records of its options and of the manifests' fields.
 fn digests(observed: &Observed, settings: &Settings) -> String {
     let digest = |mut desired: Desired| {
+        desired.value["metadata"]["annotations"].as_object_mut().unwrap().shift_remove(names::FIELDS_ANNOTATION);
         if desired.kind == Owned::Deployment {
             let annotations = desired.value["metadata"]["annotations"].as_object_mut().unwrap();
             annotations.retain(|name, _| ![names::RELEASE_ANNOTATION, names::APPLIED_ANNOTATION].contains(&&**name));

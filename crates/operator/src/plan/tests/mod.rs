@@ -1,6 +1,7 @@
 //! Plans of small namespaces, carried out in memory.
 
 mod digests;
+mod hidden_fields;
 mod outages;
 mod scaling;
 mod stricter_checks;

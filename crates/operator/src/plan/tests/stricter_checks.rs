@@ -107,6 +107,7 @@ fn fixing_or_deleting_the_refused_source_starts_a_rollout() {
         let before = deployment(&observed);
         step(&mut observed, &mut memory, at(2));
         observed.sources = sources;
+        observed.sources.iter_mut().for_each(|it| it.metadata.generation = Some(2));
         step(&mut observed, &mut memory, at(3));
         assert_ne!(deployment(&observed).at("/spec/template"), before.at("/spec/template"));
         assert_eq!(newest_manifests(&observed).contains("kind: Source"), !observed.sources.is_empty());
@@ -122,6 +123,7 @@ fn a_change_of_the_relay_that_invalidates_a_running_object_is_not_rolled_out() {
     step(&mut observed, &mut memory, at(0));
     let before = deployment(&observed);
     observed.relays[0].body["spec"]["pod"] = json!({});
+    observed.relays[0].metadata.generation = Some(2);
     step(&mut observed, &mut memory, at(1));
     assert_eq!(deployment(&observed).spec(), before.spec());
     let said = stalled(&observed.relays[0]);

@@ -110,6 +110,7 @@ impl Team {
 
     pub fn set(&mut self, field: &str, value: Value) {
         self.observed.relays[0].body["spec"][field] = value;
+        self.observed.relays[0].metadata.generation = Some(self.relay().generation() + 1);
         self.outcome = self.outcome.take().filter(|_| ["replicas", "paused", "autoscaling"].contains(&field));
     }
 
