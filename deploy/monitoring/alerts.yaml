@@ -75,6 +75,14 @@ groups:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxoperatorfails
           summary: "The QueueBox operator cannot write everything that it should"
           description: "Its log names the objects, and what the API server says."
+      - alert: QueueBoxNamespaceUnreadable
+        expr: max by (name) (queuebox_operator_namespace_unreadable) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxnamespaceunreadable
+          summary: "The QueueBox operator cannot read the namespace {{ $labels.name }}"
+          description: "Its workers go on. Restore the operator's Role there, or remove the namespace from watch.namespaces."
   - name: queuebox-outbox
     rules:
       - alert: QueueBoxDeliveryLate

@@ -235,6 +235,7 @@ tests:
       - {series: 'queuebox_condition{kind="Relay",name="a",type="Warning",status="True",reason="FailingSinceRollout"}', values: 1x40}
       - {series: 'queuebox_condition{kind="Relay",name="b",type="Warning",status="True",reason="Unproven"}', values: 1x40}
       - {series: 'queuebox_operator_reconciles_total{outcome="error"}', values: 0+1x40}
+      - {series: 'queuebox_operator_namespace_unreadable{name="gone"}', values: 1x40}
     promql_expr_test:
       - {eval_time: 1m, expr: *firing, exp_samples: []}
       - eval_time: 35m
@@ -247,6 +248,7 @@ tests:
           - {labels: '{alertname="QueueBoxFailingSinceRollout"}', value: 1}
           - {labels: '{alertname="QueueBoxRelayWarning"}', value: 1}
           - {labels: '{alertname="QueueBoxOperatorFails"}', value: 1}
+          - {labels: '{alertname="QueueBoxNamespaceUnreadable"}', value: 1}
   - name: a Relay may stand by or have no workers
     interval: 1m
     input_series:

@@ -4,24 +4,24 @@
 //! Invariants:
 //! - Only the three kinds of QueueBox are watched completely, everything else by the operator's label. Objects of other
 //!   programs cost nothing.
+//! - A namespace is visible only with all of its kinds. One that the operator may not read holds up no other.
 //! - Secrets are never watched or read.
 //! - A follower of a kind learns of every object that a change concerns, after the change is visible here.
+
+mod watches;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
-use futures::{
-    StreamExt,
-    channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded},
-};
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
-    Api, Client, ResourceExt,
+    Client, ResourceExt,
     api::{ApiResource, DynamicObject},
-    core::{GroupVersionKind, TypeMeta},
-    runtime::{WatchStreamExt, watcher},
+    core::GroupVersionKind,
+    runtime::watcher,
 };
 use parking_lot::{Mutex, MutexGuard};
 use queuebox_api::{
@@ -154,6 +154,8 @@ type Kinds = HashMap<Watched, Objects>;
 #[derive(Default)]
 struct Inner {
     namespaces: HashMap<String, Kinds>,
+    /// The namespaces of which a list is forbidden, with what is known of them. They are not in `namespaces`.
+    unreadable: BTreeMap<String, Kinds>,
     /// The followers of changes, by kind.
     followers: HashMap<Kind, UnboundedSender<Subject>>,
     /// Watches that have not received their complete list yet.
@@ -216,44 +218,42 @@ impl Cache {
         self.inner.lock()
     }
 
-    /// Whether the lists are complete.
+    /// The namespaces that the operator is told to watch, but may not read.
+    pub fn unreadable(&self) -> Vec<String> {
+        self.lock().unreadable.keys().cloned().collect()
+    }
+
+    /// Whether the lists of all readable namespaces are complete, and there is such a namespace.
     pub fn synced(&self) -> watch::Receiver<bool> {
         self.synced.subscribe()
     }
 
-    /// Follows one kind in one scope, forever.
-    async fn watch(self, client: Client, kind: Watched, scope: Option<String>) {
-        let resource = kind.resource();
-        let api: Api<DynamicObject> = match &scope {
-            Some(namespace) => Api::namespaced_with(client, namespace, &resource),
-            None => Api::all_with(client, &resource),
-        };
-        let mut stream = watcher(api, kind.config()).default_backoff().boxed();
-        let mut listing: HashMap<String, Objects> = HashMap::new();
-        while let Some(event) = stream.next().await {
-            match event {
-                Ok(watcher::Event::Init) => listing.clear(),
-                Ok(watcher::Event::InitApply(object)) => {
-                    let (namespace, name, entry) = compact(kind, &object);
-                    listing.entry(namespace).or_default().insert(name, entry);
-                }
-                Ok(watcher::Event::InitDone) => self.replace(kind, scope.as_deref(), std::mem::take(&mut listing)),
-                Ok(watcher::Event::Apply(object)) => {
-                    let (namespace, name, entry) = compact(kind, &object);
-                    self.put(kind, &namespace, name, Some(entry));
-                }
-                Ok(watcher::Event::Delete(object)) => {
-                    let (namespace, name, _) = compact(kind, &object);
-                    self.put(kind, &namespace, name, None);
-                }
-                Err(error) => tracing::warn!(kind = resource.kind, %error, "a watch failed, retrying"),
-            }
+    /// Hides a namespace until this kind has been listed again.
+    fn leave_out(&self, kind: Watched, namespace: &str, why: &str) {
+        let mut inner = self.lock();
+        inner.missing.insert((kind, Some(namespace.to_owned())));
+        if !inner.unreadable.contains_key(namespace) {
+            let advice = "restore the operator's Role there, or remove it from watch.namespaces";
+            tracing::warn!(namespace, why, "cannot read a namespace, so it is not served: {advice}");
+            inner.tell_all(namespace);
+            let kinds = inner.namespaces.remove(namespace).unwrap_or_default();
+            inner.unreadable.insert(namespace.to_owned(), kinds);
         }
+        self.report_synced(&inner);
+    }
+
+    /// It needs the lock: if two watches complete their lists together, the one that saw the other incomplete must not
+    /// report last.
+    fn report_synced(&self, inner: &Inner) {
+        let is_left_out = |scope: &Option<String>| scope.as_ref().is_some_and(|it| inner.unreadable.contains_key(it));
+        let has_any = inner.unreadable.is_empty() || !inner.namespaces.is_empty();
+        let synced = has_any && inner.missing.iter().all(|(_, scope)| is_left_out(scope));
+        self.synced.send_if_modified(|known| std::mem::replace(known, synced) != synced);
     }
 
     fn put(&self, kind: Watched, namespace: &str, name: String, entry: Option<Entry>) {
         let mut inner = self.lock();
-        let objects = inner.namespaces.entry(namespace.to_owned()).or_default().entry(kind).or_default();
+        let objects = inner.kinds_of(namespace).entry(kind).or_default();
         let before = match &entry {
             Some(entry) => objects.insert(name.clone(), entry.clone()),
             None => objects.remove(&name),
@@ -267,19 +267,22 @@ impl Cache {
     fn replace(&self, kind: Watched, scope: Option<&str>, listing: HashMap<String, Objects>) {
         let mut inner = self.lock();
         let mut before: HashMap<String, Objects> = HashMap::new();
-        for (namespace, kinds) in &mut inner.namespaces {
-            if scope.is_none_or(|scope| scope == namespace) {
-                before.extend(kinds.remove(&kind).map(|old| (namespace.clone(), old)));
-            }
+        let within = scope.map_or_else(|| inner.namespaces.keys().cloned().collect(), |it| vec![it.to_owned()]);
+        for namespace in within {
+            before.extend(inner.kinds_of(&namespace).remove(&kind).map(|old| (namespace, old)));
         }
         for (namespace, objects) in &listing {
-            inner.namespaces.entry(namespace.clone()).or_default().insert(kind, objects.clone());
+            inner.kinds_of(namespace).insert(kind, objects.clone());
         }
         inner.missing.remove(&(kind, scope.map(str::to_owned)));
-        let synced = inner.missing.is_empty();
-        // While the lock is held: if two watches complete their lists together, the one that saw the other incomplete
-        // must not report last.
-        self.synced.send_if_modified(|known| std::mem::replace(known, synced) != synced);
+        if inner.missing.iter().all(|(_, other)| other.as_deref() != scope)
+            && let Some((namespace, kinds)) = scope.and_then(|it| inner.unreadable.remove_entry(it))
+        {
+            tracing::info!(namespace, "serving a namespace that could not be read before");
+            inner.namespaces.insert(namespace.clone(), kinds);
+            inner.tell_all(&namespace);
+        }
+        self.report_synced(&inner);
         for (namespace, objects) in before.iter().chain(&listing) {
             for (name, entry) in objects {
                 inner.tell(kind, namespace, name, std::iter::once(entry));
@@ -354,6 +357,23 @@ impl Cache {
 }
 
 impl Inner {
+    fn kinds_of(&mut self, namespace: &str) -> &mut Kinds {
+        match self.unreadable.get_mut(namespace) {
+            Some(kinds) => kinds,
+            None => self.namespaces.entry(namespace.to_owned()).or_default(),
+        }
+    }
+
+    /// Informs followers of all Relays, Sources and Destinations of a namespace.
+    fn tell_all(&self, namespace: &str) {
+        for kind in Kind::ALL.map(Watched::User) {
+            let objects = self.namespaces.get(namespace).and_then(|kinds| kinds.get(&kind));
+            for name in objects.into_iter().flat_map(BTreeMap::keys) {
+                self.tell(kind, namespace, name, std::iter::empty());
+            }
+        }
+    }
+
     /// Informs followers of everything that a change of this object concerns. `states`: before and after.
     fn tell<'e>(&self, kind: Watched, namespace: &str, name: &str, states: impl Iterator<Item = &'e Entry>) {
         let Some(kinds) = self.namespaces.get(namespace).filter(|_| !self.followers.is_empty()) else { return };
@@ -421,14 +441,6 @@ impl Inner {
         };
         kinds.iter().map(|(kind, objects)| (*kind, needed(*kind, objects))).collect()
     }
-}
-
-fn compact(kind: Watched, object: &DynamicObject) -> (String, String, Entry) {
-    // Items of a list come without their type.
-    let resource = kind.resource();
-    let types = TypeMeta { api_version: resource.api_version, kind: resource.kind };
-    let whole = to_json(DynamicObject { types: Some(types), ..object.clone() });
-    (object.namespace().unwrap_or_default(), object.name_any(), Entry::new(kind, whole.into()))
 }
 
 #[cfg(test)]

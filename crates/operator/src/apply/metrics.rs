@@ -126,6 +126,18 @@ pub fn conditions(objects: impl Iterator<Item = (Kind, ObjectView)>) -> String {
     encoded(&registry)
 }
 
+/// `queuebox_operator_namespace_unreadable`: one series for each of these namespaces.
+pub fn unreadable(namespaces: &[String]) -> String {
+    let help = "Always 1. A namespace that the operator is told to watch, but may not read";
+    let registry = Registry::new();
+    if let Ok(gauge) = IntGaugeVec::new(Opts::new("queuebox_operator_namespace_unreadable", help), &["name"])
+        && registry.register(Box::new(gauge.clone())).is_ok()
+    {
+        namespaces.iter().for_each(|name| gauge.with_label_values(&[name]).set(1));
+    }
+    encoded(&registry)
+}
+
 /// A metric as the documentation shows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Described {
@@ -153,7 +165,9 @@ pub fn describe() -> Result<Vec<Described>, prometheus::Error> {
         last_transition_time: Time(jiff::Timestamp::UNIX_EPOCH),
     };
     let example = json!({"status": {"conditions": [condition]}});
-    let text = Metrics::new("")?.encode() + &conditions([(Kind::Relay, ObjectView::from(example))].into_iter());
+    let text = Metrics::new("")?.encode()
+        + &unreadable(&[String::new()])
+        + &conditions([(Kind::Relay, ObjectView::from(example))].into_iter());
     let mut described: Vec<Described> = Vec::new();
     for line in text.lines() {
         if let Some((name, help)) = line.strip_prefix("# HELP ").and_then(|line| line.split_once(' ')) {

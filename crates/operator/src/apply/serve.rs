@@ -58,7 +58,7 @@ async fn live() -> Response {
     }
 }
 
-/// Ready once all lists are complete. A replica that stands by is as ready as the leader.
+/// Ready once the readable namespaces are listed. A replica that stands by is as ready as the leader.
 async fn ready(State(parts): State<Parts>) -> Response {
     if parts.metrics.was_synced() {
         Json(json!({"status": "healthy"})).into_response()
@@ -72,7 +72,9 @@ async fn metrics(State(parts): State<Parts>) -> Response {
         let objects = parts.cache.all(Watched::User(kind));
         objects.into_iter().map(move |object| (kind, object))
     });
-    let text = parts.metrics.encode() + &super::metrics::conditions(objects);
+    let text = parts.metrics.encode()
+        + &super::metrics::unreadable(&parts.cache.unreadable())
+        + &super::metrics::conditions(objects);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 

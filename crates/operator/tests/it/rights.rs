@@ -31,9 +31,14 @@ fn rights(rules: &[&Value]) -> BTreeSet<String> {
 
 /// Gives the rights of the files to a ServiceAccount in the namespace, as the chart does for a list of namespaces.
 pub async fn grant(world: &World, account: &str) {
-    let namespace = &world.namespace;
     let made = json!({"metadata": {"name": account}});
     world.kubernetes.api("POST", &world.path("serviceaccounts", ""), Some(made)).await;
+    grant_to(world, &world.namespace, account).await;
+}
+
+/// The same for a ServiceAccount of the namespace `home`.
+async fn grant_to(world: &World, home: &str, account: &str) {
+    let namespace = &world.namespace;
     for file in ["operator-rules", "operator-lease-rules"] {
         let base = format!("/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}");
         let role = json!({"metadata": {"name": format!("{account}-{file}")}, "rules": rules(&format!("{file}.yaml"))});
@@ -41,14 +46,14 @@ pub async fn grant(world: &World, account: &str) {
         let binding = json!({
             "metadata": {"name": format!("{account}-{file}")},
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": format!("{account}-{file}")},
-            "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": namespace}],
+            "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": home}],
         });
         world.kubernetes.api("POST", &format!("{base}/rolebindings"), Some(binding)).await;
     }
     // The API server learns of roles and bindings a moment after it has stored them.
     for (group, resource, verb) in [("queuebox.io", "relays", "list"), ("coordination.k8s.io", "leases", "create")] {
         let review = json!({"spec": {
-            "user": format!("system:serviceaccount:{namespace}:{account}"),
+            "user": format!("system:serviceaccount:{home}:{account}"),
             "resourceAttributes": {"namespace": namespace, "group": group, "resource": resource, "verb": verb},
         }});
         testkit::eventually("the rights are in force", PATIENCE, || async {
@@ -170,4 +175,24 @@ async fn the_rights_of_the_chart_are_enough_and_each_is_used_and_none_is_a_secre
     assert!(refused.is_empty(), "{refused:?}");
     let unused: BTreeSet<&String> = granted.difference(&used).collect();
     assert!(unused.is_empty(), "granted for nothing: {unused:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_namespace_without_rights_holds_up_no_other_and_is_served_when_it_has_them() {
+    let (world, other) = (World::new().await, World::new().await);
+    grant(&world, "operator").await;
+    world.shop().await;
+    other.shop().await;
+    let kubeconfig = world.kubernetes.kubeconfig_for(&world.namespace, "operator").await;
+    let more = [other.namespace.clone(), "deleted".to_owned()];
+    let operator = world.operator_with(&kubeconfig, |options| options.namespaces.extend(more)).await;
+    world.existing("deployments", "shop-relay").await;
+    let unreadable = async |name: &str| operator.series("queuebox_operator_namespace_unreadable", name).await;
+    assert_eq!((unreadable(&other.namespace).await, unreadable("deleted").await), (1, 1));
+    assert_eq!(operator.get("/readyz").await.0, 200);
+
+    grant_to(&other, &world.namespace, "operator").await;
+    other.existing("deployments", "shop-relay").await;
+    assert_eq!((unreadable(&other.namespace).await, unreadable("deleted").await), (0, 1));
+    operator.stop().await;
 }

@@ -259,7 +259,7 @@ impl Operator {
         eventually("more reconciles", PATIENCE, || async { (self.metric(name).await >= wanted).then_some(()) }).await;
     }
 
-    async fn series(&self, name: &str, label: &str) -> u32 {
+    pub async fn series(&self, name: &str, label: &str) -> u32 {
         let text = self.request("/metrics").await.unwrap().text().await.unwrap();
         let series = text.lines().filter(|line| line.starts_with(name) && line.contains(label));
         u32::try_from(series.count()).unwrap()
