@@ -71,13 +71,13 @@ fn unchanged_manifests_give_the_objects_of_earlier_versions() {
     ];
     let expected = [
         "ConfigMap 6ed20a46, ServiceAccount 6372e6b2, Service 5608da44, PodDisruptionBudget 8395b942, \
-         Deployment a392ff82",
+         Deployment 0659b4bd",
         "ConfigMap 8ffc6697, Service 5608da44, PodDisruptionBudget 8395b942, NetworkPolicy bfe14de5, \
-         Deployment 7cac15c8",
+         Deployment 80f271ce",
         "ConfigMap 73feab17, Service 5608da44, Service ea86128f, PodDisruptionBudget 8395b942, \
-         NetworkPolicy bfe14de5, Deployment 10d4cae8",
+         NetworkPolicy bfe14de5, Deployment 65cde743",
         "ConfigMap 8f621181, ServiceAccount 8d503e24, Service bca7ccab, Service aed40138, \
-         PodDisruptionBudget 06923bf6, NetworkPolicy df1c902e, Deployment 3e37e6f1",
+         PodDisruptionBudget 06923bf6, NetworkPolicy df1c902e, Deployment a9a305ea",
     ];
     assert_eq!(actual, expected);
 }

@@ -185,7 +185,8 @@ impl Workload<'_> {
         let volume = |name: &str| Volume { name: name.to_owned(), ..Volume::default() };
         let name = names::config_map(self.seen.name(), &self.configuration.hash);
         let manifests = ConfigMapVolumeSource { name, ..ConfigMapVolumeSource::default() };
-        let tmp = EmptyDirVolumeSource { size_limit: Some(Quantity("64Mi".to_owned())), medium: None };
+        // The Cluster Autoscaler never removes a node on which a pod has a volume on disk.
+        let tmp = EmptyDirVolumeSource { size_limit: Some(Quantity("64Mi".to_owned())), medium: text("Memory") };
         let mut volumes = vec![
             Volume { config_map: Some(manifests), ..volume("manifests") },
             Volume { empty_dir: Some(tmp), ..volume("tmp") },
