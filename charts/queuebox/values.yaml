@@ -110,6 +110,12 @@ leaderElection:
   enabled: true
   # -- Name of the Lease; default: the full name.
   leaseName: ""
+  # -- How long other replicas wait before they take over from a silent leader.
+  leaseDuration: 15s
+  # -- How long the leader goes on without renewing the Lease. Raise it and the duration for a slow API server.
+  renewDeadline: 10s
+  # -- Pause between two attempts to take or renew the Lease.
+  retryPeriod: 2s
 
 console:
   # -- Serve a page with all Relays. It answers port-forwards only: `kubectl queuebox console`.

@@ -93,6 +93,18 @@ spec:
               value: {{ .Values.leaderElection.enabled | quote }}
             - name: QUEUEBOX_LEASE_NAME
               value: {{ include "queuebox.leaseName" . }}
+            {{- with .Values.leaderElection.leaseDuration }}
+            - name: QUEUEBOX_LEASE_DURATION
+              value: {{ . | quote }}
+            {{- end }}
+            {{- with .Values.leaderElection.renewDeadline }}
+            - name: QUEUEBOX_LEASE_RENEW_DEADLINE
+              value: {{ . | quote }}
+            {{- end }}
+            {{- with .Values.leaderElection.retryPeriod }}
+            - name: QUEUEBOX_LEASE_RETRY_PERIOD
+              value: {{ . | quote }}
+            {{- end }}
             - name: QUEUEBOX_CONSOLE
               value: {{ .Values.console.enabled | quote }}
             {{- with .Values.extraEnv }}

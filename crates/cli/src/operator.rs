@@ -3,7 +3,8 @@
 use std::{net::SocketAddr, time::Duration};
 
 use clap::Args;
-use queuebox_operator::Settings;
+use queuebox_api::parse_duration;
+use queuebox_operator::{LeaseTimes, Settings};
 use tokio_util::sync::CancellationToken;
 
 use crate::signals::Signals;
@@ -74,6 +75,18 @@ pub struct Options {
     #[arg(long, value_name = "NAME", env = "QUEUEBOX_LEASE_NAME", default_value = "queuebox-operator")]
     lease_name: String,
 
+    /// How long other replicas wait before they take over from a silent leader.
+    #[arg(long, value_name = "DURATION", env = "QUEUEBOX_LEASE_DURATION", default_value = "15s", value_parser = parse_duration)]
+    lease_duration: Duration,
+
+    /// How long the leader goes on without renewing the Lease. Raise it and the duration for a slow API server.
+    #[arg(long, value_name = "DURATION", env = "QUEUEBOX_LEASE_RENEW_DEADLINE", default_value = "10s", value_parser = parse_duration)]
+    lease_renew_deadline: Duration,
+
+    /// Pause between two attempts to take or renew the Lease.
+    #[arg(long, value_name = "DURATION", env = "QUEUEBOX_LEASE_RETRY_PERIOD", default_value = "2s", value_parser = parse_duration)]
+    lease_retry_period: Duration,
+
     /// Name of this replica in the leader election. Default: the host name.
     #[arg(long, value_name = "NAME", env = "POD_NAME")]
     identity: Option<String>,
@@ -119,6 +132,8 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         leader_election: options.leader_election,
         lease_namespace: options.lease_namespace,
         lease_name: options.lease_name,
+        lease_times: LeaseTimes::new(options.lease_duration, options.lease_renew_deadline, options.lease_retry_period)
+            .map_err(anyhow::Error::msg)?,
         identity: options.identity.unwrap_or_else(crate::serve::host_name),
         listen: crate::listen::usable(options.listen),
         console: options.console,

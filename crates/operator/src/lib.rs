@@ -16,5 +16,5 @@
 pub mod apply;
 pub mod plan;
 
-pub use apply::{Error, Options, metrics::describe as describe_metrics, run, run_in};
+pub use apply::{Error, Options, lease::LeaseTimes, metrics::describe as describe_metrics, run, run_in};
 pub use plan::{Settings, defaults::RelayDefaults, worker_pod};

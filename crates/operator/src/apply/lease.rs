@@ -1,8 +1,8 @@
 //! Leader election with one Lease: takes, renews and releases it.
 //!
 //! Invariants:
-//! - Writes are allowed only while this process holds the Lease. They end by themselves [`RENEW_WITHIN`] after the last
-//!   renewal was *sent*, five seconds before another process may take the Lease.
+//! - Writes are allowed only while this process holds the Lease. They end by themselves at the deadline after the last
+//!   renewal was *sent*, which is before another process may take the Lease.
 //! - Another holder's Lease has ended when it has not changed here for its duration. The holder's clock doesn't matter.
 //! - Losing the Lease is not an error. This process stands by and competes again.
 
@@ -19,20 +19,48 @@ use tokio_util::sync::CancellationToken;
 
 use super::leader_guard::LeaderGuard;
 
-/// How long a Lease is valid for other processes.
-const DURATION: Duration = Duration::from_secs(15);
-/// How long it is valid for this process, from when the renewal was sent.
-const RENEW_WITHIN: Duration = Duration::from_secs(10);
-/// Pause between two attempts.
-const RETRY: Duration = Duration::from_secs(2);
-/// Time limit of a request.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// The times of an election.
+#[derive(Debug, Clone, Copy)]
+pub struct LeaseTimes {
+    /// How long a Lease is valid for other processes.
+    duration: Duration,
+    /// How long it is valid for this process, from when the renewal was sent.
+    renew_deadline: Duration,
+    /// Pause between two attempts.
+    retry_period: Duration,
+}
+
+impl LeaseTimes {
+    /// Checks the times.
+    ///
+    /// # Errors
+    /// They would allow two leaders, or none.
+    pub fn new(duration: Duration, renew_deadline: Duration, retry_period: Duration) -> Result<Self, &'static str> {
+        if duration.subsec_nanos() != 0 || duration > Duration::from_secs(3_600) {
+            Err("--lease-duration: must be whole seconds, and at most 1h")
+        } else if renew_deadline >= duration {
+            Err("--lease-renew-deadline: must be shorter than --lease-duration")
+        } else if retry_period.is_zero() || retry_period > renew_deadline / 2 {
+            Err("--lease-retry-period: must be above 0, and at most half of --lease-renew-deadline")
+        } else {
+            Ok(Self { duration, renew_deadline, retry_period })
+        }
+    }
+
+    fn request_limit(self) -> Duration {
+        self.renew_deadline / 2
+    }
+}
+
+/// Time limit for releasing the Lease.
+const RELEASE_WITHIN: Duration = Duration::from_secs(5);
 
 /// The Lease, and who competes for it.
 pub struct Election {
     leases: Api<Lease>,
     name: String,
     identity: String,
+    times: LeaseTimes,
     gate: LeaderGuard,
     leading: watch::Sender<bool>,
     /// The Lease of another process as last seen, and since when it has not changed.
@@ -46,6 +74,7 @@ impl Election {
         namespace: &str,
         name: &str,
         identity: &str,
+        times: LeaseTimes,
         gate: LeaderGuard,
         leading: watch::Sender<bool>,
     ) -> Self {
@@ -53,6 +82,7 @@ impl Election {
             leases: Api::namespaced(client, namespace),
             name: name.to_owned(),
             identity: identity.to_owned(),
+            times,
             gate,
             leading,
             seen: None,
@@ -66,8 +96,8 @@ impl Election {
             self.tell(self.gate.is_open());
             // Losing the Lease is reported as soon as the guard blocks writes.
             let pause = match self.gate.left() {
-                left if left.is_zero() => RETRY,
-                left => RETRY.min(left),
+                left if left.is_zero() => self.times.retry_period,
+                left => self.times.retry_period.min(left),
             };
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
@@ -94,11 +124,11 @@ impl Election {
         let sent = Instant::now();
         // A leader that waits for a response steps down in time all the same.
         let wait = match self.gate.left() {
-            left if left.is_zero() => ANSWER_WITHIN,
-            left => left.min(ANSWER_WITHIN),
+            left if left.is_zero() => self.times.request_limit(),
+            left => left.min(self.times.request_limit()),
         };
         match tokio::time::timeout(wait, self.take_or_renew()).await {
-            Ok(Ok(true)) => self.gate.open_until(sent + RENEW_WITHIN),
+            Ok(Ok(true)) => self.gate.open_until(sent + self.times.renew_deadline),
             Ok(Ok(false)) => self.gate.close(),
             Ok(Err(error)) => tracing::debug!(%error, "cannot take the lease"),
             Err(_) => tracing::debug!("no response from the API server about the lease"),
@@ -134,8 +164,10 @@ impl Election {
     }
 
     fn has_ended(&mut self, holder: &str, spec: &LeaseSpec) -> bool {
-        let duration =
-            spec.lease_duration_seconds.and_then(|it| u64::try_from(it).ok()).map_or(DURATION, Duration::from_secs);
+        let duration = spec
+            .lease_duration_seconds
+            .and_then(|it| u64::try_from(it).ok())
+            .map_or(self.times.duration, Duration::from_secs);
         match &self.seen {
             Some((known, renewed, since)) if known == holder && *renewed == spec.renew_time => {
                 since.elapsed() > duration
@@ -153,7 +185,7 @@ impl Election {
         let acquired = before.and_then(|it| it.acquire_time.clone()).filter(|_| !taken);
         LeaseSpec {
             holder_identity: Some(self.identity.clone()),
-            lease_duration_seconds: i32::try_from(DURATION.as_secs()).ok(),
+            lease_duration_seconds: i32::try_from(self.times.duration.as_secs()).ok(),
             acquire_time: acquired.or_else(|| Some(now.clone())),
             renew_time: Some(now),
             lease_transitions: Some(transitions + i32::from(taken && before.is_some())),
@@ -181,7 +213,7 @@ impl Election {
                 .await
                 .map(drop)
         };
-        match tokio::time::timeout(ANSWER_WITHIN, given).await {
+        match tokio::time::timeout(RELEASE_WITHIN, given).await {
             Ok(Ok(())) => tracing::info!("released the lease"),
             Ok(Err(error)) => tracing::warn!(%error, "cannot release the lease; it will expire"),
             Err(_) => tracing::warn!("cannot release the lease in time; it will expire"),
@@ -195,4 +227,21 @@ impl Election {
 
 fn is_conflict(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if status.code == 409)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_that_allow_two_leaders_or_none_are_refused() {
+        let error = |millis: [u64; 3]| {
+            let [duration, deadline, period] = millis.map(Duration::from_millis);
+            LeaseTimes::new(duration, deadline, period).err().and_then(|it| it.split(':').next())
+        };
+        assert_eq!(error([137_000, 107_000, 26_000]), None);
+        assert_eq!(error([10_500, 10_200, 2_000]), Some("--lease-duration"));
+        assert_eq!(error([10_000, 10_000, 2_000]), Some("--lease-renew-deadline"));
+        assert_eq!(error([15_000, 10_000, 9_000]), Some("--lease-retry-period"));
+    }
 }

@@ -29,7 +29,7 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use self::{
     cache::Cache,
     leader_guard::LeaderGuard,
-    lease::Election,
+    lease::{Election, LeaseTimes},
     metrics::Metrics,
     poll::Samples,
     reconcile::{Intervals, Reconciler},
@@ -53,6 +53,8 @@ pub struct Options {
     pub lease_namespace: String,
     /// Its name.
     pub lease_name: String,
+    /// Its times.
+    pub lease_times: LeaseTimes,
     /// Identity of this process, unique among the replicas.
     pub identity: String,
     /// Address for health checks, metrics and the backlog.
@@ -130,7 +132,7 @@ pub async fn run_in(config: kube::Config, options: Options, stop: CancellationTo
     let (leading, leads) = watch::channel(!options.leader_election);
     let mut election = options.leader_election.then(|| {
         let (namespace, name) = (&options.lease_namespace, &options.lease_name);
-        Election::new(client.clone(), namespace, name, &options.identity, gate.clone(), leading)
+        Election::new(client.clone(), namespace, name, &options.identity, options.lease_times, gate.clone(), leading)
     });
     let competing = CancellationToken::new();
     let election = {

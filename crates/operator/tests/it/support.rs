@@ -44,6 +44,7 @@ impl World {
     pub async fn operator_with(&self, kubeconfig: &Path, change: impl FnOnce(&mut Options)) -> Operator {
         let config = client_config(kubeconfig).await;
         let port = testkit::free_port();
+        let seconds = Duration::from_secs;
         let mut options = Options {
             namespaces: vec![self.namespace.clone()],
             settings: Settings {
@@ -55,6 +56,7 @@ impl World {
             leader_election: false,
             lease_namespace: self.namespace.clone(),
             lease_name: "queuebox-operator".to_owned(),
+            lease_times: queuebox_operator::LeaseTimes::new(seconds(15), seconds(10), seconds(2)).unwrap(),
             identity: testkit::unique("operator-"),
             listen: ([127, 0, 0, 1], port).into(),
             console: true,
