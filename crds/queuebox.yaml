@@ -91,17 +91,17 @@ spec:
                             description: The key.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -112,6 +112,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -123,17 +126,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -144,6 +147,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                         required:
                         - keyFrom
@@ -158,17 +164,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -179,22 +185,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           tokenFrom:
                             description: The token.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -205,6 +214,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -222,17 +234,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -243,22 +255,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -269,6 +284,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -300,17 +318,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -321,6 +339,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretEncoding:
                             description: >-
@@ -334,17 +355,17 @@ spec:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -355,6 +376,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -427,17 +451,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -448,22 +472,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -474,6 +501,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -497,17 +527,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -518,22 +548,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -544,6 +577,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -587,17 +623,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -608,22 +644,25 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       tokenFrom:
                         description: The token.
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -634,6 +673,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                         x-kubernetes-validations:
                         - message: set exactly one of secretKeyRef, env, file
@@ -999,17 +1041,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1020,6 +1062,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -1039,17 +1084,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1060,6 +1105,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -1087,17 +1135,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1108,6 +1156,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       port:
                         description: Port. Default 5432 for postgres, 1433 for sqlserver, 3306 for mysql.
@@ -1145,9 +1196,7 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               configMapKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a ConfigMap.
                                 type: object
                                 properties:
                                   key:
@@ -1158,18 +1207,21 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1180,6 +1232,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           certFrom:
                             description: Client certificate.
@@ -1188,17 +1243,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1209,6 +1264,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           keyFrom:
                             description: Private key of the client certificate.
@@ -1217,17 +1275,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1238,6 +1296,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           mode:
                             description: |-
@@ -1259,17 +1320,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1280,6 +1341,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name.
@@ -1293,17 +1357,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1314,6 +1378,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   outboxTableName:
@@ -1401,17 +1468,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1422,6 +1489,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -1441,17 +1511,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1462,6 +1532,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -1489,17 +1562,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1510,6 +1583,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       port:
                         description: Port. Default 5432 for postgres, 1433 for sqlserver, 3306 for mysql.
@@ -1547,9 +1623,7 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               configMapKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a ConfigMap.
                                 type: object
                                 properties:
                                   key:
@@ -1560,18 +1634,21 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1582,6 +1659,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           certFrom:
                             description: Client certificate.
@@ -1590,17 +1670,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1611,6 +1691,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           keyFrom:
                             description: Private key of the client certificate.
@@ -1619,17 +1702,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1640,6 +1723,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           mode:
                             description: |-
@@ -1661,17 +1747,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1682,6 +1768,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name.
@@ -1695,17 +1784,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1716,6 +1805,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   sqlite:
@@ -1801,17 +1893,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1822,6 +1914,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -1841,17 +1936,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1862,6 +1957,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -1889,17 +1987,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1910,6 +2008,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       port:
                         description: Port. Default 5432 for postgres, 1433 for sqlserver, 3306 for mysql.
@@ -1947,9 +2048,7 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               configMapKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a ConfigMap.
                                 type: object
                                 properties:
                                   key:
@@ -1960,18 +2059,21 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1982,6 +2084,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           certFrom:
                             description: Client certificate.
@@ -1990,17 +2095,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -2011,6 +2116,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           keyFrom:
                             description: Private key of the client certificate.
@@ -2019,17 +2127,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -2040,6 +2148,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           mode:
                             description: |-
@@ -2061,17 +2172,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2082,6 +2193,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name.
@@ -2095,17 +2209,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2116,6 +2230,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   startupTimeout:
@@ -3800,17 +3917,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -3821,6 +3938,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       port:
                         description: Port.
@@ -3840,9 +3960,7 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               configMapKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a ConfigMap.
                                 type: object
                                 properties:
                                   key:
@@ -3853,18 +3971,21 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -3875,6 +3996,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           certFrom:
                             description: Client certificate.
@@ -3883,17 +4007,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -3904,6 +4028,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           keyFrom:
                             description: Private key of the client certificate.
@@ -3912,17 +4039,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -3933,6 +4060,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           mode:
                             description: |-
@@ -4549,17 +4679,17 @@ spec:
                             description: Password.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -4570,6 +4700,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -4589,17 +4722,17 @@ spec:
                             description: The token.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -4610,6 +4743,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -4640,17 +4776,17 @@ spec:
                             description: Value of the header.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -4661,6 +4797,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -4684,17 +4823,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -4705,6 +4844,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -4724,17 +4866,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -4745,6 +4887,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -4904,17 +5049,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -4925,6 +5070,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       url:
                         description: Address of the proxy, such as http://proxy.internal:3128.
@@ -4986,17 +5134,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -5007,6 +5155,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           separator:
                             description: >-
@@ -5082,17 +5233,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5103,6 +5254,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       secretFrom:
                         description: >-
@@ -5113,17 +5267,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5134,6 +5288,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       standardWebhooks:
                         description: Signatures as defined by Standard Webhooks.
@@ -5156,17 +5313,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -5177,6 +5334,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: >-
@@ -5187,17 +5347,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -5208,6 +5368,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                         type: object
                     type: object
@@ -5247,9 +5410,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -5260,18 +5421,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5282,6 +5446,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -5290,17 +5457,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5311,6 +5478,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -5319,17 +5489,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5340,6 +5510,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   url:
@@ -5356,17 +5529,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -5377,6 +5550,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                 type: object
               kafka:
@@ -5471,17 +5647,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -5492,6 +5668,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -5511,17 +5690,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -5532,6 +5711,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -5559,17 +5741,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5580,6 +5762,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       tokenFrom:
                         description: Access token for OAUTHBEARER. A file is read again every few seconds.
@@ -5588,17 +5773,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5609,6 +5794,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name. Required, except with OAUTHBEARER.
@@ -5637,9 +5825,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -5650,18 +5836,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5672,6 +5861,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -5680,17 +5872,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5701,6 +5893,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -5709,17 +5904,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -5730,6 +5925,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   topic:
@@ -5856,17 +6054,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -5877,6 +6075,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   domain:
                     description: >-
@@ -5897,17 +6098,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -5918,6 +6119,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   passwordFrom:
                     description: Password.
@@ -5926,17 +6130,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -5947,6 +6151,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   servers:
                     description: Comma-separated list of servers, without credentials.
@@ -5984,9 +6191,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -5997,18 +6202,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -6019,6 +6227,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -6027,17 +6238,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -6048,6 +6259,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -6056,17 +6270,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -6077,6 +6291,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   tlsFirst:
@@ -6091,17 +6308,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -6112,6 +6329,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   username:
                     description: User name.
@@ -6242,17 +6462,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -6263,6 +6483,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   properties:
                     description: >-
@@ -6343,9 +6566,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -6356,18 +6577,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -6378,6 +6602,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -6386,17 +6613,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -6407,6 +6634,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -6415,17 +6645,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -6436,6 +6666,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   url:
@@ -6450,17 +6683,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -6471,6 +6704,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   username:
                     description: User name.
@@ -6911,17 +7147,17 @@ spec:
                             description: The key.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -6932,6 +7168,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -6943,17 +7182,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -6964,6 +7203,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                         required:
                         - keyFrom
@@ -6975,17 +7217,17 @@ spec:
                             description: Password.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -6996,6 +7238,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7007,17 +7252,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7028,6 +7273,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           username:
                             description: User name.
@@ -7047,17 +7295,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7068,22 +7316,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           tokenFrom:
                             description: The token.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7094,6 +7345,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7111,17 +7365,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7132,22 +7386,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7158,6 +7415,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7189,17 +7449,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7210,6 +7470,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretEncoding:
                             description: >-
@@ -7223,17 +7486,17 @@ spec:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7244,6 +7507,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7318,17 +7584,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7339,22 +7605,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The app secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7365,6 +7634,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7373,17 +7645,17 @@ spec:
                             description: The verify token that you enter together with the URL.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7394,6 +7666,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7412,17 +7687,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7433,22 +7708,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7459,6 +7737,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7489,17 +7770,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7510,22 +7791,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           tokenFrom:
                             description: The token.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7536,6 +7820,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7553,17 +7840,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7574,22 +7861,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           publicKeyFrom:
                             description: The verification key, in Base64 or PEM.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7600,6 +7890,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7625,17 +7918,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7646,22 +7939,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The client secret of the app, or the webhook secret of the store.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7672,6 +7968,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7691,17 +7990,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7712,22 +8011,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7738,6 +8040,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7761,17 +8066,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7782,22 +8087,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7808,6 +8116,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7831,17 +8142,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7852,22 +8163,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7878,6 +8192,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7901,17 +8218,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7922,22 +8239,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7948,6 +8268,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -7971,17 +8294,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -7992,22 +8315,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The auth token of the account, or the secret of a shared key.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -8018,6 +8344,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -8073,17 +8402,17 @@ spec:
                                 rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                               properties:
                                 env:
-                                  type: string
+                                  description: Name of an environment variable.
                                   maxLength: 253
                                   minLength: 1
+                                  type: string
                                 file:
-                                  maxLength: 2048
+                                  description: Path of a file.
                                   minLength: 1
                                   type: string
+                                  maxLength: 2048
                                 secretKeyRef:
-                                  required:
-                                  - key
-                                  - name
+                                  description: Key of a Secret.
                                   type: object
                                   properties:
                                     key:
@@ -8094,22 +8423,25 @@ spec:
                                       type: string
                                       maxLength: 253
                                       minLength: 1
+                                  required:
+                                  - key
+                                  - name
                               type: object
                             tokenFrom:
                               description: The token.
                               properties:
                                 env:
-                                  type: string
+                                  description: Name of an environment variable.
                                   maxLength: 253
                                   minLength: 1
+                                  type: string
                                 file:
-                                  maxLength: 2048
+                                  description: Path of a file.
                                   minLength: 1
                                   type: string
+                                  maxLength: 2048
                                 secretKeyRef:
-                                  required:
-                                  - key
-                                  - name
+                                  description: Key of a Secret.
                                   type: object
                                   properties:
                                     key:
@@ -8120,6 +8452,9 @@ spec:
                                       type: string
                                       maxLength: 253
                                       minLength: 1
+                                  required:
+                                  - key
+                                  - name
                               type: object
                               x-kubernetes-validations:
                               - message: set exactly one of secretKeyRef, env, file
@@ -8371,17 +8706,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -8392,6 +8727,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -8411,17 +8749,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -8432,6 +8770,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -8459,17 +8800,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -8480,6 +8821,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       tokenFrom:
                         description: Access token for OAUTHBEARER. A file is read again every few seconds.
@@ -8488,17 +8832,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -8509,6 +8853,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name. Required, except with OAUTHBEARER.
@@ -8531,9 +8878,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -8544,18 +8889,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -8566,6 +8914,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -8574,17 +8925,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -8595,6 +8946,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -8603,17 +8957,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -8624,6 +8978,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   topics:
@@ -8739,17 +9096,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -8760,6 +9117,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   domain:
                     description: >-
@@ -8800,17 +9160,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -8821,6 +9181,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   passwordFrom:
                     description: Password.
@@ -8829,17 +9192,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -8850,6 +9213,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   readers:
                     description: |-
@@ -8882,9 +9248,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -8895,18 +9259,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -8917,6 +9284,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -8925,17 +9295,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -8946,6 +9316,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -8954,17 +9327,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -8975,6 +9348,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   tlsFirst:
@@ -8989,17 +9365,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -9010,6 +9386,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   username:
                     description: User name.
@@ -9148,17 +9527,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -9169,6 +9548,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   prefetchCount:
                     description: Largest number of unacknowledged messages. Default 10.
@@ -9201,9 +9583,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -9214,18 +9594,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -9236,6 +9619,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -9244,17 +9630,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -9265,6 +9651,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -9273,17 +9662,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -9294,6 +9683,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   url:
@@ -9308,17 +9700,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -9329,6 +9721,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   username:
                     description: User name.

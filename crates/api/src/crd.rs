@@ -314,12 +314,15 @@ fn bound(schema: &mut Value) {
         }
     }
     if let Some(properties) = object.get_mut("properties").and_then(Value::as_object_mut) {
-        // The same few words at every reference and condition would be a third of the whole.
-        let says_enough = properties.contains_key("secretKeyRef") || properties.contains_key("lastTransitionTime");
+        // The same few words within every reference and condition would be a large part of the whole.
+        let is_condition = properties.contains_key("lastTransitionTime");
+        let is_reference = properties.contains_key("secretKeyRef");
         for (_, property) in properties.iter_mut() {
             bound(property);
-            if says_enough {
+            if is_condition {
                 without_descriptions(property);
+            } else if is_reference && let Some(inner) = property.get_mut("properties").and_then(Value::as_object_mut) {
+                inner.values_mut().for_each(without_descriptions);
             }
         }
     }
@@ -421,7 +424,7 @@ mod tests {
             assert_eq!(definition.spec.names.categories.as_deref(), Some(["queuebox".to_owned()].as_slice()));
         }
         for (name, yaml) in crds() {
-            assert!(yaml.len() < 210_000, "{name} has {} bytes", yaml.len());
+            assert!(yaml.len() < 225_000, "{name} has {} bytes", yaml.len());
             assert!(!yaml.contains("[]"), "{name} has an empty list");
             assert!(!yaml.contains("null"), "{name} has a null");
         }
@@ -435,6 +438,15 @@ mod tests {
         assert!(of_field.and_then(Value::as_str).unwrap().ends_with("Default Auto."));
         let of_type = "How a Kafka client logs in.";
         assert!(crds().iter().all(|(_, yaml)| !yaml.contains(of_type)));
+    }
+
+    #[test]
+    fn the_ways_to_give_a_secret_are_described() {
+        let path = format!("{SPEC}/properties/database/properties/postgres/properties/urlFrom/properties");
+        let crd = crd(Kind::Relay);
+        for field in ["secretKeyRef", "env", "file"] {
+            assert!(crd.pointer(&path).unwrap()[field]["description"].is_string(), "{field}");
+        }
     }
 
     #[test]

@@ -271,17 +271,17 @@ spec:
                             description: Password.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -292,6 +292,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -311,17 +314,17 @@ spec:
                             description: The token.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -332,6 +335,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -362,17 +368,17 @@ spec:
                             description: Value of the header.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -383,6 +389,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -406,17 +415,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -427,6 +436,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -446,17 +458,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -467,6 +479,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -626,17 +641,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -647,6 +662,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       url:
                         description: Address of the proxy, such as http://proxy.internal:3128.
@@ -708,17 +726,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -729,6 +747,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           separator:
                             description: >-
@@ -804,17 +825,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -825,6 +846,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       secretFrom:
                         description: >-
@@ -835,17 +859,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -856,6 +880,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       standardWebhooks:
                         description: Signatures as defined by Standard Webhooks.
@@ -878,17 +905,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -899,6 +926,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: >-
@@ -909,17 +939,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -930,6 +960,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                         type: object
                     type: object
@@ -969,9 +1002,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -982,18 +1013,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1004,6 +1038,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -1012,17 +1049,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1033,6 +1070,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -1041,17 +1081,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1062,6 +1102,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   url:
@@ -1078,17 +1121,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -1099,6 +1142,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                 type: object
               kafka:
@@ -1193,17 +1239,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1214,6 +1260,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -1233,17 +1282,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1254,6 +1303,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -1281,17 +1333,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1302,6 +1354,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       tokenFrom:
                         description: Access token for OAUTHBEARER. A file is read again every few seconds.
@@ -1310,17 +1365,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1331,6 +1386,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name. Required, except with OAUTHBEARER.
@@ -1359,9 +1417,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -1372,18 +1428,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1394,6 +1453,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -1402,17 +1464,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1423,6 +1485,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -1431,17 +1496,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1452,6 +1517,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   topic:
@@ -1578,17 +1646,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -1599,6 +1667,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   domain:
                     description: >-
@@ -1619,17 +1690,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -1640,6 +1711,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   passwordFrom:
                     description: Password.
@@ -1648,17 +1722,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -1669,6 +1743,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   servers:
                     description: Comma-separated list of servers, without credentials.
@@ -1706,9 +1783,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -1719,18 +1794,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1741,6 +1819,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -1749,17 +1830,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1770,6 +1851,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -1778,17 +1862,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1799,6 +1883,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   tlsFirst:
@@ -1813,17 +1900,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -1834,6 +1921,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   username:
                     description: User name.
@@ -1964,17 +2054,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -1985,6 +2075,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   properties:
                     description: >-
@@ -2065,9 +2158,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -2078,18 +2169,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2100,6 +2194,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -2108,17 +2205,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2129,6 +2226,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -2137,17 +2237,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2158,6 +2258,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   url:
@@ -2172,17 +2275,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -2193,6 +2296,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   username:
                     description: User name.

@@ -95,17 +95,17 @@ spec:
                             description: The key.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -116,6 +116,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -127,17 +130,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -148,6 +151,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                         required:
                         - keyFrom
@@ -162,17 +168,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -183,22 +189,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           tokenFrom:
                             description: The token.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -209,6 +218,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -226,17 +238,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -247,22 +259,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -273,6 +288,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -304,17 +322,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -325,6 +343,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretEncoding:
                             description: >-
@@ -338,17 +359,17 @@ spec:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -359,6 +380,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -431,17 +455,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -452,22 +476,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -478,6 +505,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -501,17 +531,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -522,22 +552,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -548,6 +581,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -591,17 +627,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -612,22 +648,25 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       tokenFrom:
                         description: The token.
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -638,6 +677,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                         x-kubernetes-validations:
                         - message: set exactly one of secretKeyRef, env, file
@@ -1003,17 +1045,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1024,6 +1066,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -1043,17 +1088,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1064,6 +1109,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -1091,17 +1139,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1112,6 +1160,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       port:
                         description: Port. Default 5432 for postgres, 1433 for sqlserver, 3306 for mysql.
@@ -1149,9 +1200,7 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               configMapKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a ConfigMap.
                                 type: object
                                 properties:
                                   key:
@@ -1162,18 +1211,21 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1184,6 +1236,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           certFrom:
                             description: Client certificate.
@@ -1192,17 +1247,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1213,6 +1268,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           keyFrom:
                             description: Private key of the client certificate.
@@ -1221,17 +1279,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1242,6 +1300,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           mode:
                             description: |-
@@ -1263,17 +1324,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1284,6 +1345,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name.
@@ -1297,17 +1361,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1318,6 +1382,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   outboxTableName:
@@ -1405,17 +1472,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1426,6 +1493,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -1445,17 +1515,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1466,6 +1536,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -1493,17 +1566,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1514,6 +1587,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       port:
                         description: Port. Default 5432 for postgres, 1433 for sqlserver, 3306 for mysql.
@@ -1551,9 +1627,7 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               configMapKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a ConfigMap.
                                 type: object
                                 properties:
                                   key:
@@ -1564,18 +1638,21 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1586,6 +1663,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           certFrom:
                             description: Client certificate.
@@ -1594,17 +1674,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1615,6 +1695,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           keyFrom:
                             description: Private key of the client certificate.
@@ -1623,17 +1706,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1644,6 +1727,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           mode:
                             description: |-
@@ -1665,17 +1751,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1686,6 +1772,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name.
@@ -1699,17 +1788,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1720,6 +1809,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   sqlite:
@@ -1805,17 +1897,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1826,6 +1918,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -1845,17 +1940,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1866,6 +1961,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -1893,17 +1991,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1914,6 +2012,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       port:
                         description: Port. Default 5432 for postgres, 1433 for sqlserver, 3306 for mysql.
@@ -1951,9 +2052,7 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               configMapKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a ConfigMap.
                                 type: object
                                 properties:
                                   key:
@@ -1964,18 +2063,21 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1986,6 +2088,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           certFrom:
                             description: Client certificate.
@@ -1994,17 +2099,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -2015,6 +2120,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           keyFrom:
                             description: Private key of the client certificate.
@@ -2023,17 +2131,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -2044,6 +2152,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           mode:
                             description: |-
@@ -2065,17 +2176,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2086,6 +2197,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name.
@@ -2099,17 +2213,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2120,6 +2234,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   startupTimeout:
@@ -3804,17 +3921,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -3825,6 +3942,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       port:
                         description: Port.
@@ -3844,9 +3964,7 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               configMapKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a ConfigMap.
                                 type: object
                                 properties:
                                   key:
@@ -3857,18 +3975,21 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -3879,6 +4000,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           certFrom:
                             description: Client certificate.
@@ -3887,17 +4011,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -3908,6 +4032,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           keyFrom:
                             description: Private key of the client certificate.
@@ -3916,17 +4043,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -3937,6 +4064,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           mode:
                             description: |-

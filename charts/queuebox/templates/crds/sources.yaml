@@ -200,17 +200,17 @@ spec:
                             description: The key.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -221,6 +221,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -232,17 +235,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -253,6 +256,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                         required:
                         - keyFrom
@@ -264,17 +270,17 @@ spec:
                             description: Password.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -285,6 +291,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -296,17 +305,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -317,6 +326,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           username:
                             description: User name.
@@ -336,17 +348,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -357,22 +369,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           tokenFrom:
                             description: The token.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -383,6 +398,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -400,17 +418,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -421,22 +439,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -447,6 +468,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -478,17 +502,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -499,6 +523,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretEncoding:
                             description: >-
@@ -512,17 +539,17 @@ spec:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -533,6 +560,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -607,17 +637,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -628,22 +658,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The app secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -654,6 +687,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -662,17 +698,17 @@ spec:
                             description: The verify token that you enter together with the URL.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -683,6 +719,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -701,17 +740,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -722,22 +761,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -748,6 +790,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -778,17 +823,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -799,22 +844,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           tokenFrom:
                             description: The token.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -825,6 +873,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -842,17 +893,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -863,22 +914,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           publicKeyFrom:
                             description: The verification key, in Base64 or PEM.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -889,6 +943,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -914,17 +971,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -935,22 +992,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The client secret of the app, or the webhook secret of the store.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -961,6 +1021,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -980,17 +1043,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1001,22 +1064,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1027,6 +1093,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -1050,17 +1119,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1071,22 +1140,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1097,6 +1169,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -1120,17 +1195,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1141,22 +1216,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1167,6 +1245,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -1190,17 +1271,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1211,22 +1292,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The secret.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1237,6 +1321,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -1260,17 +1347,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1281,22 +1368,25 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           secretFrom:
                             description: The auth token of the account, or the secret of a shared key.
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1307,6 +1397,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                             x-kubernetes-validations:
                             - message: set exactly one of secretKeyRef, env, file
@@ -1362,17 +1455,17 @@ spec:
                                 rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                               properties:
                                 env:
-                                  type: string
+                                  description: Name of an environment variable.
                                   maxLength: 253
                                   minLength: 1
+                                  type: string
                                 file:
-                                  maxLength: 2048
+                                  description: Path of a file.
                                   minLength: 1
                                   type: string
+                                  maxLength: 2048
                                 secretKeyRef:
-                                  required:
-                                  - key
-                                  - name
+                                  description: Key of a Secret.
                                   type: object
                                   properties:
                                     key:
@@ -1383,22 +1476,25 @@ spec:
                                       type: string
                                       maxLength: 253
                                       minLength: 1
+                                  required:
+                                  - key
+                                  - name
                               type: object
                             tokenFrom:
                               description: The token.
                               properties:
                                 env:
-                                  type: string
+                                  description: Name of an environment variable.
                                   maxLength: 253
                                   minLength: 1
+                                  type: string
                                 file:
-                                  maxLength: 2048
+                                  description: Path of a file.
                                   minLength: 1
                                   type: string
+                                  maxLength: 2048
                                 secretKeyRef:
-                                  required:
-                                  - key
-                                  - name
+                                  description: Key of a Secret.
                                   type: object
                                   properties:
                                     key:
@@ -1409,6 +1505,9 @@ spec:
                                       type: string
                                       maxLength: 253
                                       minLength: 1
+                                  required:
+                                  - key
+                                  - name
                               type: object
                               x-kubernetes-validations:
                               - message: set exactly one of secretKeyRef, env, file
@@ -1660,17 +1759,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1681,6 +1780,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           clientAuthentication:
                             description: "How client ID and secret are sent: Form (client_secret_post) or Basic (client_secret_basic). Default Form."
@@ -1700,17 +1802,17 @@ spec:
                               rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                             properties:
                               env:
-                                type: string
+                                description: Name of an environment variable.
                                 maxLength: 253
                                 minLength: 1
+                                type: string
                               file:
-                                maxLength: 2048
+                                description: Path of a file.
                                 minLength: 1
                                 type: string
+                                maxLength: 2048
                               secretKeyRef:
-                                required:
-                                - key
-                                - name
+                                description: Key of a Secret.
                                 type: object
                                 properties:
                                   key:
@@ -1721,6 +1823,9 @@ spec:
                                     type: string
                                     maxLength: 253
                                     minLength: 1
+                                required:
+                                - key
+                                - name
                             type: object
                           extraParams:
                             additionalProperties:
@@ -1748,17 +1853,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1769,6 +1874,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       tokenFrom:
                         description: Access token for OAUTHBEARER. A file is read again every few seconds.
@@ -1777,17 +1885,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1798,6 +1906,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       username:
                         description: User name. Required, except with OAUTHBEARER.
@@ -1820,9 +1931,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -1833,18 +1942,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1855,6 +1967,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -1863,17 +1978,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1884,6 +1999,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -1892,17 +2010,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -1913,6 +2031,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   topics:
@@ -2028,17 +2149,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -2049,6 +2170,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   domain:
                     description: >-
@@ -2089,17 +2213,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -2110,6 +2234,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   passwordFrom:
                     description: Password.
@@ -2118,17 +2245,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -2139,6 +2266,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   readers:
                     description: |-
@@ -2171,9 +2301,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -2184,18 +2312,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2206,6 +2337,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -2214,17 +2348,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2235,6 +2369,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -2243,17 +2380,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2264,6 +2401,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   tlsFirst:
@@ -2278,17 +2418,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -2299,6 +2439,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   username:
                     description: User name.
@@ -2437,17 +2580,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -2458,6 +2601,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   prefetchCount:
                     description: Largest number of unacknowledged messages. Default 10.
@@ -2490,9 +2636,7 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           configMapKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a ConfigMap.
                             type: object
                             properties:
                               key:
@@ -2503,18 +2647,21 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2525,6 +2672,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       certFrom:
                         description: Client certificate.
@@ -2533,17 +2683,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2554,6 +2704,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                       keyFrom:
                         description: Private key of the client certificate.
@@ -2562,17 +2715,17 @@ spec:
                           rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                         properties:
                           env:
-                            type: string
+                            description: Name of an environment variable.
                             maxLength: 253
                             minLength: 1
+                            type: string
                           file:
-                            maxLength: 2048
+                            description: Path of a file.
                             minLength: 1
                             type: string
+                            maxLength: 2048
                           secretKeyRef:
-                            required:
-                            - key
-                            - name
+                            description: Key of a Secret.
                             type: object
                             properties:
                               key:
@@ -2583,6 +2736,9 @@ spec:
                                 type: string
                                 maxLength: 253
                                 minLength: 1
+                            required:
+                            - key
+                            - name
                         type: object
                     type: object
                   url:
@@ -2597,17 +2753,17 @@ spec:
                       rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
                     properties:
                       env:
-                        type: string
+                        description: Name of an environment variable.
                         maxLength: 253
                         minLength: 1
+                        type: string
                       file:
-                        maxLength: 2048
+                        description: Path of a file.
                         minLength: 1
                         type: string
+                        maxLength: 2048
                       secretKeyRef:
-                        required:
-                        - key
-                        - name
+                        description: Key of a Secret.
                         type: object
                         properties:
                           key:
@@ -2618,6 +2774,9 @@ spec:
                             type: string
                             maxLength: 253
                             minLength: 1
+                        required:
+                        - key
+                        - name
                     type: object
                   username:
                     description: User name.
