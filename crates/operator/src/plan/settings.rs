@@ -42,6 +42,9 @@ pub fn worker_pod(text: &str) -> Result<PodSpec, String> {
         single_file: false,
     };
     let report = check(&Manifests { objects: vec![relay], ..Manifests::default() }, Target::Cluster);
+    for warning in report.warnings.iter().filter(|it| it.path.starts_with("spec.pod")) {
+        tracing::warn!(field = warning.path, "--worker-pod: {}", warning.message);
+    }
     let own = report.problems.iter().filter(|problem| problem.path.starts_with("spec.pod"));
     let problems: Vec<String> = own.map(|problem| format!("{}: {}", problem.path, problem.message)).collect();
     if problems.is_empty() {

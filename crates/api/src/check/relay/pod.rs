@@ -1,5 +1,7 @@
 //! Rules of `spec.pod`.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::{EnvVar, HostAlias, Volume, VolumeMount};
 
 use super::pod_fields::{as_in_pod, check_unique};
@@ -11,8 +13,19 @@ const OWN_VOLUMES: [&str; 3] = ["manifests", "secrets", "tmp"];
 /// Where they are mounted.
 const OWN_MOUNTS: [&str; 3] = ["/etc/queuebox/manifests", "/etc/queuebox/secrets", "/tmp"];
 
+/// Labels that the operator sets, and by which it, the chart and users' policies find the workers.
+const OWN_LABELS: [&str; 4] =
+    ["app.kubernetes.io/name", "app.kubernetes.io/managed-by", "queuebox.io/relay", "queuebox.io/config"];
+
+pub(super) fn check_labels(case: &Case<'_>, at: &str, labels: Option<&BTreeMap<String, String>>) {
+    for name in labels.into_iter().flat_map(BTreeMap::keys).filter(|it| OWN_LABELS.contains(&it.as_str())) {
+        case.warning(at, format!("{name} has no effect, because the operator sets this label: use another one"));
+    }
+}
+
 pub(super) fn check_pod(case: &Case<'_>, pod: Option<&PodSpec>) {
     let Some(pod) = pod else { return };
+    check_labels(case, "spec.pod.labels", pod.labels.as_ref());
     super::sidecars::check(case, pod.sidecars.as_ref().map(|it| &it.0));
     if pod.service_account_name.is_some() && pod.service_account_annotations.is_some() {
         let hint = "annotate that ServiceAccount yourself, or remove serviceAccountName";

@@ -35,6 +35,7 @@ pub(super) fn check_strategy(case: &Case<'_>, spec: &StrategySpec) {
 }
 
 pub(super) fn check_service(case: &Case<'_>, spec: &ServiceSpec) {
+    super::pod::check_labels(case, "spec.service.labels", spec.labels.as_ref());
     let kind = spec.type_.unwrap_or_default();
     let of_load_balancer = [
         ("spec.service.loadBalancerClass", spec.load_balancer_class.is_some()),

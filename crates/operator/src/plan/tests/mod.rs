@@ -519,3 +519,14 @@ fn a_sample_is_fresh_for_thirty_seconds() {
     assert!(sample.is_fresh(at(30)) && !sample.is_fresh(at(31)));
     assert_eq!(sample::age(at(5), at(0)), Duration::ZERO, "a clock that goes back makes nothing old");
 }
+
+#[test]
+fn a_label_that_the_operator_overrides_is_a_warning() {
+    let labels = [names::APP_LABEL, names::MANAGED_BY, names::RELAY_LABEL, names::CONFIG_LABEL];
+    let own: BTreeMap<_, _> = labels.map(|it| (it, "mine")).into();
+    let mut observed = namespace(relay(json!({"pod": {"labels": own}})));
+    let plan = plan(&observed, &settings(), &mut Memory::default(), at(0));
+    carry_out(&mut observed, &plan);
+    let message = observed.relays[0].condition("Warning").unwrap()["message"].as_str().unwrap();
+    assert!(labels.iter().all(|it| message.contains(&format!("{it} has no effect"))), "{message}");
+}
