@@ -17,6 +17,7 @@ WRONG = {
     "lease": None,
     "shutdown_grace": -1,
     "handler_timeout": 0,
+    "isolation": "snapshot",
     "tracer": "tracer",
 }
 

@@ -25,6 +25,7 @@ from queuebox import AsyncInboxWorker, DeadLetterError, InboxWorker, Message, Op
 
 kind, address, given = sys.argv[1], sys.argv[2], json.loads(sys.argv[3])
 name = os.environ.get("QUEUEBOX_TEST_PYTHON_STACK") or {"postgresql": "async-psycopg"}.get(kind, "django")
+name = given.pop("framework", name)
 is_async = name.startswith("async")
 go = threading.Event()
 late_tasks: list[asyncio.Task[None]] = []
@@ -87,17 +88,35 @@ def run_blocking(work: Coroutine[Any, Any, None]) -> None:
         work.send(None)
 
 
+def hook(message: Message) -> None:
+    report("waiting", message)
+    go.wait()
+
+
 async def handle(message: Message, tx: Any) -> None:
     sleep = asyncio.sleep if is_async else time.sleep
     report("begin", message)
     if options.tracer:
         log(f"in trace {trace.get()}")
+    steps = [it for it in message.payload.get("steps", []) if it.get("attempt", message.attempt) == message.attempt]
+    for step in steps:
+        if step["do"] == "first":
+            await done(stack.execute(tx, step["text"]))
     await done(stack.execute(tx, f"INSERT INTO effects VALUES ('{message.idempotency_key}')"))
-    for step in message.payload.get("steps", []):
+    for step in steps:
         text = step.get("text")
-        match step["do"] if step.get("attempt", message.attempt) == message.attempt else None:
+        match step["do"]:
             case "sql":
                 await done(stack.execute(tx, text))
+            case "ignore":
+                with suppress(Exception):
+                    await done(stack.execute(tx, text))
+            case "beforeCommit":
+                from sqlalchemy import event
+
+                event.listen(tx, "before_commit", lambda _: hook(message))
+            case "afterCommit":
+                tx.on_commit(lambda: hook(message))
             case "try":
                 with suppress(Exception):
                     await done(stack.execute(tx, text))

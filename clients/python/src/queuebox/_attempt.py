@@ -3,23 +3,30 @@
 import asyncio
 import random
 import threading
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import nullcontext, suppress
 from logging import ERROR, WARNING
 from typing import Any
 
 from ._database import Row, Transaction, result_of
-from ._errors import AttemptError, DeadLetterError, LostError, StoppedError
-from ._inbox import Inbox
+from ._errors import AttemptError, DeadLetterError, LostError, RestartError, StoppedError, causes
+from ._inbox import Inbox, claim_of
 from ._lease import Lease
-from ._mark import EndedError, set_mark, was_ended
+from ._mark import EndedError, mentions_set_transaction, mysql_code, set_mark, sqlstate, was_ended
 from ._message import Message, decode
-from ._sessions import cut_socket, freeze_sqlite, transaction_name
+from ._sessions import cut_socket, freeze_sqlite
 
 Handler = Callable[[Message, Any], Awaitable[object]]
 # The outcome of a cancelled attempt waits this number of seconds for a database that does not end its session.
 PATIENCE = 5
 ENDED = "ended the worker's transaction, so its writes may be saved; check them before you replay the message"
+OWN_NAMES = "so each attempt gets its own application_name; set the option isolation instead"
+RENEWED = (
+    " (the lease was renewed meanwhile: at this isolation level, "
+    "set a lease of more than three times the handler's duration)"
+)
+HOOK_FAILED = "message is processed, but a hook failed after the commit"
 
 
 def vary(seconds: float, share: float) -> float:
@@ -38,6 +45,7 @@ class Attempt:
         self._mysql_session = 0
         self._time_limit: asyncio.TimerHandle | None = None
         self._is_in_handler = False
+        self._hint = ""
         # The lock decides whether the attempt is cancelled or ends by itself.
         self._lock = threading.Lock()
         self._cause: AttemptError | None = None
@@ -58,21 +66,40 @@ class Attempt:
             self.cancel(StoppedError("the worker stops"))
         if self._ending:
             await asyncio.wait([self._ending], timeout=PATIENCE)
-        failure = self._cause or (StoppedError("the worker stops") if self.work.cancelled() else await self.work)
+        failure: BaseException | None = self._cause
+        if failure is None and (self.work.done() or self.committed_at is None):
+            failure = StoppedError("the worker stops") if self.work.cancelled() else await self.work
         if self.lease:
             self.lease.end()
         if self._time_limit:
             self._time_limit.cancel()
-        if failure is not None and self._tx and self._tx.is_committed:
-            self._inbox.report(ERROR, "message is processed, but a hook failed after the commit", self.row, failure)
+        if failure is not None and self.committed_at:
+            self._inbox.report(ERROR, HOOK_FAILED, self.row, failure)
         elif isinstance(failure, LostError):
             self._inbox.report(WARNING, str(failure), self.row)
             await self._inbox.forfeit(self.row)
         elif isinstance(failure, StoppedError):
             await self._inbox.settle("release", self.row)
+        elif isinstance(failure, RestartError):
+            if not self._inbox.avoids_snapshot.is_set():
+                self._inbox.report(WARNING, f"{failure}, {OWN_NAMES}", None)
+            self._inbox.avoids_snapshot.set()
+            await self._inbox.settle("release", self.row)
         elif failure is not None:
             await self._fail(failure)
         return failure
+
+    @property
+    def committed_at(self) -> float | None:
+        return self._tx.committed_at if self._tx else None
+
+    def has_time_limit(self) -> bool:
+        """Says whether a time limit will end what the attempt does now."""
+        return self._is_in_handler and self._options.handler_timeout is not None
+
+    def leave_hooks(self) -> None:
+        """Lets a committed attempt finish while its hooks still run."""
+        self._is_decided.set()
 
     def cancel(self, cause: AttemptError) -> None:
         with self._lock:
@@ -121,21 +148,35 @@ class Attempt:
                     await result_of(self._is_discarded.wait())
                     raise self._cause
             # From here on the transaction itself holds the row.
-            await inbox.change(tx, "complete", self.row)
-        tx.is_committed = True
+            await self._complete(tx)
+        tx.committed_at = time.monotonic()
+
+    async def _complete(self, tx: Transaction[Any]) -> None:
+        try:
+            await self._inbox.change(tx, "complete", self.row)
+        except Exception as error:
+            has_changed = any(mysql_code(it) == 1020 or sqlstate(it) == "40001" for it in causes(error))
+            if has_changed and self.lease and self.lease.was_renewed():
+                self._hint = RENEWED
+            raise
 
     async def _call_in(self, tx: Transaction[Any], handler: Handler, message: Message) -> None:
         """Calls the handler, and fails if it has failed or has ended the transaction."""
         inbox = self._inbox
-        await inbox.prepare(tx, str(self.row["claim_token"]))
+        await inbox.prepare(tx, str(self.row["claim_token"]), self._options.isolation)
         if inbox.dialect == "sqlite":
             # A write in front keeps every other writer out, so no other worker can take over the message.
             await inbox.change(tx, "renew", self.row)
-        name = transaction_name(self.row) if inbox.dialect == "postgresql" else ""
-        await set_mark(inbox.dialect, tx, name)
+        may_query = inbox.dialect == "postgresql" and not inbox.avoids_snapshot.is_set()
+        keeps_snapshot = await set_mark(inbox.dialect, tx, claim_of(self.row), may_query=may_query)
+        if keeps_snapshot and not self._options.isolation:
+            # A handler that begins with LOCK TABLE would read rows from before its lock.
+            raise RestartError("the default isolation level is above read committed")
         failure = self._cause or await self._call(handler, message, tx)
-        if not self._cause and await was_ended(inbox.dialect, tx, name, failure):
+        if not self._cause and await was_ended(inbox.dialect, tx, failure):
             raise EndedError(ENDED if failure is None else f"{ENDED}: {inbox.describe(failure)}") from failure
+        if may_query and any(map(mentions_set_transaction, causes(failure))):
+            raise RestartError("a handler runs SET TRANSACTION")
         if failure is not None:
             raise failure
 
@@ -154,7 +195,7 @@ class Attempt:
 
     async def _fail(self, failure: BaseException) -> None:
         inbox, row = self._inbox, self.row
-        reason = f"handler: {inbox.describe(failure)}"
+        reason = f"handler: {inbox.describe(failure)}{self._hint}"
         if isinstance(failure, DeadLetterError) or row["attempt"] + 1 >= self._options.max_attempts:
             inbox.report(ERROR, "message failed, it is a dead letter now", row, failure)
             await inbox.dead_letter(row, reason)
@@ -192,10 +233,9 @@ class Attempt:
                 self._is_discarded.set()
             # A query that waits for a lock does not notice a closed socket.
             if inbox.dialect == "mysql":
-                await inbox.end_session(f"KILL {self._mysql_session:d}")
+                await inbox.kill_mysql(self._mysql_session)
             elif inbox.dialect == "postgresql":
-                named = f"application_name = '{transaction_name(self.row)}'"
-                await inbox.end_session(f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {named}")
+                await inbox.transact(lambda other: inbox.execute(other, "kill", **claim_of(self.row)))
         except Exception as error:  # noqa: BLE001 - Each driver has errors of its own.
             inbox.report(WARNING, "cannot cancel the query of a handler", self.row, error)
 

@@ -26,10 +26,8 @@ class Result(NamedTuple):
 class Transaction(ABC, Generic[Tx]):
     driver: Any
     """The connection of the driver itself."""
-    is_committed = False
-    """An adapter whose framework runs hooks after the commit sets it before them."""
-    begins_lazily = False
-    """The driver knows of the transaction only after the first call of `execute`."""
+    committed_at: float | None = None
+    """The monotonic time of the commit. An adapter whose framework runs hooks afterwards sets it before them."""
     last_statement: tuple[str, Row] | None = None
     """The adapter runs it after the commit or rollback, and closes the connection if that fails."""
 

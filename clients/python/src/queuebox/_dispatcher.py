@@ -6,14 +6,18 @@ import time
 from collections.abc import Callable
 from logging import ERROR, WARNING
 
-from ._attempt import Attempt, Handler, vary
+from ._attempt import HOOK_FAILED, Attempt, Handler, vary
 from ._database import Row
-from ._errors import StoppedError
+from ._errors import RestartError, StoppedError
 from ._inbox import Inbox
 from ._listener import listen
 from ._tracing import untraced
 
 MAX_ABANDONED = 100
+# Hooks after the commit keep their place for this number of seconds, so that quick ones stay in order.
+HOOK_TIME = 1
+# Abandoned hooks keep their connections. This is their limit where no pool gives one.
+MAX_HOOKS = 10
 # A cancelled handler has this number of seconds to clean up, before it is reported or left behind.
 CLEAN_UP = 1
 # After this number of leases, a handler without a time limit counts as stuck.
@@ -31,6 +35,7 @@ class Dispatcher:
         self._abandoned: dict[Attempt, asyncio.Task[None]] = {}
         self._limit = self._options.max_concurrency
         self._quiet_since = -math.inf
+        self._grace_ends = math.inf
         self._processed = self._failed_claims = 0
         self._first_failure: BaseException | None = None
         self.wake = asyncio.Event()
@@ -45,17 +50,22 @@ class Dispatcher:
         with untraced():
             listener = asyncio.create_task(listen(self._inbox, self._on_notification)) if listens else None
         watcher = asyncio.create_task(self._watch())
+        hook_watcher = asyncio.create_task(self._watch_hooks())
         try:
             await self._dispatch()
         finally:
             if listener:
                 listener.cancel()
+            self._grace_ends = time.monotonic() + self._options.shutdown_grace
             if self._running:
                 await asyncio.wait(self._running.values(), timeout=self._options.shutdown_grace)
             for attempt in self._running:
                 attempt.cancel(StoppedError("the worker stops"))
             await asyncio.gather(*self._running.values())
             watcher.cancel()
+            hook_watcher.cancel()
+            if hooks := self._abandoned_hooks():
+                await asyncio.wait(hooks, timeout=self._grace_ends - time.monotonic())
             if self._abandoned:
                 await asyncio.wait(self._abandoned.values(), timeout=CLEAN_UP)
             if listener:
@@ -67,10 +77,10 @@ class Dispatcher:
     def _handler_problem(self) -> str | None:
         options, abandoned = self._options, list(self._abandoned)
         begun_before = time.monotonic() - STUCK_LEASES * options.lease
-        stuck = [attempt for attempt in self._running.copy() if attempt.claimed < begun_before]
+        stuck = [it for it in self._running.copy() if it.claimed < begun_before and not it.has_time_limit()]
         if len(abandoned) >= MAX_ABANDONED:
             reason, oldest = f"{MAX_ABANDONED} abandoned handlers still run", abandoned[0]
-        elif len(stuck) >= options.max_concurrency and not options.handler_timeout:
+        elif len(stuck) >= options.max_concurrency:
             reason, oldest = f"all handlers have run for more than {STUCK_LEASES} leases", stuck[0]
         else:
             return None
@@ -93,6 +103,21 @@ class Dispatcher:
                     await self._inbox.evict()
                 except Exception as error:  # noqa: BLE001 - Each driver has errors of its own.
                     self._inbox.report(WARNING, "cannot end the sessions of lost workers", None, error)
+
+    def _abandoned_hooks(self) -> list[asyncio.Task[None]]:
+        return [task for attempt, task in self._abandoned.items() if attempt.committed_at]
+
+    async def _watch_hooks(self) -> None:
+        """Frees the places of slow hooks, but leaves half of the pool's other connections to the application."""
+        pool = self._inbox.adapter.connections
+        limit = (pool - self._options.max_concurrency) // 2 if pool else MAX_HOOKS
+        while True:
+            await asyncio.sleep(HOOK_TIME / 2)
+            now = time.monotonic()
+            slow = [it for it in self._running if it.committed_at and now - it.committed_at > HOOK_TIME]
+            free = 0 if self._only_due else limit - len(self._abandoned_hooks())
+            for attempt in slow if now >= self._grace_ends else slow[:free]:
+                attempt.leave_hooks()
 
     def _on_notification(self) -> None:
         if not self._failed_claims:
@@ -179,7 +204,7 @@ class Dispatcher:
         try:
             if (failure := await attempt.finish()) is None:
                 self._processed += 1
-            elif self._only_due and self._first_failure is None:
+            elif self._only_due and self._first_failure is None and not isinstance(failure, RestartError):
                 self._first_failure = failure
         finally:
             del self._running[attempt]
@@ -190,7 +215,12 @@ class Dispatcher:
     async def _abandon(self, attempt: Attempt) -> None:
         await asyncio.wait([attempt.work], timeout=CLEAN_UP)
         if not attempt.work.done():
-            self._inbox.report(WARNING, "abandoned a handler that ignores its cancellation", attempt.row)
+            if attempt.committed_at:
+                self._inbox.report(WARNING, "abandoned a hook that still runs after its transaction", attempt.row)
+            else:
+                self._inbox.report(WARNING, "abandoned a handler that ignores its cancellation", attempt.row)
             await asyncio.wait([attempt.work])
+        if attempt.committed_at and (failure := await attempt.work) is not None:
+            self._inbox.report(ERROR, HOOK_FAILED, attempt.row, failure)
         del self._abandoned[attempt]
         self.wake.set()

@@ -27,6 +27,10 @@ class StoppedError(AttemptError):
     """The grace period of a stop is over."""
 
 
+class RestartError(AttemptError):
+    """The worker's own query has taken a snapshot that is in the handler's way. That counts as no attempt."""
+
+
 def refuse_late_call(*_: object, **__: object) -> NoReturn:
     raise AttemptError("tx: the attempt has ended: wait for everything that uses it before your handler returns")
 

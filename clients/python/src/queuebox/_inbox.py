@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Coroutine
 from logging import ERROR, WARNING
+from threading import Event
 from typing import Any, TypeVar
 
 from ._database import Adapter, Result, Row, Transaction
@@ -18,9 +19,17 @@ T = TypeVar("T")
 UNKNOWN_THREAD = 1094
 
 
+def claim_of(row: Row) -> dict[str, str]:
+    return {"id": str(row["id"]), "token": str(row["claim_token"])}
+
+
 class Inbox:
-    def __init__(self, adapter: Adapter[Any], options: Options, threads: Threads | None) -> None:
+    def __init__(
+        self, adapter: Adapter[Any], options: Options, threads: Threads | None, avoids_snapshot: Event
+    ) -> None:
         self.adapter, self.options, self.threads = adapter, options, threads
+        # It is set once the snapshot of name.sql has been in the way of this worker's handler.
+        self.avoids_snapshot = avoids_snapshot
         self.dialect = adapter.dialect
         # Claims and renewals take turns, so they need only one connection.
         self._spare_connection = asyncio.Lock()
@@ -31,10 +40,16 @@ class Inbox:
         """Starts something that uses the database, in a thread if the driver blocks."""
         return self.threads.run(work) if self.threads else asyncio.create_task(work)
 
-    async def prepare(self, tx: Transaction[Any], token: str = "") -> None:
-        """Gives a transaction of MySQL its isolation level, and the name by which other workers can end it."""
-        if self.dialect != "mysql":
-            return
+    async def prepare(self, tx: Transaction[Any], token: str = "", isolation: str | None = None) -> None:
+        """Gives a transaction its isolation level, and on MySQL the name by which other workers can end it."""
+        if self.dialect == "mysql":
+            await self._name_session(tx, token)
+            # With a snapshot, claims wait for each other, and MariaDB refuses to change a row after a renewal.
+            isolation = isolation or "read committed"
+        if isolation and self.dialect != "sqlite":
+            await tx.execute(f"SET TRANSACTION ISOLATION LEVEL {isolation.upper()}")
+
+    async def _name_session(self, tx: Transaction[Any], token: str) -> None:
         [unname] = statements(self.dialect, self.options.schema, "unname")
         tx.last_statement = (unname, {"source": self.options.source, "token": token})
         try:
@@ -44,8 +59,6 @@ class Inbox:
             if not self._has_warned_of_name:
                 self.report(WARNING, "cannot name a session, so its locks would outlast a lost node", None, error)
             self._has_warned_of_name = True
-        # With a snapshot, claims wait for each other, and MariaDB refuses to change a row after a renewal.
-        await tx.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
 
     async def transact(self, work: Callable[[Transaction[Any]], Awaitable[T]]) -> T:
         """Runs work in a transaction of its own, and waits for it no longer than a lease."""
@@ -81,7 +94,7 @@ class Inbox:
 
     async def change(self, tx: Transaction[Any], name: str, row: Row, **parameters: object) -> None:
         """Runs a statement for a claimed message, also after the end of its lease if no other claim is in the way."""
-        parameters |= {"id": str(row["id"]), "token": str(row["claim_token"])}
+        parameters |= claim_of(row)
         changed = (await self.execute(tx, name, **parameters)).changed
         may_be_late = not changed and self.dialect != "sqlite" and name != "forfeit"
         if may_be_late and (await self.execute(tx, "regain", **parameters)).changed:
@@ -126,13 +139,13 @@ class Inbox:
             if lost and self.dialect == "mysql":
                 lost &= await find()
                 for session in lost:
-                    await self.end_session(f"KILL {session}")
+                    await self.kill_mysql(session)
         for session in lost:
             self.report(WARNING, f"ended the session of a lost worker ({session})", None)
 
-    async def end_session(self, sql: str) -> None:
+    async def kill_mysql(self, session: int) -> None:
         try:
-            await self.transact(lambda tx: tx.execute(sql))
+            await self.transact(lambda tx: tx.execute(f"KILL {session:d}"))
         except Exception as error:
             if not any(mysql_code(cause) == UNKNOWN_THREAD for cause in causes(error)):
                 raise

@@ -31,6 +31,10 @@ class Lease:
         """Says whether it may have ended in the database, while the attempt can still get it back."""
         return self._ticks_since_renewal < TICKS and time.monotonic() > self._renewed + self._length
 
+    def was_renewed(self) -> bool:
+        """Says whether a renewal has begun."""
+        return self._renewal is not None
+
     def end(self) -> None:
         self._timer.cancel()
         if self._renewal:

@@ -4,38 +4,56 @@ Such a handler may have saved its writes although the message is not done, so an
 worker leaves a mark that only lives as long as the transaction, and looks for it afterwards.
 """
 
+from traceback import format_exception_only
 from typing import Any
+from uuid import UUID
 
-from ._database import Transaction
+from ._database import Row, Transaction
 from ._errors import AttemptError, DeadLetterError, causes
-from ._sessions import reports_name, run_unprepared
+from ._sql import statements
 
 # MySQL may roll back after a deadlock, a lock that was not granted in time, and a row that changed since it was read.
 CONFLICTS = (1213, 1205, 1020)
+# The status that libpq reports inside a transaction that has not failed, while no statement runs.
+IDLE_IN_TRANSACTION = 2
+# The server tells psycopg when this application_name ends with its transaction, which saves the query for the mark.
+NAME = "queuebox handler"
 
 
 class EndedError(AttemptError, DeadLetterError):
     """The handler has committed or rolled back."""
 
 
-async def set_mark(dialect: str, tx: Transaction[Any], name: str) -> None:
-    # After a savepoint, a handler on PostgreSQL could not choose its isolation level.
+async def set_mark(dialect: str, tx: Transaction[Any], claim: Row, *, may_query: bool) -> bool:
+    """On PostgreSQL it also names the transaction. Returns whether that keeps the snapshot of the mark's query."""
     if dialect != "postgresql":
         await tx.execute("SAVEPOINT queuebox_handler")
-        return
-    mark, naming = "SET LOCAL queuebox.handler = 'on'", f"SET LOCAL application_name = '{name}'"
-    if tx.begins_lazily:
-        await tx.execute(mark)
-    await run_unprepared(tx.driver, naming if tx.begins_lazily else f"{mark}; {naming}")
+    elif may_query:
+        [sql] = statements(dialect, None, "name")
+        columns = "named.*, current_setting('transaction_isolation') AS level"
+        if hasattr(tx.driver, "pgconn"):
+            columns += f", set_config('application_name', '{NAME}', true)"
+        [row] = (await tx.execute(f"SELECT {columns} FROM ({sql}) named", claim)).rows
+        return row["level"] in ("repeatable read", "serializable")
+    else:
+        await tx.execute("SET LOCAL queuebox.handler = 'on'")
+        await tx.execute(f"SET LOCAL application_name = 'queuebox {UUID(claim['id'])} {UUID(claim['token']).hex[:8]}'")
+    return False
 
 
-async def was_ended(dialect: str, tx: Transaction[Any], name: str, failure: BaseException | None) -> bool:
+def reports_name(driver: Any) -> bool:
+    if not hasattr(driver, "pgconn") or driver.pgconn.transaction_status != IDLE_IN_TRANSACTION:
+        return False
+    return bool(driver.pgconn.parameter_status(b"application_name") == NAME.encode())
+
+
+async def was_ended(dialect: str, tx: Transaction[Any], failure: BaseException | None) -> bool:
     if dialect == "mysql" and any(mysql_code(cause) in CONFLICTS for cause in causes(failure)):
         return False
     try:
         if dialect == "postgresql":
             # The name ends with the transaction too. A handler may change it, so its absence proves nothing.
-            if failure is None and reports_name(tx.driver, name):
+            if failure is None and reports_name(tx.driver):
                 return False
             result = await tx.execute("SELECT current_setting('queuebox.handler', true) AS mark")
             return bool(result.rows[0]["mark"] != "on")
@@ -58,9 +76,18 @@ def mysql_code(error: BaseException) -> int | None:
     return error.args[0] if len(error.args) > 1 and isinstance(error.args[0], int) else None
 
 
+def sqlstate(error: BaseException) -> str | None:
+    return getattr(error, "sqlstate", getattr(error, "pgcode", None))
+
+
+def mentions_set_transaction(error: BaseException) -> bool:
+    # Unlike `str`, this survives an exception whose `__str__` fails.
+    return "SET TRANSACTION" in "".join(format_exception_only(error))
+
+
 def misses_savepoint(error: BaseException) -> bool:
     return (
-        getattr(error, "sqlstate", getattr(error, "pgcode", None)) in ("3B001", "25P01")
+        sqlstate(error) in ("3B001", "25P01")
         or (mysql_code(error) == 1305 and "SAVEPOINT" in str(error))
         or (hasattr(error, "sqlite_errorcode") and "no such savepoint" in str(error))
     )

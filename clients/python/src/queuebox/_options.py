@@ -3,12 +3,14 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import KW_ONLY, dataclass
+from typing import Literal, get_args
 
 from ._message import Message
 from ._sql import table
 
 # Every database can add this many seconds to a time.
 LONGEST = 2_000_000
+Isolation = Literal["read committed", "repeatable read", "serializable"]
 
 
 @dataclass(frozen=True)
@@ -40,6 +42,8 @@ class Options:
     """The time that running handlers have when the worker stops."""
     handler_timeout: float | None = None
     """The time after which a handler is cancelled and its attempt has failed."""
+    isolation: Isolation | None = None
+    """The isolation level of handlers. The default is that of the connection, on MySQL "read committed"."""
     describe_error: Callable[[BaseException], str] | None = None
     """Gives the text that is stored for a failure. The default is its type and place."""
     tracer: Callable[[Message], AbstractContextManager[object]] | None = None
@@ -64,6 +68,8 @@ class Options:
             if (name, value) != ("handler_timeout", None):
                 is_valid = type(value) in (int, float) and least <= value <= LONGEST
                 self._require(name, is_valid, f"a number of seconds from {least} to {LONGEST}")
+        levels = get_args(Isolation)
+        self._require("isolation", self.isolation in (None, *levels), f"one of {', '.join(levels)}")
         for name in ("describe_error", "tracer"):
             self._require(name, getattr(self, name) is None or callable(getattr(self, name)), "a function")
 

@@ -1,38 +1,11 @@
-"""Names a handler's session in the database, and ends it while the handler may still run."""
+"""Ends a handler's session in the database while the handler may still run."""
 
 import os
 import socket
-from contextlib import closing, suppress
+from contextlib import suppress
 from typing import Any
-from uuid import UUID
 
-from ._database import Row, result_of
-
-# The status that libpq reports inside a transaction that has not failed, while no statement runs.
-IDLE_IN_TRANSACTION = 2
-
-
-def transaction_name(row: Row) -> str:
-    """Returns the `application_name` of a handler's transaction on PostgreSQL. It needs no escaping."""
-    return f"queuebox {UUID(str(row['id']))} {UUID(str(row['claim_token'])).hex[:8]}"
-
-
-def reports_name(driver: Any, name: str) -> bool:
-    """Says whether psycopg knows that it is in the transaction with this name. The server reports each change of it."""
-    if not hasattr(driver, "pgconn") or driver.pgconn.transaction_status != IDLE_IN_TRANSACTION:
-        return False
-    return bool(driver.pgconn.parameter_status(b"application_name") == name.encode())
-
-
-async def run_unprepared(driver: Any, sql: str) -> None:
-    """Runs statements whose text never repeats, which would fill the caches of drivers and ORMs for PostgreSQL."""
-    if hasattr(driver, "pgconn"):
-        await result_of(driver.execute(sql, prepare=False))
-    elif hasattr(driver, "fetchval"):
-        await driver.execute(sql)
-    else:
-        with closing(driver.cursor()) as cursor:
-            cursor.execute(sql)
+from ._database import result_of
 
 
 def cut_socket(driver: Any) -> None:

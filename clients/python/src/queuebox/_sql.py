@@ -7,6 +7,9 @@ from pathlib import Path
 
 # The worker's own transactions lock messages too. With this setting, PostgreSQL ends those of a lost node.
 LIMIT_IDLE_TIME = "set_config('idle_in_transaction_session_timeout', CAST(CAST(:lease_ms AS bigint) AS text), true)"
+# A driver that parses JSON rounds its numbers, and fails a whole claim for one payload that is nested too deep.
+CLAIMED = """id, source, idempotency_key, aggregate_id, event_type, correlation_id, trace_parent, created_at, attempt,
+    crashes, claim_token, CAST(payload AS text) AS payload, CAST(headers AS text) AS headers"""
 
 
 def dialect_of(name: str) -> str:
@@ -39,12 +42,8 @@ def read(subdirectory: str, name: str) -> str:
 def statements(dialect: str, schema: str | None, name: str) -> list[str]:
     """Returns the statements of a file. On MySQL a claim has several."""
     text = read(dialect, name)
-    if dialect == "postgresql":
-        # A driver that parses JSON rounds its numbers, and fails a whole claim for one payload that is nested too deep.
-        as_text = "CAST(i.payload AS text) AS payload, CAST(i.headers AS text) AS headers"
-        text = text.replace("i.payload, i.headers", as_text)
-        if name == "claim":
-            text += f", {LIMIT_IDLE_TIME} AS idle_limit"
+    if (dialect, name) == ("postgresql", "claim"):
+        text = f"WITH claimed AS ({text}) SELECT {CLAIMED}, {LIMIT_IDLE_TIME} AS idle_limit FROM claimed"
     return re.sub(r"\binbox\b", table(dialect, schema, "inbox"), text).split(";\n")
 
 

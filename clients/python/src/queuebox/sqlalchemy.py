@@ -130,7 +130,6 @@ class _Transaction(Transaction[Any]):
 
     def __init__(self, sessions: Any, connection: Any, driver: Any, afterwards: AsyncExitStack) -> None:
         self._sessions, self._connection, self.driver, self._afterwards = sessions, connection, driver, afterwards
-        self.begins_lazily = connection.dialect.driver == "asyncpg"
 
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
         return _execute(self._connection, sql, parameters)

@@ -35,7 +35,7 @@ def publish(message: OutboxMessage, *, using: str = "default") -> UUID:
     if connection.get_autocommit():
         raise transaction.TransactionManagementError("publish needs a transaction: call it inside atomic()")
     blocks = cast(Any, connection).atomic_blocks
-    if blocks and all(block._from_testcase for block in blocks):
+    if blocks and all(getattr(block, "_from_testcase", False) for block in blocks):
         warnings.warn("publish has only the test's transaction, and fails without it: add atomic()", RuntimeWarning, 2)
     dialect, schema = dialect_of(connection.vendor), _default_schema() if message.schema is None else message.schema
     trace = TraceColumn(connection, dialect, schema)
@@ -107,7 +107,7 @@ class _Transaction(Transaction[BaseDatabaseWrapper]):
 
     def _after_commit(self) -> None:
         """Runs before the hooks of the handler, which are other work of the session."""
-        self.is_committed = True
+        self.committed_at = time.monotonic()
         self.finish()
 
 
