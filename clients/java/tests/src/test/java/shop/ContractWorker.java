@@ -15,6 +15,7 @@ import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
@@ -24,6 +25,8 @@ import java.util.function.Consumer;
 final class ContractWorker {
     private static final CompletableFuture<Void> GO = new CompletableFuture<>();
     private static final ThreadLocal<String> TRACE = new ThreadLocal<>();
+    private static final Map<String, Integer> LEVELS = Map.of("read committed", Connection.TRANSACTION_READ_COMMITTED,
+            "repeatable read", Connection.TRANSACTION_REPEATABLE_READ, "serializable", Connection.TRANSACTION_SERIALIZABLE);
 
     private ContractWorker() {
     }
@@ -34,7 +37,7 @@ final class ContractWorker {
         var pool = Databases.open(arguments[0], arguments[1]);
         pool.setConnectionTimeout(options.get("leaseMs").getAsLong());
         // This library has no rules for redaction, so the tests see those of the application.
-        var builder = InboxWorker.builder(pool, "orders")
+        var builder = (options.has("framework") ? ContractSpring.builder(pool) : InboxWorker.builder(pool, "orders"))
                 .describeError(error -> error.toString().replaceAll("password=\\w+", "password=[REDACTED]"));
         options.asMap().forEach((name, value) -> {
             switch (name) {
@@ -47,6 +50,7 @@ final class ContractWorker {
                 case "handlerTimeoutMs" -> builder.handlerTimeout(Duration.ofMillis(value.getAsLong()));
                 case "keepOrder" -> builder.keepOrder(value.getAsBoolean());
                 case "waitForDeadLetters" -> builder.waitForDeadLetters(value.getAsBoolean());
+                case "isolation" -> builder.isolation(LEVELS.get(value.getAsString()));
                 case "listen" -> builder.listen(value.getAsBoolean());
                 case "schema" -> builder.schema(value.getAsString());
                 case "pooled" -> pool.addDataSourceProperty("prepareThreshold", value.getAsBoolean() ? "0" : "5");
@@ -88,16 +92,31 @@ final class ContractWorker {
         if (TRACE.get() != null) {
             System.err.println("in trace " + TRACE.get());
         }
-        execute(tx, "INSERT INTO effects VALUES ('" + message.idempotencyKey() + "')");
-        var steps = JsonParser.parseString(message.payload()).getAsJsonObject().getAsJsonArray("steps");
-        for (var element : steps == null ? new JsonArray() : steps) {
-            var step = element.getAsJsonObject();
-            if (step.has("attempt") && step.get("attempt").getAsInt() != message.attempt()) {
-                continue;
+        var all = JsonParser.parseString(message.payload()).getAsJsonObject().getAsJsonArray("steps");
+        var steps = (all == null ? new JsonArray() : all).asList().stream().map(step -> step.getAsJsonObject())
+                .filter(step -> !step.has("attempt") || step.get("attempt").getAsInt() == message.attempt()).toList();
+        for (var step : steps) {
+            if (step.get("do").getAsString().equals("first")) {
+                execute(tx, step.get("text").getAsString());
             }
+        }
+        execute(tx, "INSERT INTO effects VALUES ('" + message.idempotencyKey() + "')");
+        for (var step : steps) {
             String text = step.has("text") ? step.get("text").getAsString() : "";
             switch (step.get("do").getAsString()) {
                 case "sql" -> execute(tx, text);
+                case "first" -> { }
+                case "ignore" -> {
+                    try {
+                        execute(tx, text);
+                    } catch (SQLException ignored) {
+                        // The handler goes on.
+                    }
+                }
+                case "beforeCommit", "afterCommit" -> ContractSpring.register(step.get("do").getAsString(), () -> {
+                    print("waiting", message);
+                    GO.join();
+                });
                 case "try" -> {
                     try {
                         execute(tx, text);

@@ -2,6 +2,7 @@ package shop;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 import static shop.Databases.query;
 
 import io.queuebox.InboxHandler;
@@ -13,18 +14,24 @@ import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.Id;
 import jakarta.persistence.PostPersist;
+import java.io.IOException;
 import java.sql.Connection;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.context.ApplicationEventPublisher;
+import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.transaction.IllegalTransactionStateException;
 import org.springframework.transaction.event.TransactionPhase;
@@ -33,7 +40,7 @@ import org.springframework.transaction.event.TransactionalEventListenerFactory;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
-/** What Spring runs between the return of a handler and the commit belongs to the attempt. */
+/** What Spring runs between the return of a handler and the commit belongs to the attempt. What it runs later does not. */
 class SpringHooksTest {
     private static final String OPTION = "--queuebox.auto-startup=false --queuebox.workers.orders.";
 
@@ -60,6 +67,7 @@ class SpringHooksTest {
         @Override
         public void handle(InboxMessage message, Connection tx) {
             events.publishEvent(new Handled(message.idempotencyKey(), tx));
+            Integer.parseInt(message.payload());
         }
     }
 
@@ -108,19 +116,24 @@ class SpringHooksTest {
             event.tx().createStatement().execute("INSERT INTO invoices VALUES ('" + event.key() + "')");
             switch (event.key()) {
                 case "is slow" -> Thread.sleep(3_000);
+                case "hangs" -> new CountDownLatch(1).await();
+                case "checked" -> throw new IOException();
                 case "rolls back" -> event.tx().rollback();
                 default -> throw new IllegalTransactionStateException("Spring's own commit would not roll back after this");
             }
         }
     }
 
-    @EnableAutoConfiguration
     static class HangingListener {
-        final CountDownLatch released = new CountDownLatch(1);
+        final CompletableFuture<Void> released = new CompletableFuture<>();
+        final List<Integer> reads = new CopyOnWriteArrayList<>();
+        @Autowired
+        DataSource pool;
 
-        @TransactionalEventListener
-        void sendMail(Handled event) throws InterruptedException {
-            released.await();
+        @TransactionalEventListener(phase = TransactionPhase.AFTER_COMPLETION)
+        void sendMail(Handled event) {
+            released.join();
+            reads.add(new JdbcTemplate(pool).queryForObject("SELECT 1 FROM pg_sleep(1.5)", Integer.class));
         }
     }
 
@@ -145,15 +158,54 @@ class SpringHooksTest {
     }
 
     @Test
-    void listenerThatHangsIsReportedDespiteATimeLimit() throws Exception {
-        String options = "--queuebox.workers.orders.lease=500ms --queuebox.workers.orders.handler-timeout=1m";
-        try (var pool = Databases.create("postgresql", null);
-                var context = SpringTest.start(pool, options, Announcing.class, HangingListener.class)) {
-            Databases.receive(pool, "hangs", "1");
+    void hangingListenersLeaveHalfOfThePoolAndHoldUpNoStop() throws Exception {
+        String options = "lease=500ms --queuebox.workers.orders.handler-timeout=1m --queuebox.workers.orders.shutdown-grace=0";
+        var pool = Databases.create("postgresql", null);
+        pool.setMaximumPoolSize(5);
+        try (pool; var context = start(pool, options, HangingListener.class)) {
+            for (String key : List.of("1", "2", "3", "4")) {
+                Databases.receive(pool, key, "1");
+            }
+            var workers = context.getBean(InboxWorkers.class);
+            workers.start();
             Databases.eventually(() -> SpringTest.health(context).startsWith("DOWN {orders=takes no messages"));
-            context.getBean(HangingListener.class).released.countDown();
-            Databases.eventually(() -> SpringTest.health(context).startsWith("UP"));
+            CompletableFuture.runAsync(workers::stop).get(3, TimeUnit.MINUTES);
+            assertEquals(List.of("3"), query(pool, "SELECT count(*) FROM inbox WHERE state = 'processed'"));
+            context.getBean(HangingListener.class).released.complete(null);
         }
+    }
+
+    @Test
+    void abandonedListenerDelaysNoFailureAndHasItsConnectionAndTheGrace() throws Exception {
+        try (var pool = Databases.create("postgresql", null); var context = start(pool, "shutdown-grace=3m", HangingListener.class)) {
+            Databases.receive(pool, "fails", "{}");
+            context.getBean(InboxWorkers.class).start();
+            Databases.eventually(() -> query(pool, "SELECT last_error FROM inbox").get(0).contains("NumberFormatException"));
+            context.getBean(HangingListener.class).released.complete(null);
+            context.getBean(InboxWorkers.class).stop();
+            assertEquals(List.of(1), context.getBean(HangingListener.class).reads);
+            assertEquals(List.of("11", "0"), query(pool, "SELECT attempt, crashes FROM inbox"));
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({
+        "checked, lease=10m, java.io.IOException at shop.SpringHooksTest$FailingListener.fail",
+        "hangs, handler-timeout=1s --queuebox.workers.orders.limit-listeners=true, exceeded its time limit",
+    })
+    void storedErrorSaysWhyAListenerFailed(String key, String options, String expected) throws Exception {
+        try (var pool = Databases.create("postgresql", null); var context = start(pool, options, FailingListener.class)) {
+            Databases.update(pool, "CREATE TABLE invoices (id TEXT)");
+            Databases.receive(pool, key, "1");
+            assertThrows(RuntimeException.class, context.getBean(InboxWorkers.class)::handleDue);
+            String stored = query(pool, "SELECT last_error FROM inbox").get(0);
+            assertTrue(stored.startsWith("handler: " + expected), stored);
+        }
+    }
+
+    private static ConfigurableApplicationContext start(DataSource pool, String options, Class<?> listener) {
+        return SpringTest.start(pool, OPTION + options, Announcing.class, listener, Manager.class, TransactionalEventListenerFactory.class,
+                QueueBoxAutoConfiguration.class);
     }
 
     @Test

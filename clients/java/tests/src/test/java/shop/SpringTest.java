@@ -126,6 +126,9 @@ class SpringTest {
     @CsvSource({
         "workers.orders.max-atempts=1, queuebox.workers.orders.max-atempts",
         "workers.orders.max-attempts=0, maxAttempts: invalid value 0",
+        "workers.orders.isolation=read-uncommitted, isolation: unsupported value",
+        "workers.orders.limit-listeners=true, limit-listeners: set handler-timeout",
+        "transaction-manager=other, queuebox.transaction-manager: must name",
         "workers.ordres.keep-order=true, queuebox.workers.ordres: no bean",
         "workers.orders.max-concurrency=2, maxConcurrency: must be 1 on SQLite",
     })

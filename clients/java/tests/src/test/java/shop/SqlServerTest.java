@@ -7,6 +7,7 @@ import io.queuebox.InboxWorker;
 import io.queuebox.Outbox;
 import io.queuebox.OutboxMessage;
 import java.lang.reflect.Proxy;
+import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -17,6 +18,7 @@ import org.junit.jupiter.api.Test;
 /** No SQL Server runs in the tests. This checks only what the library sends, with a driver that has one message. */
 class SqlServerTest {
     private final List<String> sent = new CopyOnWriteArrayList<>();
+    private final List<String> settings = new CopyOnWriteArrayList<>();
     private final AtomicBoolean hasMessage = new AtomicBoolean(true);
     private volatile boolean autoCommit = true;
 
@@ -33,6 +35,13 @@ class SqlServerTest {
         }
     }
 
+    @Test
+    void isolationLevelDoesNotStayInTheSession() throws Exception {
+        InboxWorker.builder(fake(DataSource.class, ""), "orders").isolation(Connection.TRANSACTION_SERIALIZABLE)
+                .build((message, tx) -> { }).handleDue();
+        assertEquals(List.of("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "SET TRANSACTION ISOLATION LEVEL READ COMMITTED"), settings);
+    }
+
     private <T> T fake(Class<T> type, String sql) {
         return type.cast(Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {type}, (self, method, arguments) ->
                 switch (method.getName()) {
@@ -47,7 +56,7 @@ class SqlServerTest {
                     case "setAutoCommit" -> autoCommit = (Boolean) arguments[0];
                     case "getAutoCommit" -> autoCommit;
                     case "next" -> !sql.contains("BEGIN TRANSACTION") || hasMessage.getAndSet(false);
-                    case "execute" -> true;
+                    case "execute" -> arguments == null || settings.add((String) arguments[0]);
                     case "isClosed", "isWrapperFor", "getMoreResults" -> false;
                     case "getString" -> "1";
                     case "getInt" -> sql.endsWith("@@ROWCOUNT") ? 1 : 0;

@@ -8,21 +8,20 @@ final class Abort {
     private Abort() {
     }
 
-    static void run(InboxTable inbox, Connection tx) throws Exception {
-        Object postgresql;
+    static void run(InboxTable inbox, Connection tx, ClaimedRow row) throws Exception {
         Object mysqlId;
         try {
-            postgresql = askDriver(tx, "org.postgresql.core.BaseConnection", "getQueryExecutor");
             // MariaDB's driver kills the query by itself.
             mysqlId = askDriver(tx, "com.mysql.cj.MysqlConnection", "getId");
-            // A pooler forwards this only while its client is connected.
-            sendCancel(postgresql);
+            // Unlike kill.sql, this needs neither a right nor a connection of the pool.
+            askDriver(tx, "org.postgresql.PGConnection", "cancelQuery");
         } finally {
             disconnect(tx);
         }
-        // The handler may have begun another query in between.
-        sendCancel(postgresql);
-        if (mysqlId != null) {
+        if (inbox.dialect == Dialect.POSTGRESQL) {
+            // The handler may have begun another query in between.
+            inbox.connect(other -> inbox.query(other, "kill", row.claim()));
+        } else if (mysqlId != null) {
             inbox.connect(other -> {
                 Sessions.kill(other, mysqlId);
                 return null;
@@ -37,12 +36,6 @@ final class Abort {
             tx.rollback();
         } catch (SQLException aborted) {
             // This error tells the pool to drop the connection.
-        }
-    }
-
-    private static void sendCancel(Object executor) throws ReflectiveOperationException {
-        if (executor != null) {
-            executor.getClass().getMethod("sendQueryCancel").invoke(executor);
         }
     }
 

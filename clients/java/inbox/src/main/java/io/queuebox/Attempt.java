@@ -5,15 +5,21 @@ import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
 /**
  * One attempt at one message. The handler's thread writes its outcome, unless the attempt is cancelled first. The cancelling thread then
- * ends the transaction and writes the outcome, without waiting for the handler.
+ * ends the transaction and writes the outcome, without waiting for the handler. A timer writes it if a hook hangs afterwards.
  */
 final class Attempt {
+    private static final String RENEWED =
+            " (the lease was renewed meanwhile: at this isolation level, set a lease of more than three times the handler's duration)";
+
     final ClaimedRow row;
     final Lease lease;
     /** Gets the failure, or null, once the outcome is written. */
@@ -22,12 +28,19 @@ final class Attempt {
     final CompletableFuture<Void> returned = new CompletableFuture<>();
     /** Whether a time limit will end what the attempt does now. A framework's hooks have none. */
     volatile boolean hasTimeLimit;
+    /** Whether the transaction has ended without a cancellation, and only hooks are left. */
+    volatile boolean isInHooks;
 
     private final InboxTable inbox;
     private final Options options;
     private final Failures failures;
     private final Threads threads;
+    private final boolean waitsForHooks;
+    private final AtomicBoolean hasOutcome = new AtomicBoolean();
     private Runnable removeName = () -> { };
+    private Throwable rollbackCause;
+    private volatile String hint = "";
+    private volatile boolean isGraceOver;
 
     // The monitor guards these, so a cancellation never hits a thread or a connection that has gone on to other work.
     private Future<?> timeLimit;
@@ -37,12 +50,13 @@ final class Attempt {
     private boolean isOver;
     private volatile AttemptException cancellation;
 
-    Attempt(InboxTable inbox, Threads threads, ClaimedRow row) {
+    Attempt(InboxTable inbox, Threads threads, ClaimedRow row, boolean waitsForHooks) {
         this.inbox = inbox;
         this.options = inbox.options;
         this.failures = inbox.failures;
         this.threads = threads;
         this.row = row;
+        this.waitsForHooks = waitsForHooks;
         lease = new Lease(inbox, threads, row, this::cancel);
     }
 
@@ -52,14 +66,44 @@ final class Attempt {
     }
 
     void cancel(AttemptException cause) {
-        if (!abort(cause)) {
+        if (abort(cause)) {
+            end(cause);
+        } else if (cause.kind == Kind.STOPPED) {
+            isGraceOver = true;
+        }
+    }
+
+    /** Ends the attempt while its handler's thread is still busy. */
+    private void end(Throwable failure) {
+        try {
+            if (failure != null) {
+                writeFailure(failure);
+            }
+        } finally {
+            ended.complete(failure);
+        }
+    }
+
+    private synchronized void beforeHooks(boolean isCommitted) {
+        if (cancellation == null && !isInHooks) {
+            stopTimers();
+            isInHooks = true;
+            watchHooks(isCommitted ? null
+                    : Objects.requireNonNullElse(rollbackCause, new AttemptException(Kind.NOT_COMMITTED, "the commit failed", null)));
+        }
+    }
+
+    private synchronized void watchHooks(Throwable failure) {
+        if (waitsForHooks || hasOutcome.get()) {
             return;
         }
-        try {
-            writeFailure(cause);
-        } finally {
-            ended.complete(cause);
-        }
+        timeLimit = threads.startAt(System.nanoTime() + Hooks.PATIENCE_NANOS, () -> {
+            if (!isGraceOver && !Hooks.tryToAbandon(options, returned)) {
+                watchHooks(failure);
+            } else if (!hasOutcome.getAndSet(true)) {
+                end(failure);
+            }
+        });
     }
 
     private void run(InboxHandler handler) {
@@ -75,19 +119,20 @@ final class Attempt {
         } catch (Exception | Error error) {
             failure = error;
         }
+        boolean writesOutcome = !hasOutcome.getAndSet(true);
         endCancellation();
         try {
             if (cancellation != null) {
                 failure = cancellation;
             } else if (isCommitted) {
                 failures.log(Level.ERROR, "message is processed, but a hook failed after the commit", row, failure);
-            } else if (failure != null) {
+            } else if (failure != null && writesOutcome) {
                 writeFailure(failure);
             }
             endSpan(endSpan, failure);
         } finally {
             returned.complete(null);
-            if (cancellation == null) {
+            if (cancellation == null && writesOutcome) {
                 ended.complete(failure);
             }
         }
@@ -115,7 +160,7 @@ final class Attempt {
             handlerThread.interrupt();
             try {
                 // An interrupt does not end a query.
-                Abort.run(inbox, handlerConnection);
+                Abort.run(inbox, handlerConnection, row);
             } catch (Exception error) {
                 failures.log(Level.WARNING, "cannot abort the connection of a cancelled handler", row, error);
             }
@@ -131,13 +176,28 @@ final class Attempt {
     }
 
     private void transact(InboxHandler handler, Connection tx) throws Exception {
-        inbox.isolate(tx);
+        try {
+            callHandler(handler, tx);
+            complete(tx);
+        } catch (Exception | Error failure) {
+            rollbackCause = failure;
+            throw failure;
+        }
+    }
+
+    private void callHandler(InboxHandler handler, Connection tx) throws Exception {
+        options.transactions().beforeHandler(inbox.isolate(tx, options.level()), this::beforeHooks);
         removeName = inbox.sessions.name(tx, row.token());
         // On SQLite a write in front keeps every other writer out, so no other worker can take over the message.
         if (inbox.dialect == Dialect.SQLITE && !inbox.change(tx, "renew", row, Map.of())) {
             throw Lease.takenOver();
         }
-        var mark = TransactionMark.set(inbox.dialect, tx, row);
+        boolean mayQuery = inbox.dialect == Dialect.POSTGRESQL && !inbox.avoidsSnapshot.get();
+        var mark = TransactionMark.set(inbox, tx, row, mayQuery);
+        if (options.level() == null && mark.keepsSnapshot()) {
+            // A handler that begins with LOCK TABLE would read rows from before its lock.
+            throw restart("the default isolation level is above read committed");
+        }
         allowCancellation(tx);
         try {
             handler.handle(row, lent.handle);
@@ -146,11 +206,43 @@ final class Attempt {
             options.transactions().beforeCommit();
         } catch (Exception | Error failure) {
             checkTransaction(mark, failure);
+            if (mayQuery && Failures.causes(failure).stream().anyMatch(it -> String.valueOf(it.getMessage()).contains("SET TRANSACTION"))) {
+                throw restart("a handler runs SET TRANSACTION");
+            }
             throw failure;
         }
         checkTransaction(mark, null);
-        if (!inbox.change(tx, "complete", row, Map.of())) {
-            throw Lease.takenOver();
+    }
+
+    private AttemptException restart(String reason) {
+        String text = reason + ", so each attempt gets its own application_name; set the option isolation instead";
+        if (!inbox.avoidsSnapshot.getAndSet(true)) {
+            failures.log(Level.WARNING, text, null, null);
+        }
+        return new AttemptException(Kind.RESTARTED, text, null);
+    }
+
+    private void complete(Connection tx) throws SQLException {
+        try {
+            if (!inbox.change(tx, "complete", row, Map.of())) {
+                throw Lease.takenOver();
+            }
+        } catch (SQLException error) {
+            long millis = TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - row.claimedNanos());
+            boolean hasChanged = inbox.dialect == Dialect.POSTGRESQL ? "40001".equals(error.getSQLState()) : error.getErrorCode() == 1020;
+            if (hasChanged && millis >= row.leaseMillis() / 3) {
+                hint = RENEWED;
+                lengthenLease(millis);
+            }
+            throw error;
+        }
+    }
+
+    /** Keeps a slow handler working whose level comes from an annotation, which may be older than its effect on the worker. */
+    private void lengthenLease(long handlerMillis) {
+        if (options.transactions().isolation() != null) {
+            int millis = inbox.leaseMillis.accumulateAndGet((int) Math.min(6 * handlerMillis, Integer.MAX_VALUE), Math::max);
+            failures.log(Level.WARNING, "the handler's isolation level allows no renewal, so the lease is now " + millis + "ms", row, null);
         }
     }
 
@@ -161,13 +253,13 @@ final class Attempt {
         if (cancellation != null) {
             throw cancellation;
         }
-        if (mark.wasEnded(failure)) {
+        if (mark.wasEnded(lent, failure)) {
             String text = "ended the worker's transaction, so its writes may be saved; check them before you replay the message";
             throw new AttemptException(Kind.ENDED, failure == null ? text : text + ": " + failures.describe(failure), failure);
         }
     }
 
-    private synchronized void allowCancellation(Connection tx) {
+    private synchronized void allowCancellation(Connection tx) throws SQLException {
         if (cancellation != null) {
             throw cancellation;
         }
@@ -213,7 +305,7 @@ final class Attempt {
         if (AttemptException.is(failure, Kind.LOST)) {
             failures.log(Level.WARNING, failure.getMessage(), row, null);
             inbox.settle("forfeit", row, Map.of());
-        } else if (AttemptException.is(failure, Kind.STOPPED)) {
+        } else if (AttemptException.is(failure, Kind.STOPPED) || AttemptException.is(failure, Kind.RESTARTED)) {
             inbox.settle("release", row, Map.of());
         } else {
             fail(failure);
@@ -221,7 +313,7 @@ final class Attempt {
     }
 
     private void fail(Throwable failure) {
-        String reason = "handler: " + failures.describe(failure);
+        String reason = "handler: " + failures.describe(failure) + hint;
         boolean givesUp = Failures.causes(failure).stream().anyMatch(DeadLetterException.class::isInstance);
         if (givesUp || AttemptException.is(failure, Kind.ENDED) || row.attempt() + 1 >= options.maxAttempts()) {
             failures.log(Level.ERROR, "message failed, it is a dead letter now", row, failure);

@@ -4,7 +4,7 @@ package io.queuebox;
 final class AttemptException extends RuntimeException {
     private static final long serialVersionUID = 1;
 
-    enum Kind { LOST, NOT_RENEWED, STOPPED, TIMED_OUT, ENDED }
+    enum Kind { LOST, NOT_RENEWED, STOPPED, TIMED_OUT, ENDED, RESTARTED, NOT_COMMITTED }
 
     final Kind kind;
 

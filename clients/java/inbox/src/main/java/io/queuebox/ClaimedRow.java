@@ -12,14 +12,19 @@ import java.util.UUID;
 /** A message with its claim. What may be invalid is parsed when the handler asks, so that it fails this message and no other one. */
 record ClaimedRow(String rowId, String source, String idempotencyKey, String aggregateId, String eventType, String payload,
         String headersJson, String correlationId, String traceParent, String created, int attempt, int crashes, String token,
-        long claimedNanos) implements InboxMessage {
+        long claimedNanos, int leaseMillis) implements InboxMessage {
 
-    static ClaimedRow read(Dialect dialect, ResultSet row, long claimedNanos) throws SQLException {
+    static ClaimedRow read(Dialect dialect, ResultSet row, long claimedNanos, int leaseMillis) throws SQLException {
         String created = dialect.readTime(row, "created_at");
         return new ClaimedRow(row.getString("id"), row.getString("source"), row.getString("idempotency_key"),
                 row.getString("aggregate_id"), row.getString("event_type"), row.getString("payload"), row.getString("headers"),
                 row.getString("correlation_id"), row.getString("trace_parent"), created, row.getInt("attempt"), row.getInt("crashes"),
-                row.getString("claim_token"), claimedNanos);
+                row.getString("claim_token"), claimedNanos, leaseMillis);
+    }
+
+    /** Returns the parameters by which statements find and renew the claim. */
+    Map<String, Object> claim() {
+        return Map.of("id", rowId, "token", token, "crashes", crashes, "lease_ms", leaseMillis);
     }
 
     /** Says whether the message was running in so many crashes that it may end this process too. */

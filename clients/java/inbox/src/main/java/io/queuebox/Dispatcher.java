@@ -47,13 +47,14 @@ final class Dispatcher {
             dispatch();
         } finally {
             var stops = new AttemptException(AttemptException.Kind.STOPPED, "the worker stops", null);
-            running.forEach(attempt -> threads.startAt(System.nanoTime() + options.shutdownGrace().toNanos(), () -> attempt.cancel(stops)));
+            long graceEnds = System.nanoTime() + options.shutdownGrace().toNanos();
+            running.forEach(attempt -> threads.startAt(graceEnds, () -> attempt.cancel(stops)));
             try {
                 while (!running.isEmpty()) {
                     events.take().run();
                 }
             } finally {
-                watch.close();
+                watch.close(graceEnds);
                 threads.close();
             }
         }
@@ -127,7 +128,7 @@ final class Dispatcher {
     }
 
     private void start(ClaimedRow row) {
-        var attempt = new Attempt(inbox, threads, row);
+        var attempt = new Attempt(inbox, threads, row, onlyDue);
         running.add(attempt);
         attempt.ended.thenAccept(failure -> {
             count(failure);
@@ -140,7 +141,7 @@ final class Dispatcher {
     private void count(Throwable failure) {
         if (failure == null) {
             processed.incrementAndGet();
-        } else if (onlyDue) {
+        } else if (onlyDue && !AttemptException.is(failure, AttemptException.Kind.RESTARTED)) {
             firstFailure.compareAndSet(null, failure);
         }
     }

@@ -1,6 +1,7 @@
 package io.queuebox;
 
 import java.lang.System.Logger.Level;
+import java.lang.reflect.UndeclaredThrowableException;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -33,7 +34,9 @@ record Failures(String source, Function<Throwable, String> describeError) {
     }
 
     /** Returns one line that every database can store. */
-    String describe(Throwable error) {
+    String describe(Throwable thrown) {
+        // Spring and proxies wrap checked exceptions, such as those of a listener.
+        var error = causes(thrown).stream().filter(cause -> !(cause instanceof UndeclaredThrowableException)).findFirst().orElse(thrown);
         String text;
         try {
             text = error instanceof AttemptException ? error.getMessage() : describeError.apply(error);

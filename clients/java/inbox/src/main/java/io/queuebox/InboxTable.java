@@ -8,6 +8,8 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
 
 /** The worker's own statements and transactions. */
 final class InboxTable {
@@ -18,6 +20,10 @@ final class InboxTable {
     final Options options;
     final Failures failures;
     final Sessions sessions = new Sessions(this);
+    /** Whether the first query of a transaction is left to the handler, because the snapshot of name.sql would be in its way. */
+    final AtomicBoolean avoidsSnapshot = new AtomicBoolean();
+    /** The lease of new claims. */
+    final AtomicInteger leaseMillis;
     /** It is known from the first connection on, since a worker may start while its database is down. */
     volatile Dialect dialect;
     private final Map<String, List<Sql>> statements = new ConcurrentHashMap<>();
@@ -25,6 +31,7 @@ final class InboxTable {
     InboxTable(Options options, Failures failures) {
         this.options = options;
         this.failures = failures;
+        leaseMillis = new AtomicInteger((int) options.lease().toMillis());
     }
 
     static <T> T inTransaction(Connection connection, Work<T> work) throws Exception {
@@ -56,13 +63,18 @@ final class InboxTable {
         dialect = found;
     }
 
-    void isolate(Connection tx) throws SQLException {
-        if (dialect == Dialect.MYSQL || dialect == Dialect.SQLSERVER) {
-            // With a snapshot, claims wait for each other, and MariaDB and SQL Server refuse to change a row after a renewal.
+    /** Sets the level of a transaction that has just begun. Returns that level, or null if it is the connection's. */
+    Integer isolate(Connection tx, Integer wanted) throws SQLException {
+        // With a snapshot, claims wait for each other, and MariaDB and SQL Server refuse to change a row after a renewal.
+        if (wanted == null && (dialect == Dialect.MYSQL || dialect == Dialect.SQLSERVER)) {
+            return isolate(tx, Connection.TRANSACTION_READ_COMMITTED);
+        }
+        if (wanted != null && dialect != Dialect.SQLITE) {
             try (var statement = tx.createStatement()) {
-                statement.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
+                statement.execute("SET TRANSACTION ISOLATION LEVEL " + Options.LEVELS.get(wanted));
             }
         }
+        return wanted;
     }
 
     List<ClaimedRow> claim(int count) throws Exception {
@@ -73,7 +85,7 @@ final class InboxTable {
             var removeName = sessions.name(connection, "");
             try {
                 return inTransaction(connection, tx -> {
-                    isolate(tx);
+                    isolate(tx, null);
                     return claim(tx, count);
                 });
             } finally {
@@ -84,7 +96,8 @@ final class InboxTable {
 
     private List<ClaimedRow> claim(Connection connection, int count) throws SQLException {
         long begun = System.nanoTime();
-        var values = values(Map.of("batch", count, "cand_limit", Math.min(Math.max(3 * count, 50), 500)));
+        int lease = leaseMillis.get();
+        var values = values(Map.of("lease_ms", lease, "batch", count, "cand_limit", Math.min(Math.max(3 * count, 50), 500)));
         var claimed = new ArrayList<ClaimedRow>();
         for (var parts = statements("claim").iterator(); parts.hasNext();) {
             var sql = parts.next();
@@ -95,7 +108,7 @@ final class InboxTable {
                     continue;
                 }
                 for (var rows = statement.executeQuery(); rows.next();) {
-                    claimed.add(ClaimedRow.read(dialect, rows, begun));
+                    claimed.add(ClaimedRow.read(dialect, rows, begun, lease));
                 }
                 if (dialect == Dialect.SQLSERVER) {
                     // An error of the COMMIT comes after the rows.
@@ -109,9 +122,7 @@ final class InboxTable {
     /** Runs a statement for a claimed message. False means that the message is not this worker's any more. */
     boolean change(Connection connection, String name, ClaimedRow row, Map<String, Object> more) throws SQLException {
         var values = new HashMap<>(more);
-        values.put("id", row.rowId());
-        values.put("token", row.token());
-        values.put("crashes", row.crashes());
+        values.putAll(row.claim());
         if (update(connection, name, values) || name.equals("forfeit")) {
             return true;
         }
@@ -130,6 +141,19 @@ final class InboxTable {
             var count = statement.executeQuery();
             return count.next() && count.getInt(1) > 0;
         }
+    }
+
+    /** Runs a statement, and returns its first column. */
+    List<String> query(Connection connection, String name, Map<String, Object> more) throws SQLException {
+        var column = new ArrayList<String>();
+        var sql = statements(name).get(0);
+        try (var statement = connection.prepareStatement(sql.text())) {
+            sql.bind(statement, values(more));
+            for (var rows = statement.executeQuery(); rows.next();) {
+                column.add(rows.getString(1));
+            }
+        }
+        return column;
     }
 
     boolean renew(ClaimedRow row) throws Exception {
@@ -172,14 +196,14 @@ final class InboxTable {
         }
     }
 
-    Map<String, Object> values(Map<String, Object> more) {
+    private Map<String, Object> values(Map<String, Object> more) {
         var values = new HashMap<>(more);
         values.put("source", options.source());
-        values.put("lease_ms", (int) options.lease().toMillis());
+        values.putIfAbsent("lease_ms", (int) options.lease().toMillis());
         return values;
     }
 
-    List<Sql> statements(String name) {
+    private List<Sql> statements(String name) {
         return statements.computeIfAbsent(name, file -> Sql.read(dialect, options.schema(), file));
     }
 }

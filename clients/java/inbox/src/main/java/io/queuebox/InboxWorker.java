@@ -101,6 +101,7 @@ public final class InboxWorker implements AutoCloseable {
         private Duration lease = Duration.ofSeconds(30);
         private Duration shutdownGrace = Duration.ofSeconds(20);
         private Duration handlerTimeout;
+        private Integer isolation;
         private Function<Throwable, String> describeError;
         private InboxTracer tracer;
         private TransactionRunner transactions;
@@ -177,6 +178,12 @@ public final class InboxWorker implements AutoCloseable {
             return this;
         }
 
+        /** Sets the isolation level of handlers, such as {@link java.sql.Connection#TRANSACTION_SERIALIZABLE}. */
+        public Builder isolation(int value) {
+            isolation = value;
+            return this;
+        }
+
         /** Sets what is stored for a failure. The default is its type and place, since its text could contain secrets. */
         public Builder describeError(Function<Throwable, String> value) {
             describeError = value;
@@ -196,7 +203,7 @@ public final class InboxWorker implements AutoCloseable {
         /** Checks the options, and returns a worker that is not started. */
         public InboxWorker build(InboxHandler handler) {
             var options = new Options(dataSource, source, schema, keepOrder, waitForDeadLetters, listen, maxConcurrency, maxAttempts,
-                    maxCrashes, pollInterval, lease, shutdownGrace, handlerTimeout, tracer, transactions);
+                    maxCrashes, pollInterval, lease, shutdownGrace, handlerTimeout, isolation, tracer, transactions);
             String ownPackage = Objects.requireNonNull(handler, "handler: required").getClass().getPackageName();
             var failures = new Failures(source, describeError != null ? describeError : error -> Failures.typeAndPlace(error, ownPackage));
             return new InboxWorker(new InboxTable(options, failures), handler);

@@ -3,6 +3,7 @@ package io.queuebox;
 import io.queuebox.AttemptException.Kind;
 import java.lang.System.Logger.Level;
 import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
 /** Keeps a claimed message, by renewing its lease on another connection than the handler's. */
@@ -25,7 +26,7 @@ final class Lease {
         this.threads = threads;
         this.row = row;
         this.cancel = cancel;
-        leaseNanos = inbox.options.lease().toNanos();
+        leaseNanos = TimeUnit.MILLISECONDS.toNanos(row.leaseMillis());
         renewedAt = row.claimedNanos();
     }
 

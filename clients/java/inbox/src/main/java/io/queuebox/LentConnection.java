@@ -22,6 +22,7 @@ import java.util.stream.Stream;
 final class LentConnection {
     private static final Set<Class<?>> LEAD_TO_CONNECTION =
             Set.of(Statement.class, PreparedStatement.class, CallableStatement.class, ResultSet.class, DatabaseMetaData.class);
+    private static final Set<String> ENDINGS = Set.of("commit", "close", "abort");
 
     // Handlers may cast to an interface of their driver.
     private static final ClassValue<Class<?>[]> INTERFACES = new ClassValue<>() {
@@ -32,13 +33,21 @@ final class LentConnection {
     };
 
     final Connection handle;
+    private final Connection physical;
     private final Runnable beforeClose;
     private final ReadWriteLock calls = new ReentrantReadWriteLock();
     private volatile Predicate<Thread> mayCall = thread -> true;
+    private volatile boolean wasEndedByCall;
 
-    LentConnection(Connection connection, Runnable beforeClose) {
+    LentConnection(Connection connection, Runnable beforeClose) throws SQLException {
+        physical = connection.isWrapperFor(Connection.class) ? connection.unwrap(Connection.class) : connection;
         this.beforeClose = beforeClose;
         handle = (Connection) wrap(connection);
+    }
+
+    /** Says whether a closed connection broke in its transaction. One that a handler has returned to its pool stays open underneath. */
+    boolean wasLost() throws SQLException {
+        return !wasEndedByCall && physical.isClosed();
     }
 
     /** Refuses the calls of other threads. This one may still run a framework's hooks before the commit. */
@@ -71,6 +80,9 @@ final class LentConnection {
         try {
             if (!mayCall.test(Thread.currentThread())) {
                 return refuse(method);
+            }
+            if (target instanceof Connection connection && ENDINGS.contains(method.getName()) && !connection.isClosed()) {
+                wasEndedByCall = true;
             }
             if (target instanceof Connection && method.getName().equals("close")) {
                 beforeClose.run();

@@ -3,8 +3,6 @@ package io.queuebox;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.ArrayList;
-import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
 
@@ -29,12 +27,16 @@ final class Sessions {
         }
     }
 
-    /** Names a session of MySQL. Run the result before the connection returns to its pool. On PostgreSQL the mark has the name. */
+    /**
+     * Names a session of MySQL. On PostgreSQL the mark has the name. Run the result before the connection returns to its pool: it removes
+     * the name, and on SQL Server the isolation level, which both outlast the transaction.
+     */
     Runnable name(Connection tx, String token) {
-        var isNamed = new AtomicBoolean(inbox.dialect == Dialect.MYSQL && tryToName(tx, token));
+        var needsReset = new AtomicBoolean(inbox.dialect == Dialect.MYSQL && tryToName(tx, token)
+                || inbox.dialect == Dialect.SQLSERVER && inbox.options.level() != null);
         return () -> {
-            if (isNamed.getAndSet(false)) {
-                removeName(tx, token);
+            if (needsReset.getAndSet(false)) {
+                reset(tx, token);
             }
         };
     }
@@ -44,10 +46,10 @@ final class Sessions {
             return;
         }
         inbox.connect(connection -> {
-            for (String session : lostSessions(connection)) {
+            for (String session : inbox.query(connection, "evict", Map.of())) {
                 if (inbox.dialect == Dialect.MYSQL) {
                     // Here the statement only lists them, and a session may have woken while it ran.
-                    if (!lostSessions(connection).contains(session)) {
+                    if (!inbox.query(connection, "evict", Map.of()).contains(session)) {
                         continue;
                     }
                     kill(connection, session);
@@ -71,9 +73,13 @@ final class Sessions {
         }
     }
 
-    private void removeName(Connection tx, String token) {
+    private void reset(Connection tx, String token) {
         try {
-            inbox.update(tx, "unname", Map.of("token", token));
+            if (inbox.dialect == Dialect.MYSQL) {
+                inbox.update(tx, "unname", Map.of("token", token));
+            } else {
+                inbox.isolate(tx, null);
+            }
         } catch (SQLException broken) {
             try {
                 tx.abort(Runnable::run);
@@ -81,17 +87,5 @@ final class Sessions {
                 inbox.failures.log(Level.DEBUG, "cannot abort a broken connection", null, error);
             }
         }
-    }
-
-    private List<String> lostSessions(Connection connection) throws SQLException {
-        var sessions = new ArrayList<String>();
-        var sql = inbox.statements("evict").get(0);
-        try (var statement = connection.prepareStatement(sql.text())) {
-            sql.bind(statement, inbox.values(Map.of()));
-            for (var rows = statement.executeQuery(); rows.next();) {
-                sessions.add(rows.getString(1));
-            }
-        }
-        return sessions;
     }
 }

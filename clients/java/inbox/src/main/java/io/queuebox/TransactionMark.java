@@ -12,11 +12,14 @@ record TransactionMark(Dialect dialect, Connection tx, String value) {
     // MySQL may roll back after a deadlock, a lock that was not granted in time, and a row that changed since it was read.
     private static final Set<Integer> CONFLICTS = Set.of(1213, 1205, 1020);
 
-    static TransactionMark set(Dialect dialect, Connection tx, ClaimedRow row) throws SQLException {
+    /** On PostgreSQL the mark also names the transaction for evict.sql, with a query only if {@code mayQuery}. */
+    static TransactionMark set(InboxTable inbox, Connection tx, ClaimedRow row, boolean mayQuery) throws SQLException {
+        var dialect = inbox.dialect;
         if (dialect != Dialect.POSTGRESQL) {
             return set(dialect, tx);
+        } else if (mayQuery) {
+            return new TransactionMark(dialect, tx, inbox.query(tx, "name", row.claim()).get(0));
         }
-        // After a savepoint, the handler could not choose its isolation level. The name is the one that evict.sql looks for.
         String name = "queuebox " + row.rowId() + " " + row.token().substring(0, 8);
         try (var statement = tx.createStatement()) {
             statement.execute("SET LOCAL queuebox.handler = 'on'; SET LOCAL application_name = '" + name + "'");
@@ -30,15 +33,19 @@ record TransactionMark(Dialect dialect, Connection tx, String value) {
         return new TransactionMark(dialect, tx, Sql.run(tx, sql));
     }
 
+    /** Says whether PostgreSQL keeps the snapshot of the mark's query, whose value is the isolation level. */
+    boolean keepsSnapshot() {
+        return "repeatable read".equals(value) || "serializable".equals(value);
+    }
+
     /** Says whether the handler has ended the transaction. {@code failure} is what it threw, or null. */
-    boolean wasEnded(Throwable failure) throws SQLException {
+    boolean wasEnded(LentConnection lent, Throwable failure) throws SQLException {
         if (Failures.causes(failure).stream().anyMatch(this::mayHaveRolledBack)) {
             return false;
         }
         try {
             if (tx.isClosed()) {
-                // A handler that loses its connection fails. One that succeeds has closed it.
-                return failure == null;
+                return failure == null && !lent.wasLost();
             } else if (dialect == Dialect.POSTGRESQL) {
                 return !"on".equals(Sql.run(tx, "SELECT current_setting('queuebox.handler', true)"));
             } else if (dialect == Dialect.SQLSERVER) {

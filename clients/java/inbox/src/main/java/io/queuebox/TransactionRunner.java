@@ -1,5 +1,7 @@
 package io.queuebox;
 
+import java.util.function.Consumer;
+
 /** Lets a framework begin and end the transactions of handlers, so that its repositories join them. */
 @FunctionalInterface
 public interface TransactionRunner {
@@ -18,6 +20,18 @@ public interface TransactionRunner {
                 atEnd.run();
             }
         });
+    }
+
+    /** Returns the isolation level that the handler declares, as a constant of JDBC, or null. The worker sets it. */
+    default Integer isolation() {
+        return null;
+    }
+
+    /**
+     * The worker calls it before the handler, with the level that it has set, or null. If hooks run after the transaction, first tell
+     * {@code beforeHooks} whether that was committed. The worker then does not wait for a hook that hangs.
+     */
+    default void beforeHandler(Integer isolation, Consumer<Boolean> beforeHooks) {
     }
 
     /** Writes what an ORM has collected. The worker calls it when the handler returns, within the time limit and the lease. */

@@ -14,7 +14,7 @@ final class Watch implements Runnable {
     private static final int STUCK_LEASES = 10;
 
     /** {@code settled} completes when the handler has returned or was reported. */
-    private record Abandoned(ClaimedRow row, CompletableFuture<Void> settled) {
+    private record Abandoned(Attempt attempt, CompletableFuture<Void> settled) {
     }
 
     private final InboxTable inbox;
@@ -34,17 +34,20 @@ final class Watch implements Runnable {
         if (attempt.returned.isDone()) {
             return;
         }
-        var handler = new Abandoned(attempt.row, attempt.returned.copy().orTimeout(1, TimeUnit.SECONDS).exceptionally(late -> {
-            inbox.failures.log(Level.WARNING, "abandoned a handler that ignores its cancellation", attempt.row, null);
+        var handler = new Abandoned(attempt, attempt.returned.copy().orTimeout(1, TimeUnit.SECONDS).exceptionally(late -> {
+            String what = attempt.isInHooks ? "a hook that still runs after its transaction" : "a handler that ignores its cancellation";
+            inbox.failures.log(Level.WARNING, "abandoned " + what, attempt.row, null);
             return null;
         }));
         abandoned.add(handler);
         attempt.returned.thenRun(() -> abandoned.remove(handler));
     }
 
-    /** Waits up to a second for cancelled handlers. */
-    void close() {
+    /** Waits up to a second for cancelled handlers, and for hooks until the end of the grace period. */
+    void close(long graceEnds) {
         isClosed = true;
+        abandoned.stream().map(Abandoned::attempt).filter(attempt -> attempt.isInHooks).forEach(attempt ->
+                attempt.returned.copy().completeOnTimeout(null, graceEnds - System.nanoTime(), TimeUnit.NANOSECONDS).join());
         abandoned.forEach(handler -> handler.settled().join());
     }
 
@@ -56,7 +59,7 @@ final class Watch implements Runnable {
     String stall() {
         var first = abandoned.peek();
         if (first != null && abandoned.size() >= MAX_ABANDONED) {
-            return stall(MAX_ABANDONED + " abandoned handlers still run", first.row());
+            return stall(MAX_ABANDONED + " abandoned handlers still run", first.attempt().row);
         }
         var stuck = running.stream().filter(attempt -> !attempt.hasTimeLimit).map(attempt -> attempt.row)
                 .filter(row -> System.nanoTime() - row.claimedNanos() > STUCK_LEASES * options.lease().toNanos())

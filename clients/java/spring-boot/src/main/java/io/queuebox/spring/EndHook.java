@@ -1,13 +1,14 @@
 package io.queuebox.spring;
 
 import java.util.Map;
+import java.util.function.Consumer;
 import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronization;
 
 /** Calls the worker right after its transaction, or right before the end if the connection then returns to the pool at once. */
-record EndHook(Runnable atEnd, boolean holdsConnection) implements TransactionSynchronization {
+record EndHook(Consumer<Boolean> atEnd, boolean holdsConnection) implements TransactionSynchronization {
     /** Says whether the manager still has the connection when it calls the hooks after a commit. */
     static boolean holdsConnection(PlatformTransactionManager manager) {
         var bean = new BeanWrapperImpl(manager);
@@ -26,17 +27,17 @@ record EndHook(Runnable atEnd, boolean holdsConnection) implements TransactionSy
     @Override
     public void beforeCompletion() {
         if (!holdsConnection) {
-            atEnd.run();
+            atEnd.accept(false);
         }
     }
 
     @Override
     public void afterCommit() {
-        atEnd.run();
+        atEnd.accept(true);
     }
 
     @Override
     public void afterCompletion(int outcome) {
-        atEnd.run();
+        atEnd.accept(outcome == STATUS_COMMITTED);
     }
 }

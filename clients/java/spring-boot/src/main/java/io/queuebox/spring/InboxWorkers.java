@@ -12,16 +12,16 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /** The bean that has a worker for each {@link InboxSource}. They start and stop with the application. */
 public final class InboxWorkers implements SmartLifecycle {
-    final Map<String, TimedTransactions> timed = new LinkedHashMap<>();
+    final Map<String, SpringTransactions> timed = new LinkedHashMap<>();
     private final Map<String, InboxWorker> workers = new LinkedHashMap<>();
     private final boolean autoStartup;
     private volatile boolean isRunning;
 
-    InboxWorkers(ApplicationContext context, SpringTransactions transactions, QueueBoxProperties properties) {
+    InboxWorkers(ApplicationContext context, Database database, QueueBoxProperties properties) {
         boolean isTest = context.getBeanNamesForType(QueueBoxTester.class, false, false).length > 0;
         autoStartup = properties.autoStartup() && !isTest;
         for (var handler : HandlerBean.findAll(context)) {
-            add(context, context.getEnvironment().resolveRequiredPlaceholders(handler.source()), handler.name(), transactions, properties);
+            add(context, context.getEnvironment().resolveRequiredPlaceholders(handler.source()), handler.name(), database, properties);
         }
         for (String source : properties.workers().keySet()) {
             // A test of a slice has the properties without the handlers.
@@ -31,13 +31,16 @@ public final class InboxWorkers implements SmartLifecycle {
         }
     }
 
-    private void add(ApplicationContext context, String source, String bean, SpringTransactions runner, QueueBoxProperties properties) {
-        timed.put(source, new TimedTransactions(runner));
-        var builder = InboxWorker.builder(runner.dataSource(), source).schema(properties.schema()).transactions(timed.get(source));
-        Optional.ofNullable(properties.workers().get(source)).ifPresent(worker -> worker.applyTo(builder));
-        context.getBeanProvider(InboxWorkerCustomizer.class).orderedStream().forEach(each -> each.customize(source, builder));
+    private void add(ApplicationContext context, String source, String bean, Database database, QueueBoxProperties properties) {
+        var handler = context.getBean(bean, InboxHandler.class);
+        var own = properties.workers().get(source);
+        var levels = new IsolationLevels(context, database, source, handler, own != null && own.strictIsolation());
+        timed.put(source, new SpringTransactions(database, levels, own != null && own.limitListeners()));
+        var builder = InboxWorker.builder(database.dataSource(), source).schema(properties.schema()).transactions(timed.get(source));
         try {
-            if (workers.put(source, builder.build(context.getBean(bean, InboxHandler.class))) != null) {
+            Optional.ofNullable(own).ifPresent(worker -> worker.applyTo(builder));
+            context.getBeanProvider(InboxWorkerCustomizer.class).orderedStream().forEach(each -> each.customize(source, builder));
+            if (workers.put(source, builder.build(handler)) != null) {
                 throw new IllegalArgumentException("duplicate handler " + bean + ": each message goes to only one");
             }
         } catch (IllegalArgumentException error) {

@@ -11,19 +11,19 @@ import org.springframework.transaction.support.TransactionTemplate;
 
 /** The bean that publishes messages in Spring's current transaction. */
 public final class OutboxTemplate {
-    private final SpringTransactions transactions;
+    private final Database database;
     private final TransactionTemplate current;
     private final JdbcTemplate jdbc;
     private final Outbox outbox;
     private final Payloads payloads;
 
-    OutboxTemplate(SpringTransactions transactions, String schema, Payloads payloads) {
-        CommitMark.install(transactions.manager());
+    OutboxTemplate(Database database, String schema, Payloads payloads) {
+        CommitMark.install(database.manager());
         this.payloads = payloads;
-        this.transactions = transactions;
-        current = new TransactionTemplate(transactions.manager());
+        this.database = database;
+        current = new TransactionTemplate(database.manager());
         current.setPropagationBehavior(TransactionDefinition.PROPAGATION_MANDATORY);
-        jdbc = new JdbcTemplate(transactions.dataSource());
+        jdbc = new JdbcTemplate(database.dataSource());
         outbox = new Outbox(schema);
     }
 
@@ -39,7 +39,7 @@ public final class OutboxTemplate {
 
     /** Writes a message to the outbox, and returns its id. Outside of a transaction, this is an error. */
     public UUID publish(OutboxMessage message) {
-        if (!transactions.isActive() || CommitMark.isSet()) {
+        if (!database.isInTransaction()) {
             throw new IllegalTransactionStateException("publish needs a transaction: call it in a handler or a @Transactional method, "
                     + "and not after the commit; a @TransactionalEventListener needs phase = BEFORE_COMMIT");
         }

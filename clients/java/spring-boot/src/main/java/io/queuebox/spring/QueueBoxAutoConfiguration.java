@@ -1,5 +1,7 @@
 package io.queuebox.spring;
 
+import org.springframework.beans.factory.NoSuchBeanDefinitionException;
+import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
@@ -11,19 +13,29 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.transaction.PlatformTransactionManager;
 
-/** Adds the beans of QueueBox, for the primary transaction manager. */
+/** Adds the beans of QueueBox, for the named or else the primary transaction manager. */
 @AutoConfiguration
 @EnableConfigurationProperties(QueueBoxProperties.class)
 public final class QueueBoxAutoConfiguration {
     @Bean
-    OutboxTemplate queueboxOutbox(ApplicationContext context, PlatformTransactionManager transactionManager,
+    Database queueboxDatabase(ApplicationContext context, ObjectProvider<PlatformTransactionManager> transactionManager,
             QueueBoxProperties properties) {
-        return new OutboxTemplate(SpringTransactions.of(transactionManager), properties.schema(), new Payloads(context));
+        try {
+            String name = properties.transactionManager();
+            return Database.of(name == null ? transactionManager.getObject() : context.getBean(name, PlatformTransactionManager.class));
+        } catch (NoSuchBeanDefinitionException error) {
+            throw new IllegalArgumentException("queuebox.transaction-manager: must name a transaction manager: " + error.getMessage());
+        }
     }
 
     @Bean
-    InboxWorkers queueboxWorkers(ApplicationContext context, PlatformTransactionManager transactionManager, QueueBoxProperties properties) {
-        return new InboxWorkers(context, SpringTransactions.of(transactionManager), properties);
+    OutboxTemplate queueboxOutbox(ApplicationContext context, Database database, QueueBoxProperties properties) {
+        return new OutboxTemplate(database, properties.schema(), new Payloads(context));
+    }
+
+    @Bean
+    InboxWorkers queueboxWorkers(ApplicationContext context, Database database, QueueBoxProperties properties) {
+        return new InboxWorkers(context, database, properties);
     }
 
     @Configuration(proxyBeanMethods = false)

@@ -6,7 +6,6 @@ import java.util.List;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.jdbc.core.ConnectionCallback;
 import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** The bean of {@link AutoConfigureQueueBox}. It joins the transaction of the test, and commits by itself if there is none. */
@@ -16,9 +15,9 @@ public final class QueueBoxTester implements SmartInitializingSingleton {
     private final TestTables tables;
     private final InboxWorkers workers;
 
-    QueueBoxTester(PlatformTransactionManager transactionManager, QueueBoxProperties properties, InboxWorkers workers) {
-        transaction = new TransactionTemplate(transactionManager);
-        jdbc = new JdbcTemplate(SpringTransactions.of(transactionManager).dataSource());
+    QueueBoxTester(Database database, QueueBoxProperties properties, InboxWorkers workers) {
+        transaction = new TransactionTemplate(database.manager());
+        jdbc = new JdbcTemplate(database.dataSource());
         tables = new TestTables(properties.schema());
         this.workers = workers;
     }

@@ -4,33 +4,36 @@ import io.queuebox.AfterCommitException;
 import io.queuebox.InboxHandler;
 import io.queuebox.InboxMessage;
 import io.queuebox.TransactionRunner;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicBoolean;
-import javax.sql.DataSource;
-import org.springframework.beans.BeanWrapperImpl;
+import java.util.function.BiConsumer;
+import java.util.function.Consumer;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
-import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionSynchronizationUtils;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** Runs handlers in transactions of Spring, on the connection that JPA and {@code JdbcTemplate} use too. */
-record SpringTransactions(PlatformTransactionManager manager, DataSource dataSource, boolean holdsConnection)
-        implements TransactionRunner {
-    /** The manager names its data source, so the two cannot belong to different databases. */
-    static SpringTransactions of(PlatformTransactionManager manager) {
-        var bean = new BeanWrapperImpl(manager);
-        if (bean.isReadableProperty("dataSource") && bean.getPropertyValue("dataSource") instanceof DataSource dataSource) {
-            return new SpringTransactions(manager, dataSource, EndHook.holdsConnection(manager));
-        }
-        throw new IllegalArgumentException("QueueBox needs a transaction manager for JDBC or JPA, not a " + manager.getClass().getName());
-    }
+final class SpringTransactions implements TransactionRunner {
+    /** They learn whether each attempt was committed, and how long it took. */
+    final List<BiConsumer<Boolean, Duration>> listeners = new CopyOnWriteArrayList<>();
+    private final Database database;
+    private final PlatformTransactionManager manager;
+    private final IsolationLevels levels;
+    private final boolean holdsConnection;
+    private final boolean limitsListeners;
 
-    boolean isActive() {
-        // After a commit, event listeners still see the connection, but synchronization has ended.
-        return TransactionSynchronizationManager.isSynchronizationActive() && TransactionSynchronizationManager.hasResource(dataSource);
+    SpringTransactions(Database database, IsolationLevels levels, boolean limitsListeners) {
+        this.database = database;
+        this.levels = levels;
+        this.limitsListeners = limitsListeners;
+        manager = database.manager();
+        holdsConnection = EndHook.holdsConnection(manager);
     }
 
     @Override
@@ -40,13 +43,31 @@ record SpringTransactions(PlatformTransactionManager manager, DataSource dataSou
 
     @Override
     public void run(InboxMessage message, InboxHandler work, Runnable atEnd) throws Exception {
+        long begun = System.nanoTime();
+        var isCommitted = new AtomicBoolean();
+        try {
+            transact(message, work, outcome -> {
+                isCommitted.set(outcome);
+                atEnd.run();
+            });
+        } catch (RuntimeException | Error failure) {
+            if (isCommitted.get()) {
+                throw new AfterCommitException(failure);
+            }
+            throw failure;
+        } finally {
+            listeners.forEach(listener -> listener.accept(isCommitted.get(), Duration.ofNanos(System.nanoTime() - begun)));
+        }
+    }
+
+    private void transact(InboxMessage message, InboxHandler work, Consumer<Boolean> atEnd) throws Exception {
         var status = manager.getTransaction(TransactionDefinition.withDefaults());
         try {
-            if (!isActive()) {
+            if (!database.isInTransaction()) {
                 throw new IllegalStateException("the transaction manager does not share its JDBC connection: set a JpaDialect");
             }
             TransactionSynchronizationManager.registerSynchronization(new EndHook(atEnd, holdsConnection));
-            work.handle(message, DataSourceUtils.getConnection(dataSource));
+            work.handle(message, DataSourceUtils.getConnection(database.dataSource()));
         } catch (Exception | Error failure) {
             try {
                 manager.rollback(status);
@@ -55,20 +76,40 @@ record SpringTransactions(PlatformTransactionManager manager, DataSource dataSou
             }
             throw failure;
         }
-        commit(status);
+        manager.commit(status);
+    }
+
+    @Override
+    public Integer isolation() {
+        return levels.declared;
+    }
+
+    @Override
+    public void beforeHandler(Integer isolation, Consumer<Boolean> beforeHooks) {
+        levels.enter(isolation);
+        TransactionSynchronizationManager.registerSynchronization(new EndHook(beforeHooks, true));
     }
 
     @Override
     public void flush() {
         new TransactionTemplate(manager).executeWithoutResult(TransactionStatus::flush);
+        if (limitsListeners) {
+            runHooks();
+        }
+    }
+
+    @Override
+    public void beforeCommit() {
+        if (!limitsListeners) {
+            runHooks();
+        }
     }
 
     /**
      * Runs the hooks before the commit. The manager would call them after the worker has completed the message, when nothing
      * renews the lease or checks the transaction any more.
      */
-    @Override
-    public void beforeCommit() {
+    private void runHooks() {
         new TransactionTemplate(manager).executeWithoutResult(status -> {
             boolean hasHooks = !TransactionSynchronizationManager.getSynchronizations().stream().allMatch(EndHook.class::isInstance);
             if (hasHooks && !status.isRollbackOnly()) {
@@ -78,23 +119,5 @@ record SpringTransactions(PlatformTransactionManager manager, DataSource dataSou
                 AfterOnly.replaceHooks();
             }
         });
-    }
-
-    private void commit(TransactionStatus status) {
-        var isCommitted = new AtomicBoolean();
-        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-            @Override
-            public void afterCompletion(int outcome) {
-                isCommitted.set(outcome == STATUS_COMMITTED);
-            }
-        });
-        try {
-            manager.commit(status);
-        } catch (RuntimeException | Error failure) {
-            if (isCommitted.get()) {
-                throw new AfterCommitException(failure);
-            }
-            throw failure;
-        }
     }
 }
