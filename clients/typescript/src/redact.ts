@@ -9,26 +9,23 @@ const REDACTED = "[REDACTED]";
 /** How far the end of user information is looked for. */
 const MAX_RUN = 200;
 
-const SECRET_NAME =
-  /(?:authorization|api[-_.]?key|cookie|token|secret|password|pwd|passwd|credentials?|passphrase|private[-_.]?key)$/i;
-const SECRET_PARAMETER = /^(?:password|pwd|secret|token)$/i;
-const SCHEME = /^(?:basic|bearer|digest|negotiate|token)$/i;
-const SCHEME_AND_BLANK = /(?:basic|bearer|digest|negotiate|token)[ \t]/iy;
-const DIGEST_AND_BLANK = /digest[ \t]/iy;
-const PORT = /\d{1,5}(?:$|[ \t\n\v\f\r"'<>/?#,;:.)\]}&])/y;
+const joined = (flags: string, ...parts: RegExp[]): RegExp => new RegExp(parts.map(({ source }) => source).join(""), flags);
 
-const SEPARATOR = /[=:]/g;
-const NOT_SEPARATOR = /[^=:>]/g;
-const NOT_BLANK = /[^ \t]/g;
-const NOT_SLASH = /[^/]/g;
-const NOT_BACKSLASH = /[^\\]/g;
-const LINE_END = /[\n\r]/g;
-const URL_END = /[ \t\n\v\f\r"'<>]/g;
-const HOST_END = /[ \t\n\v\f\r"'<>/?#:@,;]/g;
-/** Ends a value after a colon. */
-const VALUE_END = /[,;}\]&\n\r"']/g;
-/** Ends a value after an equals sign. */
-const WORD_END = /[,;}\]& \t\n\v\f\r"']/g;
+const SECRET_NAME = /(?:authorization|api[-_.]?key|cookie|token|secret|password|pwd|passwd|credentials?|passphrase|private[-_.]?key)/;
+/** Looks back at a URL's scheme and the character after it. One letter is a drive. */
+const AFTER_URL_SCHEME = /(?<=[a-z\d+.-]{2}.)(?<=[a-z][\d+.-]{0,31}.)/;
+/** A secret name with its closing quote or bracket and its separator, such as `=>`, or else the start of a URL. */
+const NAME_OR_URL = joined("gi", SECRET_NAME, /(?:\\*["'])?\]?(?<gap>[ \t]*(?<separator>[=:])[=:>]*[ \t]*)|[=:]/, AFTER_URL_SCHEME, /\/+/);
+const SECRET_PARAMETER = /(?<=[?&])(?:password|pwd|secret|token)[ \t]*(?=[=:])/iy;
+const AT_OR_URL = joined("gi", /@|:/, AFTER_URL_SCHEME, /\/\//);
+const SCHEME = /(?<![\w\x80-\xff])(basic|bearer|digest|negotiate|token)[ \t]+/gi;
+const PORT = /:\d{1,5}(?:$|[ \t-\r"'<>/?#,;:.)\]}&])/y;
+const HOST = /^(?:\[[\w.:[-]*(?:\]|$)|(?!\[)[\w.[-]*)(?::\d*(?::|$)|$|(?::\d*)?[ \t-\r"'<>/?#,;)\]}])/;
+const LINE = /[^\n\r]*/y;
+const WORD = /[^,;}\]& \t-\r"']*/y;
+/** A scheme takes its credential along. */
+const VALUE_AFTER_EQUALS = joined("iy", /(?:(?:basic|bearer|negotiate|token)[ \t]+)?/, WORD);
+const VALUE_AFTER_COLON = /[^,;}\]&\n\r"']*/y;
 
 /** The text without what looks like a secret, and with at most 2,000 characters. */
 export function redact(text: string): string {
@@ -58,193 +55,101 @@ export function describeError(error: unknown): string {
   return redact(parts.join("; caused by: ") || "unknown error");
 }
 
-/** The first position from `from` on at which `pattern` matches, else the end of the text. */
-function find(text: string, pattern: RegExp, from: number): number {
+function find(text: string, pattern: RegExp, from: number): RegExpExecArray | null {
   pattern.lastIndex = from;
-  return pattern.exec(text)?.index ?? text.length;
+  return pattern.exec(text);
 }
 
-function matchesAt(text: string, pattern: RegExp, at: number): boolean {
-  pattern.lastIndex = at;
-  return pattern.test(text);
-}
-
-/** Copies a text from left to right while parts of it are replaced. */
-class Output {
-  readonly #text: string;
-  #out = "";
-  /** Up to here the text is copied or replaced. */
-  done = 0;
-
-  constructor(text: string) {
-    this.#text = text;
-  }
-
-  replace(from: number, to: number, by: string) {
-    this.#out += this.#text.slice(this.done, from) + by;
-    this.done = to;
-  }
-
-  finish(): string {
-    return this.#out + this.#text.slice(this.done);
-  }
+/** The end of the next match, or `from` if there is none. */
+function skip(text: string, pattern: RegExp, from: number): number {
+  return find(text, pattern, from) ? pattern.lastIndex : from;
 }
 
 /** Replaces values behind secret names, and user information and secret parameters in URLs. */
 function withoutNamedSecrets(text: string): string {
-  const output = new Output(text);
+  let output = "";
+  let copied = 0;
   let urlEnd = 0;
-  let separator = find(text, SEPARATOR, 0);
-  while (separator < text.length) {
-    let next = separator + 1;
-    const name = secretName(text, output.done, separator);
-    const host = name ? undefined : hostStart(text, separator);
-    if (name) {
-      const end = valueEnd(text, separator);
-      if (end !== undefined) {
-        const isParameter = separator < urlEnd && /[?&]/.test(text[name.start - 1] ?? "");
-        if (isParameter && SECRET_PARAMETER.test(text.slice(name.start, name.end))) output.replace(separator, end, "=***");
-        else output.replace(name.end, end, `=${REDACTED}`);
-        next = end;
-      }
-    } else if (host !== undefined) {
-      if (host >= urlEnd) urlEnd = find(text, URL_END, host);
-      const authority = readAuthority(text, host);
-      if (authority.isUserInfo) output.replace(host, authority.end, "***");
-      next = authority.end;
+  for (let end = 0, found = find(text, NAME_OR_URL, 0); found; found = find(text, NAME_OR_URL, end)) {
+    const start = found.index + found[0].length;
+    const { gap = "", separator } = found.groups ?? {};
+    if (separator) {
+      end = valueEnd(text, start, separator);
+      if (end === start) continue;
+      const isParameter = start - gap.trimStart().length < urlEnd && find(text, SECRET_PARAMETER, found.index);
+      output += `${text.slice(copied, start - gap.length)}=${isParameter ? "***" : REDACTED}`;
+    } else {
+      if (start >= urlEnd) urlEnd = skip(text, /[^ \t-\r"'<>]*/y, start);
+      const hostEnd = skip(text, /[^ \t-\r"'<>/?#:@,;]*/y, start);
+      const hasPort = find(text, PORT, hostEnd);
+      end = hasPort ? hostEnd : (userInfoEnd(text, hostEnd) ?? start);
+      if (text[end] !== "@") continue;
+      output += `${text.slice(copied, start)}***`;
     }
-    separator = find(text, SEPARATOR, next);
+    copied = end;
   }
-  return output.finish();
+  return output + text.slice(copied);
 }
 
-/** A secret name before `separator`. Blanks, a closing quote and a closing bracket may stand between them. */
-function secretName(text: string, floor: number, separator: number): { start: number; end: number } | undefined {
-  let end = separator;
-  while (end > floor && " \t".includes(text[end - 1]!)) end--;
-  let letters = end;
-  if (letters > floor && text[letters - 1] === "]") letters--;
-  if (letters > floor && `"'`.includes(text[letters - 1]!)) {
-    letters--;
-    while (letters > floor && text[letters - 1] === "\\") letters--;
+function valueEnd(text: string, start: number, separator: string): number {
+  const [opening, escapes, quote] = find(text, /(\\{0,7})(["'])/y, start) ?? [];
+  if (opening) {
+    // A quote inside has more backslashes than the opening one.
+    const before = escapes ? `\\\\{0,${escapes.length}}` : "(?:\\\\\\\\)*";
+    const closing = find(text, new RegExp(`${quote}(?<=[^\\\\]${before}.)`, "g"), start + opening.length);
+    return closing ? closing.index + 1 : skip(text, LINE, start);
   }
-  const name = SECRET_NAME.exec(text.slice(Math.max(floor, letters - 16), letters));
-  return name ? { start: letters - name[0].length, end } : undefined;
-}
-
-/** Where the value behind `separator` ends, if there is one. */
-function valueEnd(text: string, separator: number): number | undefined {
-  // `=>`, `:=` and `==` separate as well.
-  const start = find(text, NOT_BLANK, find(text, NOT_SEPARATOR, separator));
-  if (start === text.length) return undefined;
-  const quote = find(text, NOT_BACKSLASH, start);
-  let end: number;
-  if (quote < text.length && `"'`.includes(text[quote]!) && quote - start <= 7) {
-    end = closingQuote(text, quote, quote - start) ?? find(text, LINE_END, start);
-  } else if ("[{".includes(text[start]!)) {
-    end = closingBracket(text, start);
-  } else if (matchesAt(text, DIGEST_AND_BLANK, start)) {
-    end = find(text, LINE_END, start);
-  } else if (text[separator] === ":") {
-    end = find(text, VALUE_END, start);
-  } else {
-    end = find(text, WORD_END, start);
-    // A scheme takes its credential along.
-    if (matchesAt(text, SCHEME_AND_BLANK, start)) end = find(text, WORD_END, find(text, NOT_BLANK, end));
-  }
-  return end > start ? end : undefined;
-}
-
-/** Behind the quote that closes the one at `open`. A quote inside has more backslashes than the opening one. */
-function closingQuote(text: string, open: number, escapes: number): number | undefined {
-  let backslashes = 0;
-  for (let at = open + 1; at < text.length; at++) {
-    if (text[at] === "\\") {
-      backslashes++;
-      continue;
-    }
-    if (text[at] === text[open] && (escapes === 0 ? backslashes % 2 === 0 : backslashes <= escapes)) return at + 1;
-    backslashes = 0;
-  }
-  return undefined;
+  if (text[start] === "[" || text[start] === "{") return closingBracket(text, start);
+  if (find(text, /digest[ \t]/iy, start)) return skip(text, LINE, start);
+  return skip(text, separator === ":" ? VALUE_AFTER_COLON : VALUE_AFTER_EQUALS, start);
 }
 
 /** Behind the bracket that closes the one at `open`, else the end of the line. */
 function closingBracket(text: string, open: number): number {
   const closing = text[open] === "[" ? "]" : "}";
-  const end = find(text, LINE_END, open);
-  let depth = 0;
-  for (let at = open; at < end; at++) {
+  let at = open + 1;
+  for (let depth = 1; depth > 0 && at < text.length && text[at] !== "\n" && text[at] !== "\r"; at++) {
     if (text[at] === text[open]) depth++;
-    else if (text[at] === closing && --depth === 0) return at + 1;
+    else if (text[at] === closing) depth--;
   }
-  return end;
+  return at;
 }
 
-/** The first character behind `scheme://`, if `colon` ends a URL scheme. */
-function hostStart(text: string, colon: number): number | undefined {
-  return text[colon + 1] === "/" && endsWithUrlScheme(text, colon) ? find(text, NOT_SLASH, colon + 1) : undefined;
-}
-
-function endsWithUrlScheme(text: string, end: number): boolean {
-  const scheme = /[a-z\d+.-]*$/i.exec(text.slice(Math.max(0, end - 32), end))![0];
-  // One letter is a drive.
-  return scheme.length > 1 && /[a-z]/i.test(scheme);
-}
-
-/** User information and its end, or where to go on reading when there is none. */
-function readAuthority(text: string, start: number): { isUserInfo: boolean; end: number } {
-  const none = { isUserInfo: false, end: start };
-  const stop = find(text, HOST_END, start);
-  let last: number | undefined = stop;
-  if (text[stop] !== "@") {
-    if (text[stop] !== ":") return none;
-    if (matchesAt(text, PORT, stop + 1)) return { isUserInfo: false, end: stop + 1 };
-    last = text.startsWith("://", stop) ? undefined : nextAt(text, stop + 1);
-    if (last === undefined) return none;
-  }
-  for (;;) {
+/** The last `@` of the user information, if what ends at `nameEnd` is the name of a user. */
+function userInfoEnd(text: string, nameEnd: number): number | undefined {
+  let last = text[nameEnd] === "@" ? nameEnd : undefined;
+  if (find(text, /:(?!\/\/)/y, nameEnd)) last = nextAt(text, nameEnd + 1);
+  while (last !== undefined) {
     const next = nextAt(text, last + 1);
-    if (next === undefined || !continuesUserInfo(text.slice(last + 1, next))) return { isUserInfo: true, end: last };
+    if (next === undefined || !continuesUserInfo(text.slice(last + 1, next))) break;
     last = next;
   }
+  return last;
 }
 
 /** The next `@`, unless it is far away or behind another URL. */
 function nextAt(text: string, from: number): number | undefined {
-  for (let at = from; at < Math.min(text.length, from + MAX_RUN); at++) {
-    if (text[at] === "@") return at;
-    if (text.startsWith("://", at) && endsWithUrlScheme(text, at)) return undefined;
-  }
-  return undefined;
+  const found = find(text.slice(from, from + MAX_RUN), AT_OR_URL, 0);
+  return found?.[0] === "@" ? from + found.index : undefined;
 }
 
 /** Whether a password may contain what stands between two `@`; else the second one is in a path, a query or the text behind. */
 function continuesUserInfo(between: string): boolean {
-  if (between.endsWith("/")) return false;
-  return !(/\?[^]*=|[ \t\n\v\f\r"'<>)]/.test(between) && readsLikeHost(between));
-}
-
-function readsLikeHost(text: string): boolean {
-  const end = text[0] === "[" ? text.indexOf("]") + 1 || text.length : find(text, /[ \t\n\v\f\r"'<>/?#,;)\]}:]/g, 0);
-  const isName = /^[\w.\-[\]:]*$/.test(text.slice(0, end));
-  return isName && /^(?:$|:\d*(?:$|[ \t\n\v\f\r"'<>/?#,;)\]}:])|[ \t\n\v\f\r"'<>/?#,;)\]}])/.test(text.slice(end));
+  return !between.endsWith("/") && !(/\?.*=|[ \t-\r"'<>)]/s.test(between) && HOST.test(between));
 }
 
 /** Replaces what follows `Basic`, `Bearer` and the like, if it looks like a credential. */
 function withoutCredentials(text: string): string {
-  const output = new Output(text);
-  const words = /[\w\x80-\xff]+/g;
-  for (let word = words.exec(text); word; word = words.exec(text)) {
-    const start = find(text, NOT_BLANK, words.lastIndex);
-    if (!SCHEME.test(word[0]) || start === words.lastIndex || start === text.length) continue;
-    let end = find(text, WORD_END, start);
-    const credential = text.slice(start, end);
+  let output = "";
+  let copied = 0;
+  for (const { 0: scheme, index } of text.matchAll(SCHEME)) {
+    if (index < copied) continue;
+    const start = index + scheme.length;
+    const credential = text.slice(start, skip(text, WORD, start));
     // Continuation bytes of UTF-8 are no characters.
     if (!/[\d=]/.test(credential) && credential.replace(/[\x80-\xbf]/g, "").length < 16) continue;
-    if (/^digest$/i.test(word[0]) && credential.includes("=")) end = find(text, LINE_END, start);
-    output.replace(start, end, REDACTED);
-    words.lastIndex = end;
+    output += text.slice(copied, start) + REDACTED;
+    copied = skip(text, /^digest/i.test(scheme) && credential.includes("=") ? LINE : WORD, start);
   }
-  return output.finish();
+  return output + text.slice(copied);
 }
