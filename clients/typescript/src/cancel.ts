@@ -1,6 +1,6 @@
 // Ends a handler's query in the server. A session that waits for a lock notices neither a signal nor a closed socket.
 import type { Claim } from "./database.js";
-import { causes, property } from "./session.js";
+import { mentions } from "./session.js";
 import { endsWithin, untilAborted } from "./timeout.js";
 
 /** How long the outcome of an aborted attempt waits for a pool or a server that does not end its transaction. */
@@ -11,7 +11,7 @@ export async function kill(running: Promise<unknown>): Promise<void> {
   try {
     await running;
   } catch (error) {
-    if (!causes(error).some((cause) => property(cause, "errno") === 1094 || /Unknown thread id/.test(cause.message))) throw error;
+    if (!mentions(error, /\b1094\b|Unknown thread id/)) throw error;
   }
 }
 
@@ -22,11 +22,12 @@ export async function endInServer(claim: Partial<Claim> | undefined, end: () => 
 
 /**
  * Waits for a handler's transaction. After an abort, `cancelQuery` is repeated as long as the rollback waits behind a query. Without a
- * query the rollback needs no second connection, which matters when the pool is exhausted.
+ * query the rollback needs no second connection, which matters when the pool is exhausted. If three cancellations don't help,
+ * the next ones close the connection.
  */
-export async function untilEnded(transaction: Promise<void>, signal: AbortSignal, cancelQuery?: () => Promise<void>): Promise<void> {
+export async function untilEnded(transaction: Promise<void>, signal: AbortSignal, cancelQuery?: (closes: boolean) => Promise<void>): Promise<void> {
   const keepCancelling = async (): Promise<void> => {
-    for (let pauseMs = 200; !(await endsWithin(transaction, pauseMs)) && pauseMs < 60_000; pauseMs *= 2) await cancelQuery?.();
+    for (let pauseMs = 200; pauseMs < PATIENCE_MS && !(await endsWithin(transaction, pauseMs)); pauseMs *= 2) await cancelQuery?.(pauseMs > 1000);
   };
   try {
     await untilAborted(transaction, signal);

@@ -2,6 +2,8 @@
 // its next statement fails.
 import { EventEmitter } from "node:events";
 
+import { ignore } from "./streams.js";
+
 interface PooledClient extends EventEmitter {
   release(error: Error): void;
 }
@@ -35,5 +37,3 @@ function discard(this: PooledClient, error: Error): void {
   // A second release would throw in the code that still holds the client.
   this.release = ignore;
 }
-
-function ignore(): void {}

@@ -1,3 +1,5 @@
+import type { IsolationLevel } from "./isolation.js";
+
 /** The files of clients/sql. Programs index their own tables with this type, so it must not grow. */
 export type Statement = "claim" | "renew" | "complete" | "retry" | "hold" | "dead" | "release";
 export type Parameters = Record<string, string | number>;
@@ -7,6 +9,10 @@ export interface Claim {
   source: string;
   id: string;
   token: string;
+  /** On PostgreSQL, `application_name` names the transaction, which unlike the statement `name` takes no snapshot. */
+  usesApplicationName?: boolean;
+  /** The worker has the option `isolation`. */
+  hasIsolation?: boolean;
   warn(text: string, error: unknown): void;
 }
 
@@ -16,6 +22,8 @@ export interface InboxDatabase<Tx> {
   readonly maxConcurrency: number;
   /** The same database with the inbox of this schema. The option `schema` needs it. */
   inSchema?(schema: string): InboxDatabase<Tx>;
+  /** The same database, whose `transaction` runs at this level. The option `isolation` needs it. */
+  withIsolation?(level: IsolationLevel): InboxDatabase<Tx>;
   /** Calls `wake` once it listens and whenever a message of this source arrives, until `stop`. After a failure it is called again. */
   listen?(source: string, wake: () => void, stop: AbortSignal): Promise<void>;
   /** Runs `claim` and returns its rows. */

@@ -3,15 +3,16 @@ import { untilEnded } from "./cancel.js";
 import type { Claim, InboxDatabase, Parameters } from "./database.js";
 import type { Gate } from "./gate.js";
 import { guard } from "./guard.js";
+import type { IsolationLevel } from "./isolation.js";
 import type { Listen } from "./listen.js";
 import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
 import { QueryCanceller } from "./queries.js";
-import type { Dialect, Row, Session } from "./session.js";
+import { type Dialect, mentions, type Row, type Session } from "./session.js";
 import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
 import { deadline, inTime } from "./timeout.js";
 
-/** Commits when `work` succeeds, and rolls back when it fails. On MySQL the isolation level is READ COMMITTED. */
-export type Transactions<Tx> = (work: (tx: Tx) => Promise<void>, timeoutMs: number) => Promise<unknown>;
+/** Commits when `work` succeeds, and rolls back when it fails. */
+export type Transactions<Tx> = (work: (tx: Tx) => Promise<void>, timeoutMs: number, level?: IsolationLevel) => Promise<unknown>;
 
 export interface Driver<Tx> {
   /** The size of the pool. */
@@ -23,43 +24,47 @@ export interface Driver<Tx> {
   session(tx: Tx): Session;
   transaction: Transactions<Tx>;
   /** Keeps one connection during `work`, which runs one transaction on it. Is used only on MySQL. */
-  reserve?(work: (session: Session, transaction: Transactions<Tx>) => Promise<void>, timeoutMs: number): Promise<unknown>;
+  reserve?(work: (session: Session, transaction: Transactions<Tx>) => Promise<void>, timeoutMs: number, level?: IsolationLevel): Promise<unknown>;
+  /** Turns a row of the plain `claim` into texts. Without it, the server does so. */
+  decode?(row: Row): Row;
   /** What a handler gets, if the package's own transaction would work on after its end or leave streams open. */
   gate?(tx: Tx, gate: Gate): Tx;
 }
 
-export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDatabase<Tx> {
+export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: IsolationLevel): InboxDatabase<Tx> {
   const { dialect } = driver.pool;
   const statements = statementsFor(dialect, schema);
   const names = new MysqlNames(statements);
   const queries = new QueryCanceller(driver.pool);
+  const usualLevel: IsolationLevel | undefined = dialect === "mysql" ? "read committed" : undefined;
   const running = new Set<Claim>();
   const execute = (session: Session, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change((name, given) => session.execute(...bind(statements[name], given)), statement, parameters, timeoutMs);
 
-  const namedTransaction = (owner: Owner | undefined, work: (tx: Tx) => Promise<void>, timeoutMs: number): Promise<unknown> => {
-    if (dialect !== "mysql" || !owner || !driver.reserve) return driver.transaction(work, timeoutMs);
+  const namedTransaction = (owner: Owner | undefined, work: (tx: Tx) => Promise<void>, timeoutMs: number, level: IsolationLevel | undefined = usualLevel) => {
+    if (dialect !== "mysql" || !owner || !driver.reserve) return driver.transaction(work, timeoutMs, level);
     return driver.reserve(async (session, transaction) => {
       const isNamed = await names.add(session, owner);
       try {
         if (!isNamed) await queries.remember(session, owner);
-        await transaction(work, timeoutMs);
+        await transaction(work, timeoutMs, level);
       } finally {
         if (isNamed) await names.remove(session, owner);
         await queries.forget(owner);
       }
-    }, timeoutMs);
+    }, timeoutMs, level);
   };
 
   const claim = async (parameters: Parameters, timeoutMs: number): Promise<Row[]> => {
+    if (driver.decode) return (await driver.pool.query(...bind(statements.claim, parameters))).map(driver.decode);
     const checkTime = deadline(timeoutMs);
-    const steps = dialect === "mysql" ? statements.claim.split(";\n") : [exceptOwn(statements.claim)];
+    const steps = dialect === "mysql" ? statements.claim.split(";\n") : [statements.claim];
     const own = `{${[...running].map(({ id }) => id)}}`;
-    const [last, values] = bind(steps.pop() ?? "", { ...parameters, own });
-    const read = (session: Session): Promise<Row[]> => session.query(asText(dialect, last), values);
+    const last = asText(dialect, steps.pop() ?? "");
+    const read = (session: Session): Promise<Row[]> => session.query(...bind(last, { ...parameters, own }));
     let rows: Row[] = [];
     if (steps.length === 0) {
-      rows = await read(driver.pool);
+      rows = await read(driver.pool).catch((error: unknown) => (mentions(error, TOOK_OWN) ? [] : Promise.reject(error)));
     } else {
       const inSteps = async (tx: Tx): Promise<void> => {
         const session = driver.session(tx);
@@ -76,7 +81,8 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
   return {
     // The worker needs one connection more than its handlers.
     maxConcurrency: driver.connections - 1,
-    inSchema: (other) => fromDriver(driver, other),
+    inSchema: (other) => fromDriver(driver, other, isolation),
+    withIsolation: (level) => fromDriver(driver, schema, level),
     ...(dialect === "postgresql" && driver.listen && { listen: driver.listen }),
     claim(parameters, timeoutMs) {
       const claiming = claim(parameters, timeoutMs);
@@ -91,17 +97,21 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
     execute: (statement, parameters, timeoutMs) => inTime(execute(driver.pool, statement, parameters, timeoutMs), timeoutMs),
     evict: (parameters, timeoutMs) => inTime(evict(driver.pool, statements, parameters), timeoutMs),
 
-    transaction(work, signal, timeoutMs, claimed) {
+    transaction(work, cancelled, timeoutMs, claimed) {
+      const ending = new AbortController();
+      const signal = AbortSignal.any([cancelled, ending.signal]);
+      const limit = <Result>(statement: Promise<Result>): Promise<Result> => inTime(statement, 2 * timeoutMs, () => ending.abort(new Error(BUSY)));
       let working: Promise<void> | undefined;
       const run = (tx: Tx): Promise<void> => {
-        const session = driver.session(tx);
+        const plain = driver.session(tx);
+        const session: Session = { ...plain, query: (...given) => limit(plain.query(...given)), execute: (...given) => limit(plain.execute(...given)) };
         const complete = (parameters: Parameters): Promise<number> => execute(session, "complete", parameters, timeoutMs);
         working = guard(session, signal, claimed, (gate, checked) => work(driver.gate?.(tx, gate) ?? tx, checked), complete);
-        return working;
+        return working.finally(() => claimed && running.delete(claimed));
       };
       const transact = async (): Promise<void> => {
         try {
-          await namedTransaction(claimed, run, timeoutMs);
+          await namedTransaction(claimed, run, timeoutMs, isolation);
         } finally {
           // Knex returns as soon as a handler commits, and a failed rollback would hide the handler's error.
           await working;
@@ -109,17 +119,21 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string): InboxDataba
       };
       if (!claimed) return untilEnded(transact(), signal);
       running.add(claimed);
-      return untilEnded(transact(), signal, () => queries.cancel(claimed, timeoutMs)).finally(() => running.delete(claimed));
+      return untilEnded(transact(), signal, (closes) => queries.cancel(claimed, timeoutMs, closes)).finally(() => running.delete(claimed));
     },
   };
 }
 
-/** A claim of PostgreSQL that waits in the pool while a handler blocks the process would afterwards take over that handler's message. */
-function exceptOwn(claim: string): string {
-  return claim.replace("SELECT id FROM locked", "$& WHERE id <> ALL (CAST(CAST(:own AS text) AS uuid[]))");
-}
+const BUSY = "tx: the connection does not respond: close each cursor and stream before your handler returns, and check the database";
 
-const COLUMNS = [
+/**
+ * A claim of PostgreSQL that waits in the pool while a handler blocks the process would afterwards take over that handler's message.
+ * This condition then fails, which undoes the claim without the round trips of a transaction.
+ */
+const NOT_OWN = "CAST(CASE WHEN id = ANY (CAST(CAST(:own AS text) AS uuid[])) THEN 'queuebox withdraws its late claim of ' || id END AS integer) IS NULL";
+const TOOK_OWN = /withdraws its late claim of \w/;
+
+export const COLUMNS = [
   "id",
   "source",
   "idempotency_key",
@@ -141,14 +155,8 @@ function asText(dialect: Dialect, claim: string): string {
     COLUMNS.map((column) => `${column === "created_at" ? time : text(column)} AS ${column}`).join(", ");
   if (dialect === "postgresql") {
     const time = `to_char(created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`;
-    return `WITH claimed AS (${claim}) SELECT ${list(time, (column) => `CAST(${column} AS text)`)} FROM claimed`;
+    return `WITH claimed AS (${claim}) SELECT ${list(time, (column) => `CAST(${column} AS text)`)} FROM claimed WHERE ${NOT_OWN}`;
   }
-  if (dialect === "mysql") {
-    const time = "DATE_FORMAT(created_at, '%Y-%m-%dT%H:%i:%s.%fZ')";
-    return `SELECT ${list(time, (column) => `CONVERT(${column} USING utf8mb4)`)} FROM (${claim}) claimed`;
-  }
-  const time = "CONVERT(VARCHAR(27), i.created_at, 126) + 'Z'";
-  const text = (column: string): string =>
-    column === "id" || column === "claim_token" ? `LOWER(CONVERT(CHAR(36), i.${column}))` : `i.${column}`;
-  return claim.replace(/^SELECT i\.id,.*?i\.claim_token$/ms, `SELECT ${list(time, text)}`);
+  const time = "DATE_FORMAT(created_at, '%Y-%m-%dT%H:%i:%s.%fZ')";
+  return `SELECT ${list(time, (column) => `CONVERT(${column} USING utf8mb4)`)} FROM (${claim}) claimed`;
 }

@@ -2,6 +2,7 @@ import { watchPgPool } from "./connections.js";
 import type { InboxDatabase } from "./database.js";
 import { fromDriver } from "./driver.js";
 import { type Gate, gateConnection } from "./gate.js";
+import type { IsolationLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
 import { begin, gatePostgres, type PostgresPool, type PostgresSql } from "./postgres.js";
 import { dialectOf, numberParameters, poolSize, property, rawSession, type Session } from "./session.js";
@@ -13,7 +14,7 @@ export interface DrizzleDatabase {
 }
 
 interface DrizzlePool<Tx> extends DrizzleDatabase {
-  transaction(work: (tx: Tx) => Promise<void>, config?: { isolationLevel: "read committed" }): Promise<unknown>;
+  transaction(work: (tx: Tx) => Promise<void>, config?: { isolationLevel: IsolationLevel }): Promise<unknown>;
 }
 
 interface MysqlPool {
@@ -26,7 +27,8 @@ export function fromDrizzle<Tx extends DrizzleDatabase>(database: DrizzlePool<Tx
   const connections = drizzlePoolSize(database);
   if (connections === undefined) throw new TypeError("Drizzle: the worker needs a pool of pg, postgres.js or mysql2");
   if (pool.dialect === "postgresql") watchPgPool(property(database, "$client"));
-  const config = pool.dialect === "mysql" ? ({ isolationLevel: "read committed" } as const) : undefined;
+  // Drizzle has no public way to refuse the calls of a transaction that has ended.
+  if (!property(database, "session", "client")) throw new TypeError("Drizzle: unsupported version: use one that this package's README lists");
   const postgres = property(database, "$client") as PostgresPool<PostgresSql>;
   const beginning = "unsafe" in postgres ? withClient(database, { begin: begin.bind(null, postgres) }) : database;
   return fromDriver<Tx>({
@@ -34,12 +36,12 @@ export function fromDrizzle<Tx extends DrizzleDatabase>(database: DrizzlePool<Tx
     pool,
     listen: listenBeside(property(database, "$client")),
     session: (tx) => ({ ...drizzleSession(tx), hidesDeadlocks: pool.dialect === "mysql" }),
-    transaction: (work) => beginning.transaction(work, config),
+    transaction: (work, _, level) => beginning.transaction(work, level && { isolationLevel: level }),
     async reserve(work) {
       const connection = await (property(database, "session", "client") as MysqlPool).getConnection();
       try {
         const reserved = withClient(database, connection);
-        await work(drizzleSession(reserved), (inside) => reserved.transaction(inside, config));
+        await work(drizzleSession(reserved), (inside, _, level) => reserved.transaction(inside, level && { isolationLevel: level }));
       } finally {
         connection.release();
       }

@@ -55,6 +55,26 @@ export function original(tx: object): object {
   return originals.get(tx) ?? tx;
 }
 
+export type Method = (...given: unknown[]) => unknown;
+type Around = (name: string | symbol, call: Method, given: unknown[]) => unknown;
+
+/** A stand-in that passes each call of a method to `around`. A method that returns its object returns the stand-in instead. */
+export function intercept<Target extends object>(target: Target, around: Around, getters?: Map<unknown, () => unknown>): Target {
+  const standIn: Target = new Proxy(target, {
+    get(_, name) {
+      const value: unknown = getters?.get(name)?.() ?? Reflect.get(target, name);
+      if (typeof value !== "function" || name === "constructor") return value;
+      return new Proxy(value, {
+        apply(_method, _self, given) {
+          const result = around(name, value.bind(target), given);
+          return result === target ? standIn : result;
+        },
+      });
+    },
+  });
+  return standIn;
+}
+
 /** What these methods return can run statements too. */
 const STATEMENT_MAKERS = new Set<string | symbol>(["prepare", "iterate", "createTagStore", "promise"]);
 /** Cleaning up must work after the attempt too. */
@@ -63,22 +83,16 @@ const ALWAYS_ALLOWED = new Set<string | symbol>(["off", "removeListener"]);
 /** A stand-in for a connection of `pg`, `mysql2` or `node:sqlite`, whose methods fail once the gate is closed. */
 export function gateConnection<Connection extends object>(connection: Connection, gate: Gate): Connection {
   const gated = (made: object): object => gateConnection(made, gate);
-  const standIn: Connection = new Proxy(connection, {
-    get(target, name) {
-      const value: unknown = Reflect.get(target, name);
-      // Handlers stream rows through the inner connection of mysql2.
-      if (name === "connection" && value) return gated(value);
-      if (typeof value !== "function" || name === "constructor") return value;
-      return (...given: unknown[]): unknown => {
-        if (!gate.isOpen && !ALWAYS_ALLOWED.has(name)) return refuse(target, name, given);
-        const result = value.apply(target, given);
-        if (result === target) return standIn;
-        if (name === "query" || name === "execute") watchQuery(result, target, gate);
-        if (!STATEMENT_MAKERS.has(name)) return result;
-        return result instanceof Promise ? result.then(gated) : gated(result);
-      };
-    },
-  });
+  const around: Around = (name, call, given) => {
+    if (!gate.isOpen && !ALWAYS_ALLOWED.has(name)) return refuse(connection, name, given);
+    const result = call(...given) as object;
+    if (name === "query" || name === "execute") watchQuery(result, connection, gate);
+    if (!STATEMENT_MAKERS.has(name)) return result;
+    return result instanceof Promise ? result.then(gated) : gated(result);
+  };
+  // Handlers stream rows through the inner connection of mysql2.
+  const inner = Reflect.get(connection, "connection") as object | undefined;
+  const standIn = intercept(connection, around, inner && new Map([["connection", () => gated(inner)]]));
   originals.set(standIn, connection);
   return standIn;
 }

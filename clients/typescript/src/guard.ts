@@ -3,7 +3,9 @@
 import { isConflict, watchConflicts } from "./conflicts.js";
 import type { Claim } from "./database.js";
 import { Gate } from "./gate.js";
-import { applicationName } from "./names.js";
+import { EarlySnapshotError } from "./isolation.js";
+import { nameTransaction } from "./names.js";
+import { describeError } from "./redact.js";
 import { causes, property, type Session } from "./session.js";
 import { untilAborted } from "./timeout.js";
 
@@ -57,16 +59,16 @@ export async function guard<Given>(
     if (isChecked || signal.aborted || causes(error).some((cause) => rollsBack(session, cause))) throw error;
     if (await hadConflict().catch(() => false)) throw error;
     // The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
-    throw (await hasEnded().catch(() => false)) ? new TransactionEndedError(error) : error;
+    if (await hasEnded().catch(() => false)) throw new TransactionEndedError(error);
+    const hasSnapshot = session.dialect === "postgresql" && claim && !claim.usesApplicationName;
+    throw hasSnapshot && describeError(error).includes("SET TRANSACTION") ? new EarlySnapshotError("a handler runs SET TRANSACTION") : error;
   }
 }
 
 async function mark(session: Session, claim?: Claim): Promise<() => Promise<boolean>> {
   const value = async (sql: string): Promise<unknown> => Object.values((await session.query(sql, []))[0] ?? {})[0];
   if (session.dialect === "postgresql") {
-    // After a savepoint or a query, a handler could not choose its isolation level.
-    const settings = ["SET LOCAL queuebox.handler = 'on'", ...(claim ? [`SET LOCAL ${applicationName(claim)}`] : [])];
-    for (const sql of session.alwaysPrepares ? settings : [settings.join("; ")]) await session.execute(sql, []);
+    await nameTransaction(session, claim);
     return async () => (await value("SELECT current_setting('queuebox.handler', true)")) === "on";
   }
   if (session.dialect === "sqlserver") {

@@ -1,6 +1,7 @@
 export { type BinaryPayload, bytesOf } from "./bytes.js";
 export type { InboxDatabase } from "./database.js";
 export { fromDrizzle } from "./drizzle.js";
+export type { IsolationLevel } from "./isolation.js";
 export { JsonText } from "./json.js";
 export { fromKnex } from "./knex.js";
 export { fromKysely } from "./kysely.js";

@@ -1,10 +1,11 @@
 import { watchPgPool } from "./connections.js";
 import type { InboxDatabase } from "./database.js";
 import { fromDriver, type Transactions } from "./driver.js";
-import type { Gate } from "./gate.js";
+import { type Gate, intercept } from "./gate.js";
+import type { IsolationLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
 import { type Dialect, dialectOf, numberParameters, poolSize, property, type Row, type Session, type Value } from "./session.js";
-import { ignore } from "./streams.js";
+import { gateRows } from "./streams.js";
 
 /** What Kysely can do, in a transaction too. */
 export interface KyselyDatabase {
@@ -14,7 +15,7 @@ export interface KyselyDatabase {
 }
 
 interface TransactionBuilder<Tx> {
-  setIsolationLevel(level: "read committed"): TransactionBuilder<Tx>;
+  setIsolationLevel(level: IsolationLevel): TransactionBuilder<Tx>;
   execute(work: (tx: Tx) => Promise<void>): Promise<unknown>;
 }
 
@@ -31,8 +32,8 @@ export function fromKysely<Tx extends KyselyDatabase>(database: KyselyPool<Tx>, 
   const connections = poolSize(pool);
   if (connections === undefined) throw new TypeError("pool: must be the pool of pg or mysql2 that Kysely's dialect has");
   if (session.dialect === "postgresql") watchPgPool(pool);
-  const transactions = (on: KyselyPool<Tx>): Transactions<Tx> => (work) =>
-    (session.dialect === "mysql" ? on.transaction().setIsolationLevel("read committed") : on.transaction()).execute(work);
+  const transactions = (on: KyselyPool<Tx>): Transactions<Tx> => (work, _, level) =>
+    (level ? on.transaction().setIsolationLevel(level) : on.transaction()).execute(work);
   return fromDriver<Tx>({
     connections,
     pool: session,
@@ -40,56 +41,27 @@ export function fromKysely<Tx extends KyselyDatabase>(database: KyselyPool<Tx>, 
     session: kyselySession,
     transaction: transactions(database),
     reserve: (work) => database.connection().execute((connection) => work(kyselySession(connection), transactions(connection))),
-    gate(tx, gate) {
-      watchStreams(executorOf(tx), gate, session.dialect);
-      return tx;
-    },
+    gate: (tx, gate) => gateStreams(tx, gate, session.dialect),
   });
 }
 
-/** These methods of an executor return another one for the same transaction. */
-const DERIVING = ["withPlugin", "withPlugins", "withPluginAtFront", "withoutPlugins", "withConnectionProvider"] as const;
-
-interface Executor extends Record<(typeof DERIVING)[number], (given: unknown) => Executor> {
-  stream(...given: unknown[]): AsyncGenerator<unknown, void>;
-}
-
-function executorOf(database: KyselyDatabase): Executor {
-  return (database as KyselyDatabase & { getExecutor(): Executor }).getExecutor();
-}
-
-/** Ends streams with the handler. Each transaction has an executor of its own. */
-function watchStreams(executor: Executor, gate: Gate, dialect: Dialect): Executor {
-  for (const name of DERIVING) {
-    const derive = executor[name];
-    executor[name] = (given) => watchStreams(derive.call(executor, given), gate, dialect);
-  }
-  const { stream } = executor;
-  executor.stream = async function* (...given) {
-    if (!gate.isOpen) throw gate.refusal();
-    const batches = stream.apply(executor, given);
-    const end = async (): Promise<void> => {
+/** A stand-in for a transaction or query builder, whose streams end with the handler. Kysely itself refuses later queries. */
+function gateStreams<Builder extends object>(builder: Builder, gate: Gate, dialect: Dialect): Builder {
+  return intercept(builder, (_, call, given) => {
+    const result = call(...given);
+    if (!property(result, Symbol.asyncIterator)) return property(result, "withPlugin") ? gateStreams(result as object, gate, dialect) : result;
+    const rows = result as AsyncGenerator<unknown, void>;
+    return gateRows(rows, gate, async () => {
       // MySQL sends the remaining rows anyway. If nobody read them, the error of a cancelled query would end the process.
-      if (dialect === "mysql") while (!(await batches.next()).done);
-      else await batches.return();
-    };
-    let ending: Error | undefined;
-    gate.afterHandler((error) => {
-      ending = error;
-      end().catch(ignore);
+      if (dialect === "mysql") while (!(await rows.next()).done);
+      else await rows.return();
     });
-    try {
-      for (let batch = await batches.next(); !batch.done && !ending; batch = await batches.next()) yield batch.value;
-      if (ending) throw ending;
-    } finally {
-      await end();
-    }
-  };
-  return executor;
+  });
 }
 
 export function kyselySession(database: KyselyDatabase): Session {
-  const dialect = dialectOf("Kysely", property(executorOf(database), "adapter", "constructor", "name"));
+  const executor = (database as KyselyDatabase & { getExecutor(): unknown }).getExecutor();
+  const dialect = dialectOf("Kysely", property(executor, "adapter", "constructor", "name"));
   // A plugin may rename columns or parse their values.
   const plain = database.withoutPlugins();
   const run = (text: string, parameters: Value[]): ReturnType<KyselyDatabase["executeQuery"]> => {

@@ -12,6 +12,8 @@ export interface LeaseEvents {
 
 /** Keeps a message for its handler. Only the database decides whether a renewal is too late. */
 export class Lease {
+  /** A renewal was sent, so the row may be newer than the handler's snapshot. */
+  wasRenewed = false;
   readonly #leaseMs: number;
   readonly #events: LeaseEvents;
   readonly #timer: NodeJS.Timeout;
@@ -48,6 +50,7 @@ export class Lease {
     if (!wasBlocked) this.#ticksSinceRenewal++;
     if (!this.#isRenewing) return;
     if (this.#ticksSinceRenewal >= TICKS) return this.#events.expired();
+    this.wasRenewed = true;
     try {
       if (await this.#events.renew()) {
         this.#renewedAt = Math.max(this.#renewedAt, now);

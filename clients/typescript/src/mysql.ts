@@ -2,6 +2,7 @@ import { endInServer, untilEnded } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
 import { gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
+import type { IsolationLevel } from "./isolation.js";
 import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
 import { type Row, rawSession, type Session } from "./session.js";
 import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
@@ -30,7 +31,7 @@ export function fromMysql<Connection extends MysqlPoolConnection>(pool: MysqlPoo
   return inbox(pool);
 }
 
-function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connection>, schema?: string): InboxDatabase<Connection> {
+function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connection>, schema?: string, isolation?: IsolationLevel): InboxDatabase<Connection> {
   const statements = statementsFor("mysql", schema);
   const names = new MysqlNames(statements);
   const execute = (session: Session, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
@@ -54,6 +55,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
     timeoutMs: number,
     owner?: Owner,
     signal?: AbortSignal,
+    level: IsolationLevel = "read committed",
   ): Promise<Result> => {
     const connection = await pool.getConnection();
     const kill = `KILL ${connection.connection?.threadId}`;
@@ -76,7 +78,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
     try {
       signal?.throwIfAborted();
       // With its default isolation, MariaDB refuses to change a row whose lease was renewed after the transaction began.
-      await run("SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
+      await run(`SET TRANSACTION ISOLATION LEVEL ${level.toUpperCase()}`);
       await run("BEGIN");
       const result = await work(session, connection);
       await end("COMMIT");
@@ -92,7 +94,8 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
   return {
     // The worker needs one connection more than its handlers.
     maxConcurrency: (pool.pool?.config?.connectionLimit ?? 10) - 1,
-    inSchema: (other) => inbox(pool, other),
+    inSchema: (other) => inbox(pool, other, isolation),
+    withIsolation: (level) => inbox(pool, schema, level),
     claim(parameters, timeoutMs) {
       const checkTime = deadline(timeoutMs);
       const claim = async (session: Session): Promise<Row[]> => {
@@ -111,7 +114,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
         const complete = (parameters: Parameters): Promise<number> => execute(session, "complete", parameters, timeoutMs);
         return guard(session, signal, claim, (gate, checked) => work(gateConnection(connection, gate), checked), complete);
       };
-      return untilEnded(transaction(guarded, timeoutMs, claim, signal), signal);
+      return untilEnded(transaction(guarded, timeoutMs, claim, signal, isolation), signal);
     },
   };
 }

@@ -1,12 +1,27 @@
 // A worker names its sessions, so that other workers can end them when its node is lost. clients/sql/README.md has the rules.
 import { kill } from "./cancel.js";
 import type { Claim, Parameters } from "./database.js";
-import { causes, type Session } from "./session.js";
+import { EarlySnapshotError } from "./isolation.js";
+import postgresql from "./postgresql.sql.js";
+import { mentions, type Session } from "./session.js";
 import { bind, type Statements } from "./statements.js";
 
-/** The assignment that names a transaction of PostgreSQL, which is also the condition that finds it. */
+const NAME = `SELECT current_setting('transaction_isolation') AS isolation, named.* FROM (${postgresql.name}) named`;
+
 export function applicationName({ id, token }: Claim): string {
-  return `application_name = '${`queuebox ${id} ${token.slice(0, 8)}`.replace(/[^\w -]/g, "")}'`;
+  return `queuebox ${id} ${token.slice(0, 8)}`.replace(/[^\w -]/g, "");
+}
+
+/** Names a transaction of PostgreSQL, and marks it with the setting `queuebox.handler`. */
+export async function nameTransaction(session: Session, claim?: Claim): Promise<void> {
+  if (claim && !claim.usesApplicationName) {
+    const [row = {}] = await session.query(...bind(NAME, { id: claim.id, token: claim.token }));
+    if (claim.hasIsolation || /^read (un)?committed$/.test(String(Object.values(row)[0]))) return;
+    // The handler may count on a later snapshot, as after LOCK TABLE.
+    throw new EarlySnapshotError("the default isolation level is above read committed");
+  }
+  const settings = ["SET LOCAL queuebox.handler = 'on'", ...(claim ? [`SET LOCAL application_name = '${applicationName(claim)}'`] : [])];
+  for (const sql of session.alwaysPrepares ? settings : [settings.join("; ")]) await session.execute(sql, []);
 }
 
 /** What the name of a session of MySQL is made of. The transaction of a claim has an empty token. */
@@ -44,17 +59,13 @@ export class MysqlNames {
     const unname = (): Promise<number> => session.execute(...bind(this.#statements.unname, { source, token }));
     try {
       // The cancellation of the handler's query may hit this one instead.
-      await unname().catch((error: unknown) => (wasCancelled(error) ? unname() : Promise.reject(error)));
+      await unname().catch((error: unknown) => (mentions(error, /Query execution was interrupted/) ? unname() : Promise.reject(error)));
       return true;
     } catch {
       await session.execute("KILL CONNECTION_ID()", []).catch(() => {});
       return false;
     }
   }
-}
-
-function wasCancelled(error: unknown): boolean {
-  return causes(error).some((cause) => /Query execution was interrupted/.test(cause.message));
 }
 
 /** Ends the sessions of lost workers, and returns their ids. */

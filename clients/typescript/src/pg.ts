@@ -2,10 +2,11 @@ import { endInServer, untilEnded } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
 import { gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
+import type { IsolationLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
-import { applicationName } from "./names.js";
-import { type Row, rawSession } from "./session.js";
+import { numberParameters, type Row, rawSession, type Value } from "./session.js";
 import { type AnyStatement, change, statementsFor } from "./statements.js";
+import { ignore } from "./streams.js";
 import { deadline, inTime, NO_TIMEOUT_MS } from "./timeout.js";
 
 /** What a client of the package `pg` can do. */
@@ -30,7 +31,7 @@ export function fromPg<Pool extends PgPool>(pool: Pool): InboxDatabase<ClientOf<
   return inbox(pool);
 }
 
-function inbox<Tx>(pool: PgPool, schema?: string): InboxDatabase<Tx> {
+function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): InboxDatabase<Tx> {
   const statements = statementsFor("postgresql", schema);
   const execute = (on: Pick<PgPool, "query">, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change(async (name, given) => (await on.query(query(statements[name], given, timeoutMs))).rowCount, statement, parameters, timeoutMs);
@@ -62,10 +63,10 @@ function inbox<Tx>(pool: PgPool, schema?: string): InboxDatabase<Tx> {
     };
     const cancel = () => close(true);
     signal.addEventListener("abort", cancel);
-    const run = (text: string) => client.query({ text, query_timeout: timeoutMs });
+    const run = (sql: string, values: Value[] = []) => client.query({ text: numberParameters("postgresql", sql), values, query_timeout: timeoutMs });
     try {
       signal.throwIfAborted();
-      await run("BEGIN");
+      await run(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : "BEGIN");
       const complete = (parameters: Parameters): Promise<number> => execute(client, "complete", parameters, timeoutMs);
       await guard(rawSession("postgresql", run), signal, claimed, (gate, checked) => work(gateConnection(client, gate), checked), complete);
       await run("COMMIT");
@@ -73,8 +74,7 @@ function inbox<Tx>(pool: PgPool, schema?: string): InboxDatabase<Tx> {
     } catch (error) {
       if (isOpen) await run("ROLLBACK").then(() => close(false), cancel);
       if (signal.aborted && claimed) {
-        const text = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${applicationName(claimed)}`;
-        await endInServer(claimed, () => pool.query({ text, query_timeout: timeoutMs }));
+        await endInServer(claimed, () => pool.query(query(statements.kill, { id: claimed.id, token: claimed.token }, timeoutMs)));
       }
       throw error;
     } finally {
@@ -86,7 +86,8 @@ function inbox<Tx>(pool: PgPool, schema?: string): InboxDatabase<Tx> {
   return {
     // The worker needs one connection more than its handlers.
     maxConcurrency: (pool.options?.max ?? 10) - 1,
-    inSchema: (other) => inbox(pool, other),
+    inSchema: (other) => inbox(pool, other, isolation),
+    withIsolation: (level) => inbox(pool, schema, level),
     listen: listenBeside(pool),
     claim,
     execute: (statement, parameters, timeoutMs) => execute(pool, statement, parameters, timeoutMs),
@@ -95,8 +96,6 @@ function inbox<Tx>(pool: PgPool, schema?: string): InboxDatabase<Tx> {
     transaction: (work, signal, timeoutMs, claimed) => untilEnded(transaction(work, signal, timeoutMs, claimed), signal),
   };
 }
-
-function ignore() {}
 
 /** Values as the server writes them, whatever parsers the application has set. */
 const types = { getTypeParser: () => (value: string) => value };

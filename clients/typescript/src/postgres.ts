@@ -1,11 +1,13 @@
 import { Readable, Writable } from "node:stream";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import type { InboxDatabase } from "./database.js";
 import { fromDriver } from "./driver.js";
-import { Gate } from "./gate.js";
+import { Gate, intercept, type Method } from "./gate.js";
+import type { IsolationLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
 import { numberParameters, property, rawSession, type Session, type Value } from "./session.js";
-import { endStream, ignore } from "./streams.js";
+import { endStream, gateRows, ignore } from "./streams.js";
 
 /** What the `sql` of postgres.js can do, in a transaction too. */
 export interface PostgresSql {
@@ -25,48 +27,28 @@ export function fromPostgres<Tx extends PostgresSql>(sql: PostgresPool<Tx>): Inb
     pool: postgresSession(sql),
     listen: listenBeside(sql),
     session: postgresSession,
-    transaction: (work) => begin(sql, work),
+    transaction: (work, _, level) => begin(sql, work, level),
     gate: gatePostgres,
   });
 }
 
 /** Like `sql.begin`. After a lost connection, postgres.js 3 would write to the closed socket, which ends the process, or to its successor. */
-export function begin<Tx extends PostgresSql>(sql: PostgresPool<Tx>, work: (tx: Tx) => Promise<void>): Promise<unknown> {
+export function begin<Tx extends PostgresSql>(sql: PostgresPool<Tx>, work: (tx: Tx) => Promise<void>, level?: IsolationLevel): Promise<unknown> {
   const connected = new Gate();
   // The driver commits or rolls back when this function returns.
   const inside = (tx: Tx): Promise<void> =>
-    work(gatePostgres(withClose(tx, sql), connected)).finally(() => connected.isOpen || new Promise(() => {}));
-  const transaction = sql.begin(inside);
+    work(gatePostgres(tx, connected, true)).finally(() => connected.isOpen || new Promise(() => {}));
+  const transaction = level ? sql.begin(`isolation level ${level}`, inside) : sql.begin(inside);
   transaction.then(() => connected.close(), (error: Error) => connected.close(error));
   return transaction;
 }
 
-/** A query of postgres.js, which `handler` sends when it is awaited. */
-interface Query extends PromiseLike<unknown> {
-  active: boolean;
-  streaming?: boolean;
-  /** Gets each batch of a cursor. The driver waits for it, and closes the cursor if it returns `CLOSE`. */
-  cursorFn?: Method;
-  handler?(query: Query): void;
-  reject(error: Error): void;
-}
-
-type Method = (...given: unknown[]) => unknown;
-
-/** A stand-in for a transaction, which before postgres.js 4 works on after its end. */
-export function gatePostgres<Tx extends PostgresSql>(sql: Tx, gate: Gate): Tx {
-  const gateQuery = (made: unknown): unknown => {
-    const query = made as Query;
-    // The driver keeps settings in properties of that function.
-    query.handler &&= new Proxy(query.handler, {
-      apply(send, self, [sent]: [Query]) {
-        if (!gate.isOpen) return sent.reject(gate.refusal());
-        watchStream(sent, sql, gate);
-        return send.call(self, sent);
-      },
-    });
-    return query;
-  };
+/**
+ * A stand-in for a transaction, which before postgres.js 4 works on after its end. A query passes the gate of its attempt, and then
+ * that of its connection. Once the second is closed, nothing may be sent, not even the end of a stream.
+ */
+export function gatePostgres<Tx extends PostgresSql>(sql: Tx, gate: Gate, isConnection = false): Tx {
+  const gateQuery = (made: unknown): unknown => (made instanceof Promise ? gatedQuery(made, sql, gate, isConnection) : made);
   const savepoint = (nest: Method, given: unknown[]): Promise<unknown> =>
     new Promise((resolve, reject) => {
       if (!gate.isOpen) throw gate.refusal();
@@ -74,7 +56,7 @@ export function gatePostgres<Tx extends PostgresSql>(sql: Tx, gate: Gate): Tx {
       const isTemplate = typeof last !== "function";
       const inside = async (inner: Tx & Method): Promise<unknown> => {
         try {
-          const gated = gatePostgres(withClose(inner, sql), gate);
+          const gated = gatePostgres(inner, gate, isConnection);
           const result = isTemplate ? gated(...given) : last(gated);
           return await (Array.isArray(result) ? Promise.all(result) : result);
         } finally {
@@ -94,42 +76,56 @@ export function gatePostgres<Tx extends PostgresSql>(sql: Tx, gate: Gate): Tx {
   });
 }
 
-/** A query passes the gate of its attempt first, and then that of its connection. Only the first ends its stream. */
-const watched = new WeakSet<Query>();
-
-function watchStream(query: Query, sql: PostgresSql, gate: Gate): void {
-  if (!(query.cursorFn || query.streaming) || watched.has(query)) return;
-  watched.add(query);
-  if (query.cursorFn) watchCursor(query, sql, gate);
-  else query.then((stream) => gate.afterHandler((error) => endCopy(stream, sql, error)), ignore);
+/** The driver sends a query when it is awaited, or with one of the other methods named here. */
+function gatedQuery(query: Promise<unknown>, sql: PostgresSql, gate: Gate, isConnection: boolean): unknown {
+  let running: Promise<unknown> | undefined;
+  const run = (start: () => unknown): Promise<unknown> => {
+    running ??= gate.isOpen ? (start() as Promise<unknown>).catch(afterLoss) : Promise.reject(gate.refusal());
+    running.catch(ignore);
+    return running;
+  };
+  const maySend = (): boolean => gate.isOpen || !isConnection;
+  // The driver waits for a cursor's callback, and ends the cursor if that fails.
+  const gateCallback = (consume: Method): Method => {
+    let fail: (error: Error) => void = ignore;
+    let refusal: Error | undefined;
+    gate.afterHandler((error) => {
+      refusal = error;
+      fail(error);
+    });
+    return (rows) => {
+      const consuming = new Promise((resolve, reject) => {
+        if (refusal) throw refusal;
+        fail = reject;
+        Promise.resolve(consume(rows)).then(resolve, reject);
+      }).finally(() => maySend() || new Promise(ignore));
+      consuming.catch(ignore);
+      return consuming;
+    };
+  };
+  return intercept(query, (name, call, given) => {
+    if (name === "then" || name === "catch" || name === "finally") return Reflect.apply(Promise.prototype[name], run(() => query), given);
+    if (name === "execute" || name === "forEach") {
+      if (gate.isOpen) call(...given);
+      run(() => query);
+      return query;
+    }
+    if (name === "readable" || name === "writable") {
+      if (!isConnection) run(call).then((stream) => gate.afterHandler((error) => endCopy(stream, sql, error)), ignore);
+      return run(call);
+    }
+    if (name !== "cursor") return call(...given);
+    const cursor = call(...given.map((value) => (typeof value === "function" ? gateCallback(value as Method) : value)));
+    if (cursor === query) return query;
+    const batches = (cursor as AsyncIterable<unknown>)[Symbol.asyncIterator]();
+    return gateRows(batches, gate, async () => maySend() && batches.return?.());
+  });
 }
 
-function watchCursor(query: Query, sql: PostgresSql, gate: Gate): void {
-  let consume = query.cursorFn;
-  let answer: (next: unknown) => void = ignore;
-  let ending: Error | undefined;
-  const close = (error: Error): void => {
-    query.reject(error);
-    answer(property(sql, "CLOSE"));
-  };
-  const deliver: Method = (rows) =>
-    new Promise((resolve, reject) => {
-      answer = resolve;
-      if (ending) close(ending);
-      else Promise.resolve(consume?.(rows)).then(resolve, reject);
-    });
-  // An iterator sets another function for each batch.
-  Object.defineProperty(query, "cursorFn", {
-    get: () => deliver,
-    set(next: Method) {
-      consume = next;
-    },
-  });
-  gate.afterHandler((error) => {
-    ending = error;
-    // After a lost connection, postgres.js 3 would write to the closed socket.
-    if (query.active) close(error);
-  });
+/** The driver fails the query of a lost connection before its transaction. A handler that goes on must find the gate closed. */
+async function afterLoss(error: unknown): Promise<never> {
+  if (property(error, "severity") !== "ERROR") await sleep(0);
+  throw error;
 }
 
 function endCopy(stream: unknown, sql: PostgresSql, error: Error): void {
@@ -146,11 +142,6 @@ function endCopy(stream: unknown, sql: PostgresSql, error: Error): void {
   endStream(stream, error);
   // It also refuses the first query during a COPY, which must not be the rollback. The later ones wait.
   sql.unsafe("SELECT 1", []).then(ignore, ignore);
-}
-
-/** Only the pool has the value that closes a cursor, so each transaction gets it from its parent. */
-function withClose<Tx extends PostgresSql>(tx: Tx, parent: PostgresSql): Tx {
-  return Object.assign(tx, { CLOSE: property(parent, "CLOSE") });
 }
 
 export function postgresSession(sql: PostgresSql): Session {

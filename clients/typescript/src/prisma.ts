@@ -10,10 +10,12 @@ export interface PrismaClient {
   $executeRawUnsafe(sql: string, ...values: Value[]): PromiseLike<number>;
 }
 
+const LEVELS = { "read committed": "ReadCommitted", "repeatable read": "RepeatableRead", serializable: "Serializable" } as const;
+
 interface PrismaPool<Tx> extends PrismaClient {
   $transaction(
     work: (tx: Tx) => Promise<void>,
-    options?: { maxWait?: number; timeout?: number; isolationLevel?: "ReadCommitted" },
+    options?: { maxWait?: number; timeout?: number; isolationLevel?: (typeof LEVELS)[keyof typeof LEVELS] },
   ): Promise<unknown>;
 }
 
@@ -29,20 +31,20 @@ export function fromPrisma<Tx extends PrismaClient>(
     throw new RangeError(`connections: invalid value ${connections}: must be a whole number of at least 2`);
   }
   const pool = prismaSession(prisma);
-  const isolation = pool.dialect === "mysql" ? ({ isolationLevel: "ReadCommitted" } as const) : {};
   // Prisma would end a handler's transaction after 5 seconds.
-  const transaction: Transactions<Tx> = (work, maxWait) => prisma.$transaction(work, { maxWait, timeout: NO_TIMEOUT_MS, ...isolation });
+  const transaction: Transactions<Tx> = (work, maxWait, level) =>
+    prisma.$transaction(work, { maxWait, timeout: NO_TIMEOUT_MS, ...(level && { isolationLevel: LEVELS[level] }) });
   return fromDriver<Tx>({
     connections,
     pool,
     session: prismaSession,
     transaction,
     // Prisma keeps a connection only for a transaction, so the commit comes early and leaves nothing to Prisma's own.
-    reserve: (work, maxWait) =>
+    reserve: (work, maxWait, level) =>
       transaction((tx) => {
         const session = prismaSession(tx);
         return work(session, (inside) => inside(tx).then(() => session.execute("COMMIT", [])));
-      }, maxWait),
+      }, maxWait, level),
     gate: gatePrisma,
   });
 }

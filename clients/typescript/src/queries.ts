@@ -1,10 +1,16 @@
 import { endInServer } from "./cancel.js";
 import type { Claim } from "./database.js";
 import { applicationName, type Owner } from "./names.js";
+import postgresql from "./postgresql.sql.js";
 import type { Session } from "./session.js";
+import { bind } from "./statements.js";
 import { endsWithin, inTime } from "./timeout.js";
 
-/** Cancels a handler's query on a connection that stays open. It goes by the session's name, so a late cancellation finds nothing. */
+/** Finds the session as the statement `kill` does. */
+const CANCEL = `SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE application_name = :name OR pid IN (
+  SELECT pid FROM pg_locks WHERE classid = 1902273404 AND lpad(to_hex(CAST(objid AS bigint)), 8, '0') = left(:token, 8))`;
+
+/** Cancels a handler's query, or closes its connection. It goes by the session's name, so a late cancellation finds nothing. */
 export class QueryCanceller {
   readonly #pool: Session;
   /** The sessions of MySQL that could not be named. */
@@ -28,14 +34,15 @@ export class QueryCanceller {
     else if (cancelling) await endsWithin(cancelling, 1000);
   }
 
-  async cancel(claim: Claim, timeoutMs: number): Promise<void> {
+  async cancel(claim: Claim, timeoutMs: number, closes: boolean): Promise<void> {
     if (this.#pool.dialect === "sqlserver") return;
-    const unnamed = this.#unnamed.get(claim);
-    const sql =
-      this.#pool.dialect === "mysql"
-        ? `KILL QUERY ${unnamed ?? `COALESCE(IS_USED_LOCK('queuebox ${claim.token.replace(/[^\w-]/g, "")}'), 0)`}`
-        : `SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE ${applicationName(claim)}`;
-    const cancelling = endInServer(claim, () => inTime(this.#pool.execute(sql, []), timeoutMs));
+    const { id, token } = claim;
+    let sql = closes ? postgresql.kill : CANCEL;
+    if (this.#pool.dialect === "mysql") {
+      const session = this.#unnamed.get(claim) ?? `COALESCE(IS_USED_LOCK('queuebox ${token.replace(/[^\w-]/g, "")}'), 0)`;
+      sql = `KILL ${closes ? "CONNECTION" : "QUERY"} ${session}`;
+    }
+    const cancelling = endInServer(claim, () => inTime(this.#pool.execute(...bind(sql, { id, token, name: applicationName(claim) })), timeoutMs));
     this.#cancelling.set(claim, cancelling);
     await cancelling;
   }

@@ -60,6 +60,11 @@ export function causes(error: unknown): Error[] {
   return all;
 }
 
+/** Searches the codes and messages of an error and its causes. Prisma has the server's code only in its message. */
+export function mentions(error: unknown, pattern: RegExp): boolean {
+  return causes(error).some((cause) => pattern.test(`${property(cause, "code")} ${property(cause, "errno")} ${cause.message}`));
+}
+
 /** Reads a property that the types of a package don't have. */
 export function property(value: unknown, ...path: (string | symbol)[]): unknown {
   return path.reduce((parent, name) => (parent as Record<string | symbol, unknown> | undefined)?.[name], value);

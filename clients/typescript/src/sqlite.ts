@@ -36,6 +36,8 @@ function inbox<Database extends SqliteDatabase>(database: Database, schema?: str
   return {
     maxConcurrency: 1,
     inSchema: (other) => inbox(database, other),
+    // Its transactions are always serializable.
+    withIsolation: () => inbox(database, schema),
     claim: async (parameters) => database.prepare(statements.claim).all(parameters) as Record<string, unknown>[],
     execute: async (statement, parameters) => run(statements[statement], parameters),
     // A file has no sessions that could outlive their process.

@@ -16,6 +16,28 @@ function isUnfinished(stream: Readable | Writable): boolean {
   return !stream.destroyed && !property(stream, "writableEnded") && !property(stream, "readableEnded");
 }
 
+/** Reads `rows` until the handler ends, and then fails. `end` frees the connection. */
+export async function* gateRows(rows: AsyncIterator<unknown>, gate: Gate, end: () => Promise<unknown>): AsyncGenerator<unknown, void> {
+  if (!gate.isOpen) throw gate.refusal();
+  let reading = Promise.resolve(rows.next());
+  let refusal: Error | undefined;
+  let ending: Promise<unknown> | undefined;
+  const endOnce = (): Promise<unknown> => (ending ??= reading.then(({ done }) => done || end(), ignore));
+  gate.afterHandler((error) => {
+    refusal = error;
+    endOnce().catch(ignore);
+  });
+  try {
+    for (let row = await reading; !row.done && !refusal; row = await reading) {
+      yield row.value;
+      if (!refusal) reading = Promise.resolve(rows.next());
+    }
+    if (refusal) throw refusal;
+  } finally {
+    await endOnce();
+  }
+}
+
 /** Looks after what `query` or `execute` of `pg` or `mysql2` has returned. */
 export function watchQuery(query: unknown, connection: object, gate: Gate): void {
   if (!(query instanceof EventEmitter)) return;

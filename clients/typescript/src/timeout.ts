@@ -13,8 +13,10 @@ export class TimeoutError extends Error {
 /** Stops waiting for `work` when `signal` is aborted. */
 export function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
-    signal.addEventListener("abort", () => reject(signal.reason));
-    work.then(resolve, reject);
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener("abort", abort, { once: true });
+    // A listener keeps a combined signal from being collected.
+    work.then(resolve, reject).then(() => signal.removeEventListener("abort", abort));
     signal.throwIfAborted();
   });
 }
@@ -32,8 +34,9 @@ export function endsWithin(work: Promise<unknown>, limitMs: number): Promise<boo
 }
 
 /** Waits for a response of the database. It does so in two halves, so that a process that was blocked first reads what has arrived. */
-export async function inTime<Result>(work: Promise<Result>, timeoutMs: number): Promise<Result> {
+export async function inTime<Result>(work: Promise<Result>, timeoutMs: number, onTimeout?: () => void): Promise<Result> {
   if ((await endsWithin(work, timeoutMs / 2)) || (await endsWithin(work, timeoutMs / 2))) return work;
+  onTimeout?.();
   throw new Error("the database did not respond in time");
 }
 

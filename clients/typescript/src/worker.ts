@@ -2,12 +2,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Claim, InboxDatabase, Parameters, Statement } from "./database.js";
 import { TransactionEndedError } from "./guard.js";
+import { EarlySnapshotError, ISOLATION_LEVELS, type IsolationLevel, RENEWAL_ADVICE, SERIALIZATION_FAILURE } from "./isolation.js";
 import { Lease } from "./lease.js";
 import { keepListening } from "./listen.js";
 import { untraced } from "./opentelemetry.js";
 import { Pace } from "./pace.js";
 import { type Attempt, Places } from "./places.js";
 import { describeError, redact } from "./redact.js";
+import { mentions } from "./session.js";
 import type { AnyStatement } from "./statements.js";
 import { isSuspect, POSTPONE_MS, QuietPeriod } from "./suspects.js";
 import { inTime, TimeoutError } from "./timeout.js";
@@ -68,6 +70,8 @@ export interface InboxOptions {
   shutdownGraceMs?: number;
   /** Time after which a handler is cancelled and its attempt has failed. Default: no limit. */
   handlerTimeoutMs?: number;
+  /** The isolation level of a handler's transaction. Default: that of the connection on PostgreSQL, otherwise read committed. */
+  isolation?: IsolationLevel;
   /** Runs around each attempt, to continue the trace of its message. */
   tracer?: InboxTracer;
   /** Takes one line per failure, without secrets. Default `console.error`. */
@@ -111,12 +115,16 @@ export class InboxWorker<Tx> {
   readonly #options: Resolved;
   /** The health check of each call that is running. */
   readonly #checks = new Set<() => string | undefined>();
+  #usesApplicationName = false;
 
   constructor(database: InboxDatabase<Tx>, options: InboxOptions) {
-    const { schema } = options;
+    const { schema, isolation } = options;
     if (schema !== undefined && !database.inSchema) throw new TypeError("schema: this database has no `inSchema`");
     this.#database = schema === undefined ? database : database.inSchema!(schema);
     this.#options = resolve(options, database.maxConcurrency);
+    if (isolation === undefined) return;
+    if (!this.#database.withIsolation) throw new TypeError("isolation: this database has no `withIsolation`");
+    this.#database = this.#database.withIsolation(isolation);
   }
 
   /** Handles messages until `stop` is aborted and the running attempts have ended. */
@@ -285,9 +293,10 @@ export class InboxWorker<Tx> {
   async #handle<Payload>(row: Row, attempt: Attempt, handler: InboxHandler<Tx, Payload>, due?: Tally): Promise<void> {
     const { cancel, lease } = attempt;
     const { signal } = cancel;
-    const { source, handlerTimeoutMs, leaseMs, tracer } = this.#options;
+    const { source, handlerTimeoutMs, leaseMs, tracer, isolation } = this.#options;
     const warn: Claim["warn"] = (text, error) => this.#log(`message ${row.id}: ${text}: ${describeError(error)}`);
-    const claim = { source, id: row.id, token: row.claim_token, warn };
+    const claim = { source, id: row.id, token: row.claim_token, warn, usesApplicationName: this.#usesApplicationName, hasIsolation: !!isolation };
+    let advice = "";
     let timer: NodeJS.Timeout | undefined;
     const timeOut = (limitMs: number): void => {
       // An application's own `InboxDatabase` may wait for the handler. Then the end of the lease frees the message.
@@ -310,7 +319,12 @@ export class InboxWorker<Tx> {
         signal.throwIfAborted();
         // From here on the transaction itself holds the row.
         lease.stopRenewing();
-        if ((await complete({ id: row.id, token: row.claim_token })) === 0) cancel.abort(LOST);
+        try {
+          if ((await complete({ id: row.id, token: row.claim_token })) === 0) cancel.abort(LOST);
+        } catch (error) {
+          if (lease.wasRenewed && mentions(error, SERIALIZATION_FAILURE)) advice = RENEWAL_ADVICE;
+          throw error;
+        }
         signal.throwIfAborted();
       };
       // A cancelled handler only reports that it was cancelled.
@@ -318,25 +332,30 @@ export class InboxWorker<Tx> {
       await trace(tracer, message, () => this.#database.transaction(work, signal, leaseMs, claim).catch(withCause));
       if (due) due.processed++;
     } catch (error) {
-      due?.errors.push(error);
       clearTimeout(timer);
       lease.stopRenewing();
+      if (error instanceof EarlySnapshotError) {
+        if (!this.#usesApplicationName) this.#log(`${error.message}, so each attempt gets its own application_name; set the option isolation instead`);
+        this.#usesApplicationName = true;
+        return this.#settle("release", row);
+      }
+      due?.errors.push(error);
       if (signal.reason === LOST) {
         this.#log(`message ${row.id}: ${LOST.message}; nothing of this attempt was saved`);
         await this.#forfeit(row);
       } else if (signal.reason === STOPPED) {
         await this.#settle("release", row);
       } else {
-        await this.#fail(row, error);
+        await this.#fail(row, error, advice);
       }
     }
   }
 
   /** Also right when the answer to a commit was lost: the statements change nothing once the message is processed. */
-  async #fail(row: Row, error: unknown): Promise<void> {
+  async #fail(row: Row, error: unknown, advice: string): Promise<void> {
     const { maxAttempts } = this.#options;
     const hasEnded = error instanceof TransactionEndedError;
-    const reason = redact(`handler: ${hasEnded ? describeEnd(error) : describeError(error)}`);
+    const reason = redact(`handler: ${hasEnded ? describeEnd(error) : describeError(error)}${advice}`);
     const failed = `message ${row.id}: attempt ${row.attempt + 1} of ${maxAttempts} failed`;
     if (hasEnded || error instanceof DeadLetterError || row.attempt + 1 >= maxAttempts) {
       this.#log(`${failed}, it is a dead letter now: ${reason}`);
@@ -410,7 +429,7 @@ function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)}s`;
 }
 
-type Resolved = InboxOptions & Required<Omit<InboxOptions, "schema" | "handlerTimeoutMs" | "tracer">>;
+type Resolved = InboxOptions & Required<Omit<InboxOptions, "schema" | "handlerTimeoutMs" | "tracer" | "isolation">>;
 
 /** Fills in the defaults. A bad option is an error that names it. */
 function resolve(options: InboxOptions, concurrencyLimit: number): Resolved {
@@ -434,6 +453,9 @@ function resolve(options: InboxOptions, concurrencyLimit: number): Resolved {
     if (typeof resolved[name] !== "boolean") throw new TypeError(`${name}: must be true or false`);
   }
   if (resolved.tracer !== undefined && typeof resolved.tracer !== "function") throw new TypeError("tracer: must be a function");
+  if (resolved.isolation !== undefined && !ISOLATION_LEVELS.includes(resolved.isolation)) {
+    throw new TypeError(`isolation: unsupported value "${resolved.isolation}": must be one of ${ISOLATION_LEVELS.join(", ")}`);
+  }
   const ranges = {
     maxConcurrency: [1, concurrencyLimit],
     maxAttempts: [1, Infinity],

@@ -129,7 +129,8 @@ export async function settled(database: TestDatabase, ...states: string[]): Prom
 /** Counts the sessions that `evict` could take for those of a worker of the source `orders`. */
 export async function namedSessions({ kind, sql }: TestDatabase): Promise<number> {
   if (kind === "postgresql") {
-    return (await sql("SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'queuebox %-%'")).length;
+    const isNamed = "application_name LIKE 'queuebox %-%' OR pid IN (SELECT pid FROM pg_locks WHERE classid = 1902273404)";
+    return (await sql(`SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND (${isNamed})`)).length;
   }
   const evict = readFileSync(new URL("../../sql/mysql/evict.sql", import.meta.url), "utf8");
   return (await sql(evict.replaceAll(":source", "'orders'").replaceAll(":lease_ms", "-86400000"))).length;

@@ -78,3 +78,9 @@ test("a faulty tracer neither repeats a handler nor hides a failure", async () =
     assert.equal(handler.mock.callCount(), calls);
   }
 });
+
+test("an isolation level that cannot be applied is refused", () => {
+  const own = { maxConcurrency: 1, claim: async () => [], execute: async () => 0, transaction: async () => {} };
+  assert.throws(() => new InboxWorker(own, { source: "orders", isolation: "snapshot" as never }), /isolation: unsupported value "snapshot"/);
+  assert.throws(() => new InboxWorker(own, { source: "orders", isolation: "serializable" }), /isolation: this database has no/);
+});

@@ -33,6 +33,9 @@ export interface Options {
   trace?: boolean;
   /** It connects through a pooler, and so prepares no statements. */
   pooled?: boolean;
+  isolation?: "read committed" | "repeatable read" | "serializable";
+  /** Only in Java and Python: the handler runs in a transaction of this framework. */
+  framework?: "spring" | "django" | "sqlalchemy";
 }
 
 export interface Step {
@@ -42,8 +45,10 @@ export interface Step {
    * the topic `text`, the message's key as its key, and the message's headers. `try` is like `sql`, but replaces an error by
    * one that says nothing of it. `hang` goes on after `go`, and ignores a cancellation where the language allows that.
    * `late` leaves a task behind. After `go`, that runs `text` in the transaction, publishes, and logs `late calls failed: COUNT`.
+   * `ignore` is like `sql`, but goes on after an error. `first` is like `sql`, but comes before the write to `effects`.
+   * `beforeCommit` and `afterCommit` register a hook with the framework, which prints `waiting` and then acts like `hang`.
    */
-  do: "sql" | "try" | "fail" | "dead" | "crash" | "wait" | "hang" | "publish" | "late";
+  do: "sql" | "try" | "ignore" | "first" | "fail" | "dead" | "crash" | "wait" | "hang" | "publish" | "late" | "beforeCommit" | "afterCommit";
   text?: string;
   /** Only after this number of failed attempts. */
   attempt?: number;
@@ -250,6 +255,18 @@ export function testEach(
         run(t, kind, (fixture) => body({ ...fixture, language, start: (options) => fixture.processes.start(language, fixture.database, options) })),
       );
     }
+  }
+}
+
+/** Declares a test on PostgreSQL for each of these frameworks. */
+export function testFrameworks(name: string, frameworks: Required<Options>["framework"][], body: Parameters<typeof testEach>[2]): void {
+  for (const framework of env.QUEUEBOX_TEST_ONCE ? [] : frameworks) {
+    const language = framework === "spring" ? "java" : "python";
+    test(`${name} (${language}, postgresql, ${framework})`, (t) =>
+      run(t, "postgresql", ({ database, processes }) =>
+        body({ database, processes, language, start: (options) => processes.start(language, database, { ...options, framework }) }),
+      ),
+    );
   }
 }
 

@@ -61,11 +61,13 @@ function work<Tx extends Parameters<typeof publish>[0]>(database: InboxDatabase<
   const handler: InboxHandler<Tx, { steps?: Step[] }> = async (message, tx, signal) => {
     print("begin", message);
     if (options.trace) console.error(`in trace ${traces.getStore()}`);
+    for (const step of message.payload.steps ?? []) if (step.do === "first") await run(tx, step.text ?? "");
     await run(tx, `INSERT INTO effects VALUES ('${message.idempotencyKey}')`);
     for (const { do: action, text = "", attempt = message.attempt } of message.payload.steps ?? []) {
       if (attempt !== message.attempt) continue;
       if (action === "sql") await run(tx, text);
       if (action === "try") await Promise.resolve(run(tx, text)).catch(() => Promise.reject(new Error("cannot reserve")));
+      if (action === "ignore") await Promise.resolve(run(tx, text)).catch(() => {});
       if (action === "fail") throw new Error(text);
       if (action === "dead") throw new DeadLetterError(text);
       if (action === "crash") process.kill(process.pid, "SIGKILL");

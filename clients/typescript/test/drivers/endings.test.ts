@@ -157,7 +157,7 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, name: stri
       await receive(database, null);
       const handling = worker().handleDue(async (_, tx) => {
         await database.sql(`SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
-          WHERE datname = current_database() AND application_name LIKE 'queuebox %-%'`);
+          WHERE datname = current_database() AND state = 'idle in transaction'`);
         await sleep(100);
         await write(tx, "lost");
       });

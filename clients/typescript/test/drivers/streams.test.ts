@@ -116,6 +116,52 @@ async function testStreams(t: TestContext, kind: keyof typeof drivers, name: str
   }
 }
 
+for (const name of ["postgres.js", "postgres.js 3"]) {
+  test(`31 each way to send a query works during the attempt, and fails after it (${name})`, async () => {
+    const database = await databases.postgresql();
+    const { inbox } = drivers.postgresql[name](database.address);
+    await receive(database, null);
+    const insert = (tx: Sql) => tx`INSERT INTO ${tx("effects")} ${tx`SELECT ${"written"}`} RETURNING 1`;
+    const ways: ((query: ReturnType<typeof insert>) => PromiseLike<unknown>)[] = [
+      (query) => query.values(),
+      (query) => query.execute(),
+      (query) => query.forEach(() => {}),
+      (query) => query.cursor(() => {}),
+      (query) => query.finally(() => {}),
+    ];
+    let late: ReturnType<typeof insert>[] = [];
+    await new InboxWorker(inbox, { source: "orders" }).handleDue(async (_, tx) => {
+      for (const send of ways) await send(insert(tx as Sql));
+      late = ways.map(() => insert(tx as Sql));
+    });
+    for (const [index, send] of ways.entries()) await assert.rejects(async () => send(late[index]), /the attempt has ended/);
+    assert.equal((await effects(database)).length, ways.length);
+  });
+
+  test(`32 the transaction ends when the callback of a cursor hangs (${name})`, async () => {
+    const database = await databases.postgresql();
+    await receive(database, null);
+    const stop = new AbortController();
+    const worker = new InboxWorker(drivers.postgresql[name](database.address).inbox, { source: "orders", shutdownGraceMs: 0, log: () => {} });
+    await worker.run(async (_, tx) => void (await (tx as Sql).unsafe(ROWS).cursor(() => new Promise(() => stop.abort()))), stop.signal);
+    await eventually("the transaction ends", async () => (await namedSessions(database)) === 0);
+  });
+}
+
+test("32 a stream that the worker cannot see costs the connection and the attempt, but no place", async () => {
+  const database = await databases.postgresql();
+  await receive(database, null);
+  const { inbox } = drivers.postgresql.Kysely(database.address);
+  let hidden: AsyncIterableIterator<unknown> | undefined;
+  const worker = new InboxWorker({ ...inbox, evict: async () => [] }, { source: "orders", leaseMs: 6000, maxAttempts: 1, log: () => {} });
+  const handling = worker.handleDue(async (_, tx) => {
+    [hidden] = (tx as Kysely<{ inbox: object }>).selectFrom("inbox").selectAll().$call((query) => [query.stream(1)]);
+    await hidden.next();
+  });
+  await assert.rejects(handling, /close each cursor and stream/);
+  await eventually("the transaction ends", async () => (await namedSessions(database)) === 0);
+});
+
 suite("streams", { concurrency: true, timeout: 600_000 }, () => {
   for (const kind of ["postgresql", "mysql"] as const) {
     for (const [name, connect] of Object.entries(drivers[kind]).filter(([name]) => name in streams)) {
