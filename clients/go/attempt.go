@@ -9,10 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strings"
 	"time"
 )
 
 var errTimeout = errors.New("exceeded its time limit")
+
+const renewedMeanwhile = "the lease was renewed meanwhile: at this isolation level, set a lease of more than three times the handler's duration"
 
 // handle makes one attempt at the message in a place, and writes its outcome.
 func (w *InboxWorker) handle(ctx context.Context, place *place, handler anyHandler, mayGoOn func() bool) error {
@@ -29,7 +32,7 @@ func (w *InboxWorker) handle(ctx context.Context, place *place, handler anyHandl
 	case errors.Is(err, errLost):
 		w.options.Logger.Warn(errLost.Error(), "source", w.options.Source, "message", row.ID)
 		w.settle("forfeit", row, nil)
-	case errors.Is(err, errStopped):
+	case errors.Is(err, errStopped), errors.Is(err, errRestart):
 		w.settle("release", row, nil)
 	default:
 		w.fail(row, err)
@@ -56,7 +59,7 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 	}
 	ctx, end := w.trace(ctx, message)
 	defer func() { end(err) }()
-	tx, name, err := w.beginNamed(ctx, row.ID, row.token)
+	tx, name, err := w.beginNamed(ctx, w.options.Isolation, row.ID, row.token)
 	if err != nil {
 		return err
 	}
@@ -71,16 +74,22 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 	err = running.wait(ctx)
 	if ctx.Err() != nil {
 		a.place.activity.abandon(row.ID, running.done)
-		tx.abort(running.done, func() { w.kill(name.kill) })
+		tx.abort(running.done, func() { w.kill(name) })
 		return ctx.Err()
 	}
 	defer tx.close(ctx, name.remove)
+	if name.hasSnapshot && !errors.Is(err, errEnded) && mentionsSetTransaction(err) {
+		return w.avoidSnapshot("a handler runs SET TRANSACTION")
+	}
 	if err != nil {
 		return err
 	}
 	// From here on the transaction itself holds the row.
 	a.stopRenewing()
 	if err := w.change(ctx, tx, "complete", row, nil); err != nil {
+		if isSnapshotConflict(err) && time.Since(row.claimed) >= w.options.Lease/3 {
+			return fmt.Errorf("%w (%s)", err, renewedMeanwhile)
+		}
 		return err
 	}
 	if mayGoOn() {
@@ -89,6 +98,12 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 		}
 	}
 	return tx.commit(ctx)
+}
+
+// isSnapshotConflict says whether PostgreSQL or MariaDB has refused a write because of a change after the transaction's snapshot.
+func isSnapshotConflict(err error) bool {
+	var server interface{ SQLState() string }
+	return errors.As(err, &server) && server.SQLState() == "40001" || strings.Contains(err.Error(), "Error 1020")
 }
 
 // runHandler calls the handler under its time limit. That also covers the check afterwards, which waits for a query that still runs.

@@ -36,7 +36,7 @@ type scanner interface{ Scan(targets ...any) error }
 
 type database interface {
 	session
-	begin(ctx context.Context) (transaction, error)
+	begin(ctx context.Context, level sql.IsolationLevel) (transaction, error)
 	// connect returns a *pgx.Conn that takes no place in the pool, or errCannotListen.
 	connect(ctx context.Context) (any, error)
 }
@@ -87,21 +87,23 @@ type sqlDatabase struct {
 	dialect Dialect
 }
 
-func (d sqlDatabase) begin(ctx context.Context) (transaction, error) {
+func (d sqlDatabase) begin(ctx context.Context, level sql.IsolationLevel) (transaction, error) {
 	// After a restart of the server, each idle connection may be broken.
 	for retries := d.db.Stats().Idle; ; retries-- {
-		tx, err := d.beginOnce(ctx)
+		tx, err := d.beginOnce(ctx, level)
 		if retries < 0 || !errors.Is(err, driver.ErrBadConn) {
 			return tx, err
 		}
 	}
 }
 
-func (d sqlDatabase) beginOnce(ctx context.Context) (transaction, error) {
-	var options *sql.TxOptions
-	if d.dialect == MySQL || d.dialect == SQLServer {
+func (d sqlDatabase) beginOnce(ctx context.Context, level sql.IsolationLevel) (transaction, error) {
+	switch d.dialect {
+	case MySQL, SQLServer:
 		// With a snapshot, MariaDB and SQL Server refuse to change a row whose lease was renewed after the transaction began.
-		options = &sql.TxOptions{Isolation: sql.LevelReadCommitted}
+		level = cmp.Or(level, sql.LevelReadCommitted)
+	case SQLite:
+		level = sql.LevelDefault
 	}
 	conn, err := d.db.Conn(ctx)
 	if err != nil {
@@ -114,7 +116,7 @@ func (d sqlDatabase) beginOnce(ctx context.Context) (transaction, error) {
 		_ = conn.Close()
 		cancel()
 	}
-	tx, err := conn.BeginTx(lifetime, options)
+	tx, err := conn.BeginTx(lifetime, &sql.TxOptions{Isolation: level})
 	if !detach() || err != nil {
 		release()
 		return nil, cmp.Or(err, ctx.Err())
@@ -169,7 +171,7 @@ func (t sqlTransaction) abort(_ <-chan struct{}, kill func()) {
 	// Each of these calls waits for a running query, which only the kill may end. The kill may in turn need this place in the pool.
 	closing := start(func() error {
 		defer t.release()
-		if t.dialect == SQLite || t.dialect == SQLServer {
+		if t.dialect == SQLite {
 			return t.tx.Rollback()
 		}
 		// MySQL kills by number, so a pooler must not get the session back. A pool of pgx would take a closed connection at once.

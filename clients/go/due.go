@@ -2,6 +2,7 @@ package queuebox
 
 import (
 	"context"
+	"errors"
 	"sync"
 )
 
@@ -35,7 +36,7 @@ type tally struct {
 }
 
 func (t *tally) add(err error) {
-	if t == nil {
+	if t == nil || errors.Is(err, errRestart) {
 		return
 	}
 	t.mutex.Lock()

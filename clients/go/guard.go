@@ -11,10 +11,6 @@ import (
 	"regexp"
 )
 
-// postgresMark is set together with the name of the transaction. After a savepoint or a query, a handler could not choose its
-// isolation level.
-const postgresMark = "SET LOCAL queuebox.handler = 'on'"
-
 var errEnded = errors.New("ended the worker's transaction, so its writes may be saved; check them before you replay the message")
 
 var (
@@ -68,6 +64,7 @@ func mark(ctx context.Context, dialect Dialect, tx transaction) (isOpen func() (
 	}
 	switch dialect {
 	case PostgreSQL:
+		// The mark was set together with the name of the transaction.
 		return equals("SELECT current_setting('queuebox.handler', true)", "on"), nil
 	case SQLServer:
 		const query = "SELECT CURRENT_TRANSACTION_ID()"

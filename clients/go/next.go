@@ -5,6 +5,7 @@ package queuebox
 
 import (
 	"context"
+	"database/sql"
 	"time"
 )
 
@@ -29,7 +30,8 @@ func (w *InboxWorker) handleInTurn(ctx context.Context, place *place, handler an
 }
 
 func (w *InboxWorker) takeNext(ctx context.Context, tx transaction, row *claimedRow) error {
-	if w.options.Dialect != PostgreSQL || !row.hasAggregate {
+	// A claim must not decide from an old snapshot.
+	if w.options.Dialect != PostgreSQL || !row.hasAggregate || w.options.Isolation > sql.LevelReadCommitted {
 		return nil
 	}
 	given := parameters{"source": w.options.Source, "aggregate": row.AggregateID, "lease_ms": w.options.Lease.Milliseconds()}

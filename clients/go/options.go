@@ -2,6 +2,7 @@ package queuebox
 
 import (
 	"cmp"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -41,6 +42,16 @@ type Options struct {
 	WaitForDeadLetters bool
 	// NoListen does without the connection outside of the pool on which PostgreSQL wakes a worker that uses pgx.
 	NoListen bool
+	// Isolation is the level of a handler's transaction: sql.LevelReadCommitted, sql.LevelRepeatableRead or sql.LevelSerializable.
+	// Default: that of the connection on PostgreSQL, else read committed. SQLite is always serializable.
+	Isolation sql.IsolationLevel
+}
+
+var levelNames = map[sql.IsolationLevel]string{
+	sql.LevelDefault:        "",
+	sql.LevelReadCommitted:  "read committed",
+	sql.LevelRepeatableRead: "repeatable read",
+	sql.LevelSerializable:   "serializable",
 }
 
 func (o Options) resolve(connections int) (Options, error) {
@@ -58,6 +69,9 @@ func (o Options) resolve(connections int) (Options, error) {
 
 	if err := o.Dialect.check(); err != nil {
 		return o, err
+	}
+	if _, ok := levelNames[o.Isolation]; !ok {
+		return o, fmt.Errorf("queuebox: Isolation: unsupported value %q: must be read committed, repeatable read or serializable", o.Isolation)
 	}
 	if o.Dialect == SQLite && o.MaxConcurrency > 1 {
 		return o, errors.New("queuebox: MaxConcurrency: must be 1 on SQLite, which has one writer at a time")

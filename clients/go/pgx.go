@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"io"
 	"reflect"
 	"strings"
@@ -111,37 +112,44 @@ type pgxDatabase[Tx pgxTx[Tag, Rows], Tag pgxTag, Rows pgxRows] struct {
 	pool    any
 }
 
-func (d pgxDatabase[Tx, Tag, Rows]) begin(ctx context.Context) (transaction, error) {
+func (d pgxDatabase[Tx, Tag, Rows]) begin(ctx context.Context, level sql.IsolationLevel) (transaction, error) {
 	pool := reflect.ValueOf(d.pool)
 	if pool.Type().String() != "*pgxpool.Pool" {
 		// An application's wrapper may do more in its Begin.
 		tx, err := d.beginTx(ctx)
+		if err == nil && level != sql.LevelDefault {
+			if _, err = tx.Exec(ctx, "SET TRANSACTION ISOLATION LEVEL "+levelNames[level]); err != nil {
+				_ = tx.Rollback(ctx)
+				return nil, fmt.Errorf("cannot apply Isolation after the Begin of the pool: choose the same level there: %w", err)
+			}
+		}
 		return pgxTransaction[Tx, Tag, Rows]{pgxSession[Tag, Rows]{tx}, tx, nil}, err
 	}
 	acquired, err := call(pool.MethodByName("Acquire"), ctx)
 	if err != nil {
 		return nil, err
 	}
-	conn := acquired.Interface().(pgxPooled[Tx])
-	tx, err := conn.Begin(ctx)
+	conn := acquired.Interface().(pgxPooled)
+	beginTx := acquired.MethodByName("BeginTx")
+	options := reflect.New(beginTx.Type().In(1)).Elem()
+	options.FieldByName("IsoLevel").SetString(levelNames[level])
+	begun, err := call(beginTx, ctx, options.Interface())
 	if err != nil {
 		conn.Release()
 		return nil, err
 	}
+	tx := begun.Interface().(Tx)
 	return pgxTransaction[Tx, Tag, Rows]{pgxSession[Tag, Rows]{tx}, tx, conn}, nil
 }
 
 // pgxPooled is a *pgxpool.Conn.
-type pgxPooled[Tx any] interface {
-	Begin(ctx context.Context) (Tx, error)
-	Release()
-}
+type pgxPooled interface{ Release() }
 
 type pgxTransaction[Tx pgxTx[Tag, Rows], Tag pgxTag, Rows pgxRows] struct {
 	pgxSession[Tag, Rows]
 	tx Tx
 	// conn is nil if the pool is wrapped. Then tx releases the connection.
-	conn pgxPooled[Tx]
+	conn pgxPooled
 }
 
 func (t pgxTransaction[Tx, Tag, Rows]) execAll(ctx context.Context, texts ...string) error {

@@ -5,6 +5,8 @@ package queuebox
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,25 +15,32 @@ import (
 // sessionName has the statements for a named transaction. They are empty where the database needs or has none.
 type sessionName struct {
 	// kill ends the session from another connection.
-	kill string
-	// remove takes the name off the connection after its transaction.
+	kill          string
+	killArguments []any
+	// remove takes the name or the isolation level off the connection after its transaction.
 	remove string
+	// hasSnapshot says that naming was a query, after which PostgreSQL refuses SET TRANSACTION.
+	hasSnapshot bool
 }
 
+var errRestart = errors.New("the attempt starts again, with another name for its transaction")
+
 // beginNamed begins the transaction of a handler, or without id and token that of a claim.
-func (w *InboxWorker) beginNamed(ctx context.Context, id, token string) (transaction, sessionName, error) {
+func (w *InboxWorker) beginNamed(ctx context.Context, level sql.IsolationLevel, id, token string) (transaction, sessionName, error) {
 	var name sessionName
-	tx, err := w.db.begin(ctx)
+	tx, err := w.db.begin(ctx, level)
 	if err != nil {
 		return nil, name, err
 	}
 	switch w.options.Dialect {
 	case PostgreSQL:
-		named := fmt.Sprintf("application_name = 'queuebox %s %.8s'", id, token)
-		name.kill = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE " + named
-		err = tx.execAll(ctx, postgresMark, "SET LOCAL "+named)
+		name, err = w.nameOnPostgreSQL(ctx, tx, id, token)
 	case MySQL:
 		name, err = w.nameOnMySQL(ctx, tx, token)
+	case SQLServer:
+		if level > sql.LevelReadCommitted {
+			name.remove = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED"
+		}
 	}
 	if err != nil {
 		tx.close(ctx, "")
@@ -39,11 +48,44 @@ func (w *InboxWorker) beginNamed(ctx context.Context, id, token string) (transac
 	return tx, name, err
 }
 
+func (w *InboxWorker) nameOnPostgreSQL(ctx context.Context, tx transaction, id, token string) (sessionName, error) {
+	given := parameters{"id": id, "token": token}
+	locks, kill := w.statements["name"][0], w.statements["kill"][0]
+	name := sessionName{kill: kill.text, killArguments: kill.arguments(given), hasSnapshot: !w.avoidsSnapshot.Load()}
+	if !name.hasSnapshot {
+		return name, tx.execAll(ctx, "SET LOCAL queuebox.handler = 'on'", fmt.Sprintf("SET LOCAL application_name = 'queuebox %s %.8s'", id, token))
+	}
+	var level string
+	err := tx.query(ctx, func(row scanner) error { return row.Scan(&level, new(any), new(any)) },
+		"SELECT current_setting('transaction_isolation'), mark, locks FROM ("+locks.text+") named", locks.arguments(given)...)
+	// At these levels the snapshot lasts, and a handler may rely on taking it after its own LOCK TABLE.
+	if w.options.Isolation == sql.LevelDefault && (level == "repeatable read" || level == "serializable") {
+		err = w.avoidSnapshot("the default isolation level is above read committed")
+	}
+	return name, err
+}
+
+// avoidSnapshot lets the worker name its transactions without a query from now on. It returns errRestart.
+func (w *InboxWorker) avoidSnapshot(reason string) error {
+	if !w.avoidsSnapshot.Swap(true) {
+		w.options.Logger.Warn(reason+", so each attempt gets its own application_name; set the option Isolation instead", "source", w.options.Source)
+	}
+	return errRestart
+}
+
+// mentionsSetTransaction looks at an error and at all of its causes.
+func mentionsSetTransaction(err error) bool {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && slices.ContainsFunc(joined.Unwrap(), mentionsSetTransaction) {
+		return true
+	}
+	return err != nil && (strings.Contains(fmt.Sprint(err), "SET TRANSACTION") || mentionsSetTransaction(errors.Unwrap(err)))
+}
+
 func (w *InboxWorker) nameOnMySQL(ctx context.Context, tx transaction, token string) (sessionName, error) {
 	given := parameters{"source": w.options.Source, "token": token}
 	_, refusal := tx.exec(ctx, w.statements["name"][0].withLiterals(given))
 	if refusal == nil {
-		return sessionName{"KILL IS_USED_LOCK('queuebox " + token + "')", w.statements["unname"][0].withLiterals(given)}, nil
+		return sessionName{kill: "KILL IS_USED_LOCK('queuebox " + token + "')", remove: w.statements["unname"][0].withLiterals(given)}, nil
 	}
 	// Galera has no named locks.
 	var id uint64
@@ -58,13 +100,13 @@ func (w *InboxWorker) nameOnMySQL(ctx context.Context, tx transaction, token str
 }
 
 // kill ends the session of an aborted attempt.
-func (w *InboxWorker) kill(statement string) {
-	if statement == "" {
+func (w *InboxWorker) kill(name sessionName) {
+	if name.kill == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), w.options.Lease)
 	defer cancel()
-	if _, err := w.db.exec(ctx, statement); err != nil && !hasEndedAlready(err) {
+	if _, err := w.db.exec(ctx, name.kill, name.killArguments...); err != nil && !hasEndedAlready(err) {
 		w.options.Logger.Warn("cannot cancel the query of a handler", "source", w.options.Source, "error", describe(err))
 	}
 }

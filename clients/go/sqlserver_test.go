@@ -5,15 +5,18 @@ package queuebox
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
-func TestClaimOfSQLServerIsOneCommandWithUUIDsAsText(t *testing.T) {
+func TestClaimOfSQLServerIsOneCommand(t *testing.T) {
 	statements, err := readStatements(SQLServer, "shop")
 	if err != nil || len(statements["claim"]) != 1 {
 		t.Fatal(statements, err)
@@ -22,9 +25,91 @@ func TestClaimOfSQLServerIsOneCommandWithUUIDsAsText(t *testing.T) {
 	if want := []string{"source", "cand_limit", "batch", "lease_ms"}; !slices.Equal(claim.names, want) {
 		t.Errorf("parameters: got %v, want %v", claim.names, want)
 	}
-	for _, part := range []string{"@Resource = @p1,", "TOP (@p2)", "FROM [shop].inbox i WITH", "i.id)) AS id,", "i.claim_token)) AS claim_token\n"} {
+	for _, part := range []string{"@Resource = @p1,", "TOP (@p2)", "FROM [shop].inbox i WITH"} {
 		if !strings.Contains(claim.text, part) {
 			t.Errorf("%q is not in\n%s", part, claim.text)
+		}
+	}
+}
+
+// oneMessage is a driver with one message in its inbox. It notes the isolation levels that it is asked for.
+type oneMessage struct {
+	driver.Connector
+	driver.Conn
+	encode    func(id string) []byte
+	isClaimed bool
+	levels    []string
+}
+
+const messageID = "0198d1b2-a3c4-75e6-8798-f1f2f3f4f5f6"
+
+func (o *oneMessage) Connect(context.Context) (driver.Conn, error) { return o, nil }
+func (*oneMessage) Close() error                                   { return nil }
+func (*oneMessage) Commit() error                                  { return nil }
+func (*oneMessage) Rollback() error                                { return nil }
+
+func (o *oneMessage) BeginTx(_ context.Context, options driver.TxOptions) (driver.Tx, error) {
+	o.levels = append(o.levels, sql.IsolationLevel(options.Isolation).String())
+	return o, nil
+}
+
+func (o *oneMessage) ExecContext(_ context.Context, text string, _ []driver.NamedValue) (driver.Result, error) {
+	o.levels = append(o.levels, strings.TrimPrefix(text, "SET TRANSACTION ISOLATION LEVEL "))
+	return driver.RowsAffected(0), nil
+}
+
+func (o *oneMessage) QueryContext(_ context.Context, text string, arguments []driver.NamedValue) (driver.Rows, error) {
+	switch {
+	case text == layoutQuery:
+		return &oneRow{o.encode(strings.Split(text, "'")[1])}, nil
+	case !strings.Contains(text, "@Resource"):
+		if slices.ContainsFunc(arguments, func(argument driver.NamedValue) bool { return argument.Value != messageID }) {
+			return nil, fmt.Errorf("unknown id or token: %v", arguments)
+		}
+		return &oneRow{1}, nil
+	case o.isClaimed:
+		return &oneRow{}, nil
+	}
+	o.isClaimed = true
+	id := o.encode(messageID)
+	return &oneRow{id, "orders", "k", nil, nil, "{}", "{}", nil, nil, 0, nil, nil, nil, time.Now(), nil, nil, 0, nil, nil, nil, id}, nil
+}
+
+type oneRow []driver.Value
+
+func (r *oneRow) Columns() []string { return make([]string, len(*r)) }
+func (*oneRow) Close() error        { return nil }
+
+func (r *oneRow) Next(targets []driver.Value) error {
+	if copy(targets, *r) == 0 {
+		return io.EOF
+	}
+	*r = nil
+	return nil
+}
+
+func TestSQLServerGetsItsUUIDsAndItsIsolationLevelBack(t *testing.T) {
+	inOrder := func(id string) []byte {
+		bytes, _ := hex.DecodeString(strings.ReplaceAll(id, "-", ""))
+		return bytes
+	}
+	littleEndian := func(id string) []byte {
+		bytes := inOrder(id)
+		slices.Reverse(bytes[:4])
+		slices.Reverse(bytes[4:6])
+		slices.Reverse(bytes[6:8])
+		return bytes
+	}
+	asText := func(id string) []byte { return []byte(strings.ToUpper(id)) }
+	for _, encode := range []func(string) []byte{inOrder, littleEndian, asText} {
+		server := &oneMessage{encode: encode}
+		worker, err := NewInboxWorker(sql.OpenDB(server), Options{Source: "orders", Dialect: SQLServer, Isolation: sql.LevelSerializable})
+		if err != nil {
+			t.Fatal(err)
+		}
+		processed, err := worker.HandleDue(t.Context(), func(context.Context, Message, *sql.Tx) error { return nil })
+		if processed != 1 || err != nil || !slices.Equal(server.levels, []string{"Serializable", "READ COMMITTED"}) {
+			t.Error(processed, err, server.levels)
 		}
 	}
 }

@@ -38,10 +38,6 @@ var (
 	named      = regexp.MustCompile(`:[a-z_]+`)
 	inbox      = regexp.MustCompile(`\binbox\b`)
 	schemaName = regexp.MustCompile(`^\w[\w-]{0,127}$`)
-	// Drivers of SQL Server return a UUID as bytes, in an order that depends on their settings.
-	uuidsAsText = strings.NewReplacer(
-		"\nSELECT i.id,", "\nSELECT LOWER(CONVERT(CHAR(36), i.id)) AS id,",
-		", i.claim_token\n", ", LOWER(CONVERT(CHAR(36), i.claim_token)) AS claim_token\n")
 )
 
 // check refuses a dialect that does not exist. An empty one is PostgreSQL.
@@ -80,24 +76,21 @@ func readStatements(dialect Dialect, schema string) (map[string][]statement, err
 		return nil, err
 	}
 	statements := map[string][]statement{}
-	names := []string{"claim", "renew", "complete", "retry", "hold", "dead", "block", "release", "postpone", "forfeit"}
-	switch dialect {
-	case PostgreSQL:
-		names = append(names, "regain", "evict", "next")
-	case MySQL:
-		names = append(names, "regain", "evict", "name", "unname")
-	case SQLServer:
-		names = append(names, "regain")
+	directory := "sql/" + string(dialect)
+	entries, err := files.ReadDir(directory)
+	if err != nil {
+		return nil, err
 	}
-	for _, name := range names {
-		file, err := files.ReadFile("sql/" + string(dialect) + "/" + name + ".sql")
+	for _, entry := range entries {
+		name := strings.TrimSuffix(entry.Name(), ".sql")
+		file, err := files.ReadFile(directory + "/" + entry.Name())
 		if err != nil {
 			return nil, err
 		}
 		whole := inbox.ReplaceAllLiteralString(comment.ReplaceAllString(string(file), ""), table)
 		if dialect == SQLServer {
 			// Its claim is one command with variables.
-			statements[name] = []statement{parse(dialect, uuidsAsText.Replace(whole))}
+			statements[name] = []statement{parse(dialect, whole)}
 			continue
 		}
 		for text := range strings.SplitSeq(whole, ";\n") {

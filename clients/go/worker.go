@@ -46,6 +46,9 @@ type InboxWorker struct {
 	// current belongs to the latest call of Run, until that returns.
 	current    atomic.Pointer[activity]
 	cannotName sync.Once
+	// avoidsSnapshot is set once handlers on PostgreSQL are known to need a transaction in which no query has run.
+	avoidsSnapshot atomic.Bool
+	uuids          atomic.Pointer[uuidLayout]
 }
 
 // NewInboxWorker checks the options. The driver of db is yours to choose.
@@ -177,10 +180,13 @@ func (w *InboxWorker) claim(ctx context.Context, count int) ([]*claimedRow, erro
 		"source": w.options.Source, "batch": count, "lease_ms": w.options.Lease.Milliseconds(), "cand_limit": min(max(3*count, 50), 500),
 	}
 	claim, claimed := w.statements["claim"], time.Now()
+	if w.options.Dialect == SQLServer {
+		return w.claimOnSQLServer(ctx, given, claimed)
+	}
 	if len(claim) == 1 {
 		return query(ctx, w.db, claim[0], given, claimed)
 	}
-	tx, name, err := w.beginNamed(ctx, "", "")
+	tx, name, err := w.beginNamed(ctx, sql.LevelDefault, "", "")
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
+	"gorm.io/gorm/logger"
 )
 
 const ended = "handler: ended the worker's transaction"
@@ -161,14 +162,82 @@ func TestHandlerChoosesItsIsolationLevelOnPostgreSQL(t *testing.T) {
 	t.Parallel()
 	d := open(t, queuebox.PostgreSQL)
 	d.receive("")
-	result := make(chan error, 1)
 	d.start(queuebox.Options{MaxAttempts: 1}, func(_ context.Context, _ queuebox.Message, tx *sql.Tx) error {
-		_, err := tx.Exec("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-		result <- err
+		if _, err := tx.Exec("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ"); err != nil {
+			return queuebox.DeadLetter(errors.Join(quietError{err}))
+		}
+		_, err := tx.Exec(writeLevel)
 		return err
 	})
-	must(t, <-result)
 	d.settled("processed")
+	equal(t, "level", d.text("SELECT effect FROM effects"), "repeatable read")
+}
+
+// quietError leaves its cause out of its text.
+type quietError struct{ cause error }
+
+func (quietError) Error() string   { return "cannot ship" }
+func (e quietError) Unwrap() error { return e.cause }
+
+const writeLevel = "INSERT INTO effects VALUES (current_setting('transaction_isolation'))"
+
+type wrappedPool struct {
+	*pgxpool.Pool
+	begin string
+}
+
+func (p wrappedPool) Begin(ctx context.Context) (pgx.Tx, error) {
+	return p.BeginTx(ctx, pgx.TxOptions{BeginQuery: p.begin})
+}
+
+func TestContract36PgxAppliesTheIsolationLevelOrSaysWhyNot(t *testing.T) {
+	t.Parallel()
+	d := open(t, queuebox.PostgreSQL)
+	pool := openPgx(t, d, "")
+	handle := func(worker *queuebox.PgxWorker[pgx.Tx], err error) error {
+		must(t, err)
+		d.exec("DELETE FROM inbox")
+		d.receive("")
+		_, err = worker.HandleDue(t.Context(), func(ctx context.Context, _ queuebox.Message, tx pgx.Tx) error {
+			_, err := tx.Exec(ctx, writeLevel)
+			return err
+		})
+		return err
+	}
+	options := queuebox.Options{Source: "orders", Isolation: sql.LevelSerializable}
+	must(t, handle(queuebox.NewPgxWorker(pool, options)))
+	must(t, handle(queuebox.NewPgxWorker(wrappedPool{pool, "BEGIN"}, options)))
+	refused(t, handle(queuebox.NewPgxWorker(wrappedPool{pool, "BEGIN; SELECT 1"}, options)), "cannot apply Isolation")
+	choosing := wrappedPool{pool, "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT 1"}
+	must(t, handle(queuebox.NewPgxWorker(choosing, options)))
+	must(t, handle(queuebox.NewPgxWorker(choosing, queuebox.Options{Source: "orders"})))
+	equal(t, "levels", d.text("SELECT count(*) || ' ' || effect FROM effects GROUP BY effect"), "4 serializable")
+}
+
+func TestContract38GORMWritesNothingAfterTheLossOfItsConnection(t *testing.T) {
+	t.Parallel()
+	type Effect struct{ Effect string }
+	for _, prepares := range []bool{false, true} {
+		d := open(t, queuebox.PostgreSQL)
+		db, err := gorm.Open(postgres.New(postgres.Config{Conn: d.DB}), &gorm.Config{PrepareStmt: prepares, Logger: logger.Discard})
+		must(t, err)
+		d.receive("")
+		d.start(queuebox.Options{}, func(ctx context.Context, message queuebox.Message, tx *sql.Tx) error {
+			orm := db.WithContext(ctx)
+			orm.Statement.ConnPool = tx
+			if message.Attempt == 0 {
+				orm.Exec("SELECT pg_terminate_backend(pg_backend_pid())")
+			}
+			effect := &Effect{fmt.Sprint(message.Attempt)}
+			orm.Create(effect)
+			orm.Session(&gorm.Session{NewDB: true}).Create(effect)
+			orm.Session(&gorm.Session{PrepareStmt: true}).Create(effect)
+			_ = orm.Transaction(func(nested *gorm.DB) error { return nested.Create(effect).Error })
+			return nil
+		})
+		d.settled("processed")
+		equal(t, "attempts that have written", d.text("SELECT effect FROM effects"), "1,1,1,1")
+	}
 }
 
 func TestDeadlockOnMySQLIsAnOrdinaryFailure(t *testing.T) {
@@ -238,6 +307,8 @@ func TestInvalidUsesAreRefused(t *testing.T) {
 	refused(t, err, "MaxConcurrency: must be less than the 4 connections")
 	_, err = queuebox.NewInboxWorker(d.DB, queuebox.Options{Source: "orders", Schema: `a"b`})
 	refused(t, err, "Schema: invalid value")
+	_, err = queuebox.NewInboxWorker(d.DB, queuebox.Options{Source: "orders", Isolation: sql.LevelSnapshot})
+	refused(t, err, `Isolation: unsupported value "Snapshot"`)
 	_, err = queuebox.Publish(t.Context(), d.DB, orderPaid)
 	refused(t, err, "a pool has no transaction")
 	tx, err := d.BeginTx(t.Context(), nil)

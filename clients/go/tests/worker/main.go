@@ -12,6 +12,7 @@ import (
 	"log"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -36,6 +37,7 @@ func main() {
 	var given struct {
 		queuebox.Options
 		PollIntervalMs, LeaseMs, ShutdownGraceMs, HandlerTimeoutMs int64
+		Isolation                                                  string
 		HandleDue, Trace, Pooled                                   bool
 	}
 	if err := json.Unmarshal([]byte(os.Args[3]), &given); err != nil {
@@ -47,6 +49,9 @@ func main() {
 	options.Lease = time.Duration(given.LeaseMs) * time.Millisecond
 	options.ShutdownGrace = time.Duration(given.ShutdownGraceMs) * time.Millisecond
 	options.HandlerTimeout = time.Duration(given.HandlerTimeoutMs) * time.Millisecond
+	options.Isolation = map[string]sql.IsolationLevel{
+		"read committed": sql.LevelReadCommitted, "repeatable read": sql.LevelRepeatableRead, "serializable": sql.LevelSerializable,
+	}[given.Isolation]
 	if given.Trace {
 		options.Tracer = tracer{}
 	}
@@ -106,7 +111,8 @@ func (h handler) handle(ctx context.Context, message queuebox.Message, tx *sql.T
 		return err
 	}
 	write := step{Do: "sql", Text: "INSERT INTO effects VALUES ('" + message.IdempotencyKey + "')"}
-	for _, s := range append([]step{write}, payload.Steps...) {
+	position := slices.IndexFunc(payload.Steps, func(s step) bool { return s.Do == "first" }) + 1
+	for _, s := range slices.Insert(payload.Steps, position, write) {
 		if s.Attempt != nil && *s.Attempt != message.Attempt {
 			continue
 		}
@@ -121,7 +127,9 @@ func (h handler) handle(ctx context.Context, message queuebox.Message, tx *sql.T
 
 func (h handler) take(ctx context.Context, s step, message queuebox.Message, tx *sql.Tx) (err error) {
 	switch s.Do {
-	case "sql":
+	case "ignore":
+		_, _ = tx.ExecContext(ctx, s.Text)
+	case "sql", "first":
 		_, err = tx.ExecContext(ctx, s.Text)
 	case "try":
 		if _, err = tx.ExecContext(ctx, s.Text); err != nil {
