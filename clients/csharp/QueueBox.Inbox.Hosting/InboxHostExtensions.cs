@@ -15,7 +15,8 @@ public static class InboxHostExtensions
         {
             if (service.ExecuteTask is { IsCompleted: false })
             {
-                throw new InvalidOperationException($"the worker of source {service.Source} is running: don't start the host");
+                throw new InvalidOperationException(
+                    $"the worker of source {service.Source} is running: don't start the host, or stop its background services first");
             }
             processed += await service.HandleDueAsync(cancellationToken).ConfigureAwait(false);
         }

@@ -1,4 +1,3 @@
-using System.Data;
 using System.Diagnostics;
 
 namespace QueueBox.Inbox;
@@ -18,9 +17,15 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
     private const string NotRenewed = "the lease of the message was not renewed in time; nothing of this attempt was saved: "
         + "check that the database responds, and that the pool has more connections than MaxConcurrency";
 
+    private const string RenewedMeanwhile =
+        "the lease was renewed meanwhile: at this isolation level, set a lease of more than three times the handler's duration";
+
     private const double MaxRetryDelayMs = 600_000;
 
     private readonly TaskCompletionSource<(Outcome, Exception?)> aborted = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>What the log and the stored error add to a failure.</summary>
+    private string advice = "";
 
     private enum Outcome
     {
@@ -37,6 +42,9 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
 
     /// <summary>The call of the handler, which may outlast an aborted attempt.</summary>
     public Task Handler { get; private set; } = Task.CompletedTask;
+
+    /// <summary>Whether it was cancelled because the name of its transaction stood in the handler's way.</summary>
+    public bool StartsAgain { get; private set; }
 
     /// <summary>Whether the message was running in so many crashes that it may end this process too.</summary>
     public bool IsSuspect => row.Crashes >= 2 || (row.Crashes > 0 && row.Crashes == options.MaxCrashes - 1);
@@ -62,7 +70,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
                 break;
             case Outcome.Cancelled:
                 await ReleaseAsync().ConfigureAwait(false);
-                error = new OperationCanceledException("the worker stops");
+                error = new OperationCanceledException(StartsAgain ? "the attempt starts again" : "the worker stops");
                 break;
             case Outcome.EndedByHandler:
                 log.Error($"it is a dead letter now: the handler {EndedTransaction}", row, error, StackTraces(error));
@@ -132,7 +140,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
         var isAborted = false;
         try
         {
-            await session.BeginAsync(cancel).ConfigureAwait(false);
+            await session.BeginAsync(cancel, options.Isolation).ConfigureAwait(false);
             await table.Sessions.NameOnMySqlAsync(session, row.Token).ConfigureAwait(false);
             // A write in front keeps every other writer out from here on, so nobody can take over the message.
             if (table.Dialect == Dialect.Sqlite && !await table.ChangeAsync(session, Change.Renew, row, [], cancel).ConfigureAwait(false))
@@ -150,7 +158,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
                 // The database cannot be asked while the handler runs, but the driver knows of a call of Commit. That of SQL Server
                 // says the same after a rollback by the server.
                 var wasEnded = table.Dialect != Dialect.SqlServer
-                    && transaction.ConnectionIfOpen() is null && session.Connection.State == ConnectionState.Open;
+                    && transaction.ConnectionIfOpen() is null && session.Connection.IsOpen();
                 return wasEnded ? (Outcome.EndedByHandler, null) : await aborted.Task.ConfigureAwait(false);
             }
             if (await FindFailureAsync(session, mark).ConfigureAwait(false) is { } failure)
@@ -159,7 +167,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
             }
             // From here on the transaction itself holds the row.
             await renewing.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (!await table.ChangeAsync(session, Change.Complete, row, [], cancel).ConfigureAwait(false))
+            if (!await CompleteAsync(session, cancel).ConfigureAwait(false))
             {
                 return (Outcome.Lost, null);
             }
@@ -169,6 +177,22 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
         finally
         {
             await (isAborted ? session.AbortAsync(Handler) : session.DisposeAsync().AsTask()).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<bool> CompleteAsync(Session session, CancellationToken cancel)
+    {
+        try
+        {
+            return await table.ChangeAsync(session, Change.Complete, row, [], cancel).ConfigureAwait(false);
+        }
+        catch (DbException error) when (Stopwatch.GetElapsedTime(row.ClaimedAt) >= options.Lease / 3)
+        {
+            var isConflict = table.Dialect == Dialect.PostgreSql
+                ? error.SqlState == "40001"
+                : error.Message.Contains("Record has changed", StringComparison.Ordinal);
+            advice = isConflict ? $" ({RenewedMeanwhile})" : "";
+            throw;
         }
     }
 
@@ -215,14 +239,20 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
                 await session.EndCommandAsync().ConfigureAwait(false);
             }
         }
+        if (session.HasSnapshot && Redaction.Causes(failure).Any(cause => cause.Message.Contains("SET TRANSACTION", StringComparison.Ordinal)))
+        {
+            table.Sessions.AvoidSnapshot();
+            StartsAgain = true;
+            return (Outcome.Cancelled, null);
+        }
         return failure is null ? null : (Outcome.Failed, failure);
     }
 
     /// <summary>Also right when the response to a commit was lost: the statements change nothing once the message is processed.</summary>
     private Task FailAsync(Exception error)
     {
-        var lastError = LastError($"handler: {Redaction.Describe(error)}");
-        var failed = $"attempt {row.Attempt + 1} of {options.MaxAttempts} failed";
+        var lastError = LastError($"handler: {Redaction.Describe(error)}{advice}");
+        var failed = $"attempt {row.Attempt + 1} of {options.MaxAttempts} failed{advice}";
         if (Redaction.Causes(error).Any(cause => cause is DeadLetterException) || row.Attempt + 1 >= options.MaxAttempts)
         {
             log.Error($"{failed}, it is a dead letter now", row, error, StackTraces(error));

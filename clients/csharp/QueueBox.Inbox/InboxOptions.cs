@@ -1,3 +1,4 @@
+using System.Data;
 using System.Globalization;
 
 namespace QueueBox.Inbox;
@@ -44,6 +45,9 @@ public sealed record InboxOptions
     /// <summary>Time after which a handler is cancelled and its attempt has failed. Default: no limit.</summary>
     public TimeSpan? HandlerTimeout { get; init; }
 
+    /// <summary>The level of a handler's transaction: ReadCommitted (the default), RepeatableRead or Serializable, as SQLite always is.</summary>
+    public IsolationLevel Isolation { get; init; } = IsolationLevel.ReadCommitted;
+
     /// <summary>Whether the log also gets the exceptions themselves, which may contain secrets. Default false.</summary>
     public bool LogExceptions { get; init; }
 
@@ -65,6 +69,10 @@ public sealed record InboxOptions
         if (HandlerTimeout is { } limit)
         {
             CheckTime(nameof(HandlerTimeout), limit, leastMs: 1);
+        }
+        if (Isolation is not (IsolationLevel.ReadCommitted or IsolationLevel.RepeatableRead or IsolationLevel.Serializable))
+        {
+            throw new ArgumentException($"Isolation: unsupported value {Isolation}: must be one of ReadCommitted, RepeatableRead, Serializable");
         }
         if (dialect == Inbox.Dialect.Sqlite && MaxConcurrency > 1)
         {

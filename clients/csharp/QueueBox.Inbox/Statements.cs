@@ -47,11 +47,15 @@ internal sealed partial class Statements
             .ToDictionary(change => change, change => Read(change.ToString().ToLowerInvariant()) + count);
         Evict = dialect is Dialect.PostgreSql or Dialect.MySql ? Read("evict") : null;
         Naming = dialect == Dialect.MySql ? (Read("name"), Read("unname")) : null;
+        Locks = dialect == Dialect.PostgreSql ? (Read("name"), Read("kill")) : null;
     }
 
     public string? Evict { get; }
 
     public (string Name, string Unname)? Naming { get; }
+
+    /// <summary>How PostgreSQL names a transaction, and ends its session.</summary>
+    public (string Name, string Kill)? Locks { get; }
 
     /// <summary>Three statements on MySQL, else one.</summary>
     public string[] Claim { get; }

@@ -1,3 +1,4 @@
+using System.Data;
 using System.Diagnostics;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -22,6 +23,7 @@ internal sealed class ContractWorker(string? schema, Task go)
             PollInterval = TimeSpan.FromMilliseconds((int)given["pollIntervalMs"]!),
             Lease = TimeSpan.FromMilliseconds((int)given["leaseMs"]!),
             ShutdownGrace = TimeSpan.FromMilliseconds((int)given["shutdownGraceMs"]!),
+            Isolation = Enum.Parse<IsolationLevel>(((string?)given["isolation"] ?? "read committed").Replace(" ", ""), ignoreCase: true),
             HandlerTimeout = (int?)given["handlerTimeoutMs"] is { } limit ? TimeSpan.FromMilliseconds(limit) : null,
         };
         Console.OutputEncoding = new System.Text.UTF8Encoding(encoderShouldEmitUTF8Identifier: false);
@@ -84,14 +86,22 @@ internal sealed class ContractWorker(string? schema, Task go)
             await command.ExecuteNonQueryAsync(cancellationToken);
         }
 
+        var steps = JsonNode.Parse(message.Payload.GetRawText())!["steps"]?.AsArray() ?? [];
+        foreach (var first in steps.Where(step => (string?)step!["do"] == "first"))
+        {
+            await Run((string)first!["text"]!);
+        }
         await Run($"INSERT INTO effects VALUES ('{message.IdempotencyKey}')");
-        foreach (var step in JsonNode.Parse(message.Payload.GetRawText())!["steps"]?.AsArray() ?? [])
+        foreach (var step in steps)
         {
             var text = (string?)step!["text"] ?? "";
             switch (((int?)step["attempt"] ?? message.Attempt) == message.Attempt ? (string?)step["do"] : null)
             {
                 case "sql":
                     await Run(text);
+                    break;
+                case "ignore":
+                    await Run(text).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                     break;
                 case "try":
                     await Run(text).ContinueWith(run => Test.True(run.Exception is null, "cannot reserve"), TaskScheduler.Default);

@@ -105,6 +105,11 @@ internal static class HostingTests
         await database.RunAsync("ALTER TABLE hidden RENAME TO inbox");
         await Reports("Healthy");
         await ThrowsAsync<InvalidOperationException>("is running", () => host.HandleDueInboxMessagesAsync());
+        foreach (var service in host.Services.GetServices<IHostedService>().OfType<BackgroundService>())
+        {
+            await service.StopAsync(CancellationToken.None);
+        }
+        Equal(0, await host.HandleDueInboxMessagesAsync());
         await host.StopAsync();
     }
 

@@ -21,11 +21,12 @@ internal static class OrmTests
             static string Trimmed(string code) => string.Join('\n', code.Split('\n', StringSplitOptions.TrimEntries));
             var tested = Trimmed(File.ReadAllText(PathOf("tests/OrmTests.cs")));
             Contains(Trimmed(PackageTests.Example("## Dapper")), tested);
-            Contains(Trimmed(PackageTests.Example("## EF Core")), tested);
+            Contains(Trimmed(PackageTests.Example("### Without that file")), tested);
         }),
 #if DRIVERS
         .. On(Dapper, RunAsync<WithDapper>),
         .. On(EfCore, RunAsync<WithEfCore>, Dialect.Sqlite),
+        .. On("38 Dapper writes nothing after the loss of its connection", LostAsync, Dialect.PostgreSql, Dialect.MySql),
 #else
         new(Dapper, Body: null),
         new(EfCore, Body: null),
@@ -48,6 +49,22 @@ internal static class OrmTests
         Equal(["InvalidOperationException: first attempt"], database.Log.Select(entry => entry.Error).ToArray());
         Equal(["processed"], await database.InboxAsync("state"));
         Equal(["7"], await database.ShipmentsAsync());
+    }
+
+    private static async Task LostAsync(Database database)
+    {
+        await database.ReceiveAsync(7);
+        await database.WorkAsync(async (message, transaction, _) =>
+        {
+            var connection = transaction.Connection!;
+            var lose = database.Dialect == Dialect.MySql ? "KILL CONNECTION_ID()" : "SELECT pg_terminate_backend(pg_backend_pid())";
+            await Task.WhenAny(connection.ExecuteAsync(message.Attempt == 0 ? lose : "SELECT 1", transaction: transaction));
+            foreach (var passed in message.Attempt == 0 ? new[] { transaction, null, transaction, null } : [transaction])
+            {
+                await Task.WhenAny(connection.ExecuteAsync("INSERT INTO shipments VALUES (@Attempt)", new { message.Attempt }, passed));
+            }
+        });
+        Equal(["1"], await database.ShipmentsAsync());
     }
 
     private sealed class WithDapper : IInboxHandler
@@ -73,12 +90,12 @@ internal static class OrmTests
         }
     }
 
-    private sealed class Shipment
+    internal sealed class Shipment
     {
         public long OrderId { get; init; }
     }
 
-    private sealed class Shop(DbContextOptions<Shop> options) : DbContext(options)
+    internal sealed class Shop(DbContextOptions<Shop> options) : DbContext(options)
     {
         protected override void OnModelCreating(ModelBuilder modelBuilder)
         {

@@ -4,7 +4,14 @@ namespace QueueBox.Inbox.Tests;
 
 internal static class TestTablesTests
 {
-    public static IEnumerable<Test> All() => On("30 tables are created, filled, listed and emptied", UseAsync);
+    public static IEnumerable<Test> All() =>
+    [
+        .. On("30 tables are created, filled, listed and emptied", UseAsync),
+        .. On("30 parallel tests may create the tables", InParallelAsync, Dialect.PostgreSql),
+    ];
+
+    private static Task InParallelAsync(Database database) =>
+        Task.WhenAll(Enumerable.Range(0, 8).Select(_ => new TestTables(database.Source, "parallel").CreateAsync()));
 
     private static async Task UseAsync(Database database)
     {

@@ -11,6 +11,8 @@ internal static class UnitTests
     [
         new("12 texts lose their secrets as on the server", Corpus),
         new("the statements of SQL Server have a schema and no unknown parameter", SqlServer),
+        new("the claim of MySQL passes what it has locked as a parameter", () => Equal(
+            [false, true, true], new Statements(Dialect.MySql, null).Claim.Select(sql => sql.Contains($"@{Statements.Locked}")))),
     ];
 
     private static void Corpus()

@@ -21,6 +21,13 @@ internal static class WorkerTests
         .. On("31 a connection that an ORM opens again after its attempt saves nothing", ReopenedAfterAttemptAsync),
         .. On("32 an abort for SQL Server only closes the connection, which stays closed", SqlServerAbortAsync, Dialect.Sqlite),
         .. On("32 a handler that blocks its thread loses its locks and its place", BlockedAsync),
+        .. On("36 an isolation level does not stay in a pool that resets nothing", LevelAsync, Dialect.MySql),
+        .. On("a wrong character set is logged once", CharacterSetAsync, Dialect.MySql),
+        .. On("a worker that cannot listen says so", OnlyPollsAsync, Dialect.PostgreSql),
+#if DRIVERS
+        .. On("a worker listens with an asynchronous password provider", PasswordProviderAsync, Dialect.PostgreSql),
+#endif
+        .. On("polls run below an activity that is not sampled, and handlers do not", UnsampledAsync, Dialect.Sqlite),
         .. On("an invalid row fails no other one, and a deep payload is valid", InvalidRowAsync),
         .. On("a log that throws does not keep an outcome from being written", BrokenLogAsync, Dialect.Sqlite),
         .. On("an invalid option is an error that names it", OptionsAsync, Dialect.Sqlite),
@@ -52,7 +59,7 @@ internal static class WorkerTests
     {
         await database.ReceiveAsync(7);
         var worker = new InboxWorker(
-            () => new WrappedConnection(database.Source.CreateConnection()), database.Options with { Dialect = database.Dialect });
+            () => new WrappedConnection(database.Source.CreateConnection()), database.Options with { Dialect = database.Dialect, Listen = false });
         var attempts = 0;
         await database.WorkAsync(
             (message, transaction, _) =>
@@ -227,13 +234,14 @@ internal static class WorkerTests
     {
         var connection = new WrappedConnection(await database.Source.OpenConnectionAsync());
         var session = new Session(connection, Dialect.SqlServer, TimeSpan.FromMinutes(1));
-        await session.BeginAsync(CancellationToken.None);
+        await session.BeginAsync(CancellationToken.None, IsolationLevel.Serializable);
         var transaction = (WrappedTransaction)session.Transaction!;
         var disposed = new TaskCompletionSource();
         connection.Disposed += (_, _) => disposed.TrySetResult();
         await session.AbortAsync(handler: new TaskCompletionSource().Task);
         await disposed.Task;
         True(!transaction.WasEnded, "rolled back while the handler could still send commands");
+        True(connection.IsDiscarded, "the isolation level has reached the pool");
         Equal("", connection.ConnectionString);
     }
 
@@ -255,6 +263,82 @@ internal static class WorkerTests
         testEnds.SetResult();
         Equal("the worker is not running", worker.Problem);
         Equal(["7"], await database.ShipmentsAsync());
+    }
+
+    private static async Task LevelAsync(Database database)
+    {
+        await database.ReceiveAsync(1, 2);
+        await using var pool = new Database(database.Dialect, $"{database.Address};ConnectionReset=false;MaximumPoolSize=1");
+        var options = database.Options with { Isolation = IsolationLevel.Serializable, Lease = TimeSpan.FromHours(1) };
+        var table = new InboxTable(pool.Source.CreateConnection, database.Dialect, options);
+        foreach (var row in await table.ClaimAsync(2))
+        {
+            await new Attempt(table, row, options, new(options)).RunAsync(
+                (message, _, _) => message.IdempotencyKey == "1" ? Task.CompletedTask : throw new DeadLetterException("no stock"),
+                CancellationToken.None);
+            await using var connection = await pool.Source.OpenConnectionAsync();
+            using var show = connection.Command(null, "SHOW VARIABLES WHERE Variable_name LIKE 't%_isolation' AND Value = 'READ-COMMITTED'");
+            True(await show.ExecuteScalarAsync() is not null, "the level has stayed");
+        }
+        Equal(["processed", "dead"], await database.InboxAsync("state"));
+    }
+
+    private static async Task CharacterSetAsync(Database database)
+    {
+        await database.ReceiveAsync(1, 2);
+        DbConnection Connect()
+        {
+            var connection = database.Source.OpenConnection();
+            using var set = connection.Command(null, "SET NAMES latin1");
+            set.ExecuteNonQuery();
+            return connection;
+        }
+
+        await database.WorkAsync((_, _, _) => Task.CompletedTask, new InboxWorker(Connect, database.Options));
+        Contains("character set is latin1", database.Log.Single().Text);
+    }
+
+    private static async Task OnlyPollsAsync(Database database)
+    {
+        await database.ReceiveAsync(7);
+        var options = database.Options with { Dialect = database.Dialect };
+        var worker = new InboxWorker(() => new WrappedConnection(database.Source.CreateConnection()), options);
+        await database.WorkAsync((_, _, _) => Task.CompletedTask, worker);
+        Contains("only polls", database.Log.Single().Text);
+    }
+
+#if DRIVERS
+    private static async Task PasswordProviderAsync(Database database)
+    {
+        await using var source = new Npgsql.NpgsqlDataSourceBuilder(Drivers.ConnectionString(database.Dialect, database.Address))
+            .UsePasswordProvider(_ => throw new NotSupportedException(), (_, _) => new(Drivers.Variable("PGPASSWORD")))
+            .Build();
+        using var stop = new CancellationTokenSource();
+        var running = new InboxWorker(source, database.Options).RunAsync((_, _, _) => Task.CompletedTask, stop.Token);
+        const string Listeners = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'LISTEN%'";
+        await EventuallyAsync("it listens", async () => await database.TextsAsync(Listeners) is [_]);
+        await stop.CancelAsync();
+        await running;
+        Equal([], database.Log.ToArray());
+    }
+#endif
+
+    private static async Task UnsampledAsync(Database database)
+    {
+        await database.ReceiveAsync(7);
+        Activity? ofLastClaim = null;
+        DbConnection Connect()
+        {
+            ofLastClaim = Activity.Current;
+            return database.Source.CreateConnection();
+        }
+
+        await new InboxWorker(Connect, database.Options).HandleDueAsync((_, _, _) =>
+        {
+            True(Activity.Current is null or { Kind: ActivityKind.Consumer, Parent: null }, "the handler runs below the poll");
+            return Task.CompletedTask;
+        });
+        Equal(false, ofLastClaim?.Recorded);
     }
 
     private static async Task InvalidRowAsync(Database database)
@@ -293,6 +377,7 @@ internal static class WorkerTests
         await Refused("Lease: invalid value", valid with { Lease = TimeSpan.MaxValue });
         await Refused("ShutdownGrace: invalid value", valid with { ShutdownGrace = Timeout.InfiniteTimeSpan });
         await Refused("HandlerTimeout: invalid value", valid with { HandlerTimeout = TimeSpan.Zero });
+        await Refused("Isolation: unsupported value Snapshot", valid with { Isolation = IsolationLevel.Snapshot });
         await Refused("Dialect: unsupported value 9", valid with { Dialect = (Dialect)9 });
         foreach (var schema in new[] { "", "a\"; DROP TABLE inbox; --", "a\n", "$0" })
         {
@@ -324,6 +409,10 @@ internal static class WorkerTests
         public override string ServerVersion => inner.ServerVersion;
 
         public override ConnectionState State => inner.State;
+
+        public bool IsDiscarded { get; private set; }
+
+        public static void ClearPool(WrappedConnection connection) => connection.IsDiscarded = true;
 
         public override void ChangeDatabase(string databaseName) => inner.ChangeDatabase(databaseName);
 

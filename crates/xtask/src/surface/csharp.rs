@@ -15,7 +15,8 @@ pub fn public_items(library: &Path) -> Result<Vec<String>> {
     let mut found = Vec::new();
     for file in files(library, "cs")? {
         if file.strip_prefix(library)?.to_string_lossy().starts_with("QueueBox.") {
-            let source = read(&file)?;
+            // This hint for the trimmer is no part of a signature.
+            let source = read(&file)?.replace("[DynamicallyAccessedMembers(PublicConstructors)] ", "");
             let names = names(&source);
             found.extend(signatures(Language::CSharp, &source, &names));
             found.extend(names);
