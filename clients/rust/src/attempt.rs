@@ -2,7 +2,7 @@
 
 use std::{
     future::{Future, pending},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -33,6 +33,10 @@ const NOT_RENEWED: &str = "the lease of the message was not renewed in time; not
     check that the database responds, and that the pool has more connections than max_concurrency";
 const ENDED: &str =
     "ended the worker's transaction, so its writes may be saved; check them before you replay the message";
+const SETS_TRANSACTION: &str =
+    "a handler runs SET TRANSACTION, so each attempt gets its own application_name; set the option isolation instead";
+const RENEWED: &str = "the lease was renewed meanwhile: \
+    at this isolation level, set a lease of more than three times the handler's duration";
 
 /// Why nothing of an attempt was saved.
 enum Failure {
@@ -40,6 +44,8 @@ enum Failure {
     Lost,
     /// The worker stops, and the grace period is over.
     Cancelled,
+    /// The handler needs a transaction that no query has named.
+    SetsTransaction,
     /// The handler has reached this time limit.
     TimedOut(Duration),
     Error(BoxError),
@@ -52,12 +58,13 @@ impl From<BoxError> for Failure {
 }
 
 impl<D: InboxDatabase> InboxWorker<D> {
+    /// Says whether the message is processed. Without an error and without that, it is due again at once.
     pub(crate) async fn handle<H, F>(
         self: &Arc<Self>,
         place: &Place,
         handler: Arc<H>,
         is_cancelled: watch::Receiver<bool>,
-    ) -> HandlerResult
+    ) -> Result<bool, BoxError>
     where
         H: Fn(Message, Tx<D::Transaction>) -> F + Send + Sync + 'static,
         F: Future<Output = HandlerResult> + Send + 'static,
@@ -70,7 +77,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
             let mut session = self.in_time(Session::begin(self, row)).await?;
             let outcome = match self.run_handler(place, &mut session, message, handler, is_cancelled).await {
                 // Nobody renews the lease any more: from here on the transaction itself holds the row.
-                Ok(()) => self.complete(row, &mut session).await,
+                Ok(()) => self.complete(place, &mut session).await,
                 Err(failure) => Err(failure),
             };
             if let Some(rollback) = session.roll_back() {
@@ -79,28 +86,35 @@ impl<D: InboxDatabase> InboxWorker<D> {
             outcome
         };
         match outcome.instrument(span.clone()).await {
-            Ok(()) => Ok(()),
-            Err(failure) => Err(self.record(row, failure).instrument(span).await),
+            Ok(()) => Ok(true),
+            Err(failure) => self.record(row, failure).instrument(span).await.map(|()| false),
         }
     }
 
-    /// Logs a failure, writes it to the inbox, and returns its error.
-    async fn record(&self, row: &ClaimedMessage, failure: Failure) -> BoxError {
+    /// Logs a failure, writes it to the inbox, and returns its error, if it has one.
+    async fn record(&self, row: &ClaimedMessage, failure: Failure) -> Result<(), BoxError> {
         let error = match failure {
             Failure::Lost => {
                 tracing::warn!(source = self.source, id = row.id, "{LOST}");
                 self.settle(row, Change::Forfeit).await;
-                return LOST.into();
+                return Err(LOST.into());
             }
             Failure::Cancelled => {
                 self.settle(row, Change::Release).await;
-                return "the worker stops".into();
+                return Err("the worker stops".into());
+            }
+            Failure::SetsTransaction => {
+                if !self.sets_transaction.swap(true, Ordering::Relaxed) {
+                    tracing::warn!(source = self.source, "{SETS_TRANSACTION}");
+                }
+                self.settle(row, Change::Release).await;
+                return Ok(());
             }
             Failure::TimedOut(limit) => format!("exceeded its time limit of {limit:?}").into(),
             Failure::Error(error) => error,
         };
         self.fail(row, &error).await;
-        error
+        Err(error)
     }
 
     /// Ends when a handler that starts now has reached its time limit.
@@ -157,7 +171,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
                         DeadLetter::new(format!("{ENDED}: {}", describe_error(&*error))).into(),
                     ));
                 }
-                Err(Failure::Error(error))
+                Err(if session.has_caused(&error) { Failure::SetsTransaction } else { Failure::Error(error) })
             }
             Err(failure) => {
                 self.abort(place, session, task).await;
@@ -185,12 +199,13 @@ impl<D: InboxDatabase> InboxWorker<D> {
         }
     }
 
-    async fn complete(&self, row: &ClaimedMessage, session: &mut Session<D>) -> Result<(), Failure> {
+    async fn complete(&self, place: &Place, session: &mut Session<D>) -> Result<(), Failure> {
         let mut tx = session.borrow().await?;
         if self.in_time(self.database.has_ended(&mut tx.0, None)).await? {
             return Err(Failure::Error(DeadLetter::new(ENDED).into()));
         }
-        if !self.change(Some(&mut tx.0), row, &Change::Complete).await? {
+        let completed = self.change(Some(&mut tx.0), &place.row, &Change::Complete).await;
+        if !completed.map_err(|error| with_advice(error, place))? {
             return Err(Failure::Lost);
         }
         drop(tx);
@@ -251,6 +266,17 @@ impl<D: InboxDatabase> InboxWorker<D> {
             }
         }
         Failure::Error(NOT_RENEWED.into())
+    }
+}
+
+/// Above READ COMMITTED, PostgreSQL and MariaDB refuse to complete a row that a renewal has changed.
+fn with_advice(error: BoxError, place: &Place) -> BoxError {
+    let text = describe_error(&*error);
+    let is_conflict = text.contains("due to concurrent update") || text.contains("Record has changed");
+    if is_conflict && *lock(&place.renewed_at) > place.claimed_at {
+        format!("{text} ({RENEWED})").into()
+    } else {
+        error
     }
 }
 

@@ -19,6 +19,15 @@ pub enum Value {
     Integer(i64),
 }
 
+/// The isolation level of a handler's transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names say it")]
+pub enum Isolation {
+    ReadCommitted,
+    RepeatableRead,
+    Serializable,
+}
+
 /// A database with an inbox. Features of this crate implement it for the pools of `sqlx`; implement it to use another driver.
 pub trait InboxDatabase: Send + Sync + 'static {
     /// An open transaction. It is rolled back when it is dropped.
@@ -29,6 +38,9 @@ pub trait InboxDatabase: Send + Sync + 'static {
 
     /// A transaction keeps every other writer out, from its begin to its end.
     const HAS_ONE_WRITER: bool = matches!(Self::DIALECT, Dialect::Sqlite);
+
+    /// Whether [`begin_at`](Self::begin_at) applies its level. Otherwise the worker refuses the option `isolation`.
+    const APPLIES_ISOLATION: bool = Self::HAS_ONE_WRITER;
 
     /// How many transactions can run at a time, with one connection left for the worker.
     fn max_concurrency(&self) -> usize;
@@ -41,6 +53,11 @@ pub trait InboxDatabase: Send + Sync + 'static {
 
     /// Begins a transaction. On SQLite it must be `IMMEDIATE`.
     fn begin(&self) -> impl Future<Output = Result<Self::Transaction, BoxError>> + Send;
+
+    /// Begins a transaction with this isolation level. The default suits only SQLite, which is always serializable.
+    fn begin_at(&self, _isolation: Isolation) -> impl Future<Output = Result<Self::Transaction, BoxError>> + Send {
+        self.begin()
+    }
 
     /// Runs a statement in this transaction and returns the number of changed rows.
     fn execute_in(

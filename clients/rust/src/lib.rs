@@ -27,7 +27,7 @@ pub use self::sqlx::PgTx;
 #[cfg(feature = "sqlx-sqlite")]
 pub use self::sqlx::SqliteTx;
 pub use self::{
-    database::{ClaimedMessage, InboxDatabase, OutboxConnection, Statement, Value},
+    database::{ClaimedMessage, InboxDatabase, Isolation, OutboxConnection, Statement, Value},
     error::{BoxError, DeadLetter, HandlerResult, InvalidOption, PublishError},
     health::Health,
     message::Message,

@@ -1,15 +1,15 @@
 //! On PostgreSQL and MySQL, each transaction has a name by which another connection can end its session. That frees the locks of
 //! a cancelled handler, and those of a lost node.
 
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Once, atomic::Ordering};
 
 use tokio::{runtime::Handle, task::JoinHandle};
 
 use crate::{
     BoxError, Dialect, InboxWorker, Statement, Tx,
     database::{ClaimedMessage, InboxDatabase},
-    redact::redact_error,
-    statements::mysql_naming,
+    redact::{describe_error, redact_error},
+    statements::{mysql_naming, postgresql_kill, postgresql_name},
     transaction::Lent,
 };
 
@@ -21,12 +21,19 @@ pub(crate) struct Session<D: InboxDatabase> {
     transaction: Option<Lent<D::Transaction>>,
     kill: Option<Statement>,
     unname: Option<String>,
+    /// A query has named it, after which PostgreSQL refuses `SET TRANSACTION`.
+    is_named_by_query: bool,
 }
 
 impl<D: InboxDatabase> Session<D> {
     pub(crate) async fn begin(worker: &Arc<InboxWorker<D>>, row: &ClaimedMessage) -> Result<Self, BoxError> {
-        let transaction = Some(Lent::new(worker.database.begin().await?));
-        let mut session = Self { worker: worker.clone(), transaction, kill: None, unname: None };
+        let transaction = match worker.isolation {
+            Some(isolation) => worker.database.begin_at(isolation).await?,
+            None => worker.database.begin().await?,
+        };
+        let transaction = Some(Lent::new(transaction));
+        let is_named_by_query = D::DIALECT == Dialect::PostgreSql && !worker.sets_transaction.load(Ordering::Relaxed);
+        let mut session = Self { worker: worker.clone(), transaction, kill: None, unname: None, is_named_by_query };
         let mut tx = session.borrow().await?;
         session.kill = match session.name(&mut tx.0, row).await? {
             Some(sql) => Some(Statement { sql, values: Vec::new() }),
@@ -41,10 +48,13 @@ impl<D: InboxDatabase> Session<D> {
         let InboxWorker { database, inbox, source, .. } = &*self.worker;
         let (outcome, kill) = match D::DIALECT {
             Dialect::Sqlite => return Ok(None),
+            Dialect::PostgreSql if self.is_named_by_query => {
+                database.execute_in(tx, postgresql_name(row)).await?;
+                return Ok(Some(postgresql_kill(row)));
+            }
             Dialect::PostgreSql => {
-                let named = format!("application_name = 'queuebox {} {:.8}'", row.id, row.claim_token);
-                let is_named = database.run_script(tx, format!("SET LOCAL {named}")).await?;
-                (Ok(is_named), format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {named}"))
+                let name = format!("SET LOCAL application_name = 'queuebox {} {:.8}'", row.id, row.claim_token);
+                (Ok(database.run_script(tx, name).await?), postgresql_kill(row))
             }
             Dialect::MySql => {
                 let [name, unname] = mysql_naming(inbox, source, &row.claim_token);
@@ -63,6 +73,11 @@ impl<D: InboxDatabase> Session<D> {
         });
         self.unname = None;
         Ok(None)
+    }
+
+    /// Whether the handler has failed only because of the way in which its transaction was named.
+    pub(crate) fn has_caused(&self, error: &BoxError) -> bool {
+        self.is_named_by_query && describe_error(&**error).contains("SET TRANSACTION")
     }
 
     /// Waits until the previous user has dropped the transaction.

@@ -4,7 +4,7 @@ use sqlx::{AssertSqlSafe, Row};
 
 use crate::{
     BoxError, Dialect, TestDatabase, Tx,
-    database::{ClaimedMessage, InboxDatabase, OutboxConnection, Statement, Value},
+    database::{ClaimedMessage, InboxDatabase, Isolation, OutboxConnection, Statement, Value},
     redact::describe_error,
 };
 
@@ -76,6 +76,31 @@ fn is_mysql_conflict(error: &BoxError) -> bool {
     MYSQL_CONFLICTS.iter().any(|code| text.contains(&format!("{code} (")))
 }
 
+fn begin(dialect: Dialect, isolation: Option<Isolation>) -> String {
+    let level = match isolation {
+        // With its default level, MariaDB refuses to change a row whose lease was renewed after the transaction began.
+        None | Some(Isolation::ReadCommitted) => "READ COMMITTED",
+        Some(Isolation::RepeatableRead) => "REPEATABLE READ",
+        Some(Isolation::Serializable) => "SERIALIZABLE",
+    };
+    match dialect {
+        Dialect::PostgreSql if isolation.is_none() => "BEGIN".to_owned(),
+        Dialect::PostgreSql => format!("BEGIN ISOLATION LEVEL {level}"),
+        Dialect::MySql => format!("SET TRANSACTION ISOLATION LEVEL {level}; BEGIN"),
+        Dialect::Sqlite => "BEGIN IMMEDIATE".to_owned(),
+    }
+}
+
+/// Adds a mark that only lives as long as the transaction.
+fn begin_marked(dialect: Dialect, isolation: Option<Isolation>) -> String {
+    let mark = match dialect {
+        // After a savepoint, a handler could not run SET TRANSACTION.
+        Dialect::PostgreSql => "SET LOCAL queuebox.handler = 'on'",
+        _ => "SAVEPOINT queuebox_handler",
+    };
+    format!("{}; {mark}", begin(dialect, isolation))
+}
+
 /// Listens on a connection of its own, since the handlers may need all of the pool.
 #[cfg(feature = "sqlx-postgres")]
 async fn listen(pool: &sqlx::PgPool, source: &str, wake: &(dyn Fn() + Sync)) -> Result<(), BoxError> {
@@ -109,7 +134,7 @@ async fn listen(pool: &sqlx::PgPool, source: &str, wake: &(dyn Fn() + Sync)) -> 
 
 /// Each driver has types of its own, which generic code could only name with a page of bounds.
 macro_rules! database {
-    ($feature:literal, $dialect:expr, $begin:literal, $max_concurrency:expr, $database:ident, $connection:ident, $tx:ident $(, $listen:ident)?) => {
+    ($feature:literal, $dialect:expr, $database:ident, $connection:ident, $tx:ident $(, $listen:ident)?) => {
         /// The open transaction of a handler, for `sqlx`: `query.execute(&mut *tx)`.
         #[cfg(feature = $feature)]
         pub type $tx = Tx<sqlx::Transaction<'static, sqlx::$database>>;
@@ -119,16 +144,17 @@ macro_rules! database {
             type Transaction = sqlx::Transaction<'static, sqlx::$database>;
 
             const DIALECT: Dialect = $dialect;
+            const APPLIES_ISOLATION: bool = true;
 
             fn max_concurrency(&self) -> usize {
-                let connections: u32 = self.options().get_max_connections();
-                $max_concurrency(connections)
+                // The worker needs one connection more than its handlers.
+                if Self::HAS_ONE_WRITER { 1 } else { self.options().get_max_connections().saturating_sub(1) as usize }
             }
 
             async fn claim(&self, statements: Vec<Statement>) -> Result<Vec<ClaimedMessage>, BoxError> {
                 let mut rows = Vec::new();
                 if statements.len() > 1 {
-                    let mut tx = self.begin_with($begin).await?;
+                    let mut tx = self.begin_with(AssertSqlSafe(begin($dialect, None))).await?;
                     for statement in statements {
                         rows = query!(sqlx::$database, statement).fetch_all(&mut *tx).await?;
                     }
@@ -151,7 +177,7 @@ macro_rules! database {
                 let connection = &mut *held.connection;
                 // Galera has no named locks, which the first handler logs.
                 let is_named = sqlx::Executor::execute(&mut *connection, AssertSqlSafe(name)).await.is_ok();
-                sqlx::Executor::execute(&mut *connection, $begin).await?;
+                sqlx::Executor::execute(&mut *connection, AssertSqlSafe(begin($dialect, None))).await?;
                 let mut rows = Vec::new();
                 for statement in statements {
                     rows = query!(sqlx::$database, statement).fetch_all(&mut *connection).await?;
@@ -187,13 +213,11 @@ macro_rules! database {
             }
 
             async fn begin(&self) -> Result<Self::Transaction, BoxError> {
-                // A mark that only lives as long as the transaction. After a savepoint, a handler on PostgreSQL could not
-                // choose its isolation level.
-                let begin = match Self::DIALECT {
-                    Dialect::PostgreSql => concat!($begin, "; SET LOCAL queuebox.handler = 'on'"),
-                    _ => concat!($begin, "; SAVEPOINT queuebox_handler"),
-                };
-                Ok(self.begin_with(begin).await?)
+                Ok(self.begin_with(AssertSqlSafe(begin_marked($dialect, None))).await?)
+            }
+
+            async fn begin_at(&self, isolation: Isolation) -> Result<Self::Transaction, BoxError> {
+                Ok(self.begin_with(AssertSqlSafe(begin_marked($dialect, Some(isolation)))).await?)
             }
 
             async fn has_ended(
@@ -278,25 +302,6 @@ macro_rules! database {
     };
 }
 
-// The worker needs one connection more than its handlers.
-database!(
-    "sqlx-postgres",
-    Dialect::PostgreSql,
-    "BEGIN",
-    |pool: u32| pool.saturating_sub(1) as usize,
-    Postgres,
-    PgConnection,
-    PgTx,
-    listen
-);
-// With its default isolation, MariaDB refuses to change a row whose lease was renewed after the transaction began.
-database!(
-    "sqlx-mysql",
-    Dialect::MySql,
-    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; BEGIN",
-    |pool: u32| pool.saturating_sub(1) as usize,
-    MySql,
-    MySqlConnection,
-    MySqlTx
-);
-database!("sqlx-sqlite", Dialect::Sqlite, "BEGIN IMMEDIATE", |_| 1, Sqlite, SqliteConnection, SqliteTx);
+database!("sqlx-postgres", Dialect::PostgreSql, Postgres, PgConnection, PgTx, listen);
+database!("sqlx-mysql", Dialect::MySql, MySql, MySqlConnection, MySqlTx);
+database!("sqlx-sqlite", Dialect::Sqlite, Sqlite, SqliteConnection, SqliteTx);

@@ -224,6 +224,21 @@ impl Dialect {
     }
 }
 
+/// The statement `name` of PostgreSQL.
+pub(crate) fn postgresql_name(message: &ClaimedMessage) -> Statement {
+    Dialect::PostgreSql.parse(include_str!("../sql/postgresql/name.sql"), |name| match name {
+        "id" => Value::Text(message.id.clone()),
+        _ => Value::Text(message.claim_token.clone()),
+    })
+}
+
+/// The statement `kill` of PostgreSQL. It contains its two UUIDs, because [`InboxDatabase::kill`](crate::InboxDatabase::kill)
+/// binds no values.
+pub(crate) fn postgresql_kill(ClaimedMessage { id, claim_token, .. }: &ClaimedMessage) -> String {
+    let text = include_str!("../sql/postgresql/kill.sql");
+    text.replace(":id", &format!("'{id}'")).replace(":token", &format!("'{claim_token}'"))
+}
+
 /// The statements `name` and `unname` of MySQL. They contain their values, so that they can share a round trip with others.
 pub(crate) fn mysql_naming(inbox: &str, source: &str, token: &str) -> [String; 2] {
     let literal = |text: &str| {

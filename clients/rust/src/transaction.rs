@@ -11,6 +11,13 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 #[derive(Debug)]
 pub struct Tx<T>(pub(crate) OwnedMutexGuard<T>);
 
+impl<T> Tx<T> {
+    /// The driver's own transaction, for a function that takes `&mut Transaction`.
+    pub fn as_transaction(&mut self) -> &mut T {
+        &mut self.0
+    }
+}
+
 impl<T: Deref> Deref for Tx<T> {
     type Target = T::Target;
 

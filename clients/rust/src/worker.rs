@@ -3,7 +3,7 @@ use std::{
     future::Future,
     hash::{BuildHasher, Hasher},
     pin::pin,
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -19,7 +19,7 @@ use crate::{
     BoxError, Dialect, HandlerResult, Health, InvalidOption, Message, Tx,
     activity::{Activity, lock},
     admission::QuietPeriod,
-    database::{ClaimedMessage, InboxDatabase, Statement},
+    database::{ClaimedMessage, InboxDatabase, Isolation, Statement},
     pace::EmptyClaim,
     redact::redact_error,
     statements::{Change, mysql_naming},
@@ -62,6 +62,9 @@ pub struct InboxWorker<D> {
     pub(crate) lease: Duration,
     shutdown_grace: Duration,
     pub(crate) handler_timeout: Option<Duration>,
+    pub(crate) isolation: Option<Isolation>,
+    /// Whether a handler has been seen to run `SET TRANSACTION` on PostgreSQL.
+    pub(crate) sets_transaction: Arc<AtomicBool>,
     pub(crate) span: fn(&Message) -> Span,
     health: Health,
 }
@@ -80,14 +83,14 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, ended: Result<HandlerResult, JoinError>) {
+    fn add(&mut self, ended: Result<Result<bool, BoxError>, JoinError>) {
         match ended.unwrap_or_else(|error| Err(error.into())) {
-            Ok(()) => self.processed += 1,
+            Ok(is_processed) => self.processed += u64::from(is_processed),
             Err(error) => self.first_error = self.first_error.take().or(Some(error)),
         }
     }
 
-    async fn add_all(&mut self, running: &mut JoinSet<HandlerResult>) {
+    async fn add_all(&mut self, running: &mut JoinSet<Result<bool, BoxError>>) {
         while let Some(ended) = running.join_next().await {
             self.add(ended);
         }
@@ -112,6 +115,8 @@ impl<D: InboxDatabase> InboxWorker<D> {
             lease: Duration::from_secs(30),
             shutdown_grace: Duration::from_secs(20),
             handler_timeout: None,
+            isolation: None,
+            sets_transaction: Arc::default(),
             span: |_| Span::none(),
             health: Health::new(),
         }
@@ -183,6 +188,12 @@ impl<D: InboxDatabase> InboxWorker<D> {
         self
     }
 
+    /// The isolation level of the handler's transaction. Default: that of the connection, and on MySQL READ COMMITTED.
+    pub fn isolation(mut self, isolation: Isolation) -> Self {
+        self.isolation = Some(isolation);
+        self
+    }
+
     /// Makes the span of each attempt, to continue the trace of its message. It covers the whole transaction, and gets the event
     /// of a failure.
     pub fn span(mut self, make: fn(&Message) -> Span) -> Self {
@@ -246,6 +257,11 @@ impl<D: InboxDatabase> InboxWorker<D> {
         let invalid = |text: String| Err(InvalidOption(text));
         if self.source.trim().is_empty() {
             return invalid("source: required".into());
+        }
+        if self.isolation.is_some() && !D::APPLIES_ISOLATION {
+            return invalid(
+                "isolation: not supported by this InboxDatabase: implement begin_at and APPLIES_ISOLATION".into(),
+            );
         }
         let most = self.database.max_concurrency();
         if !(1..=most).contains(&self.max_concurrency) {

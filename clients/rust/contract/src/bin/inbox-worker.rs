@@ -5,7 +5,9 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use queuebox_inbox::{BoxError, DeadLetter, HandlerResult, InboxWorker, Message, OutboxMessage, Tx, publish};
+use queuebox_inbox::{
+    BoxError, DeadLetter, HandlerResult, InboxWorker, Isolation, Message, OutboxMessage, Tx, publish,
+};
 use queuebox_inbox_contract::Backend;
 use serde::Deserialize;
 use serde_json::json;
@@ -26,6 +28,7 @@ struct Options {
     #[serde(default)]
     wait_for_dead_letters: bool,
     schema: Option<String>,
+    isolation: Option<String>,
     handler_timeout_ms: Option<u64>,
     #[serde(default)]
     handle_due: bool,
@@ -52,6 +55,8 @@ struct Step {
 enum Action {
     Sql,
     Try,
+    Ignore,
+    First,
     Fail,
     Dead,
     Crash,
@@ -92,6 +97,14 @@ async fn work<D: Backend>(address: &str, options: Options) -> Result<(), BoxErro
     }
     if let Some(limit) = options.handler_timeout_ms {
         worker = worker.handler_timeout(Duration::from_millis(limit));
+    }
+    if let Some(level) = &options.isolation {
+        worker = worker.isolation(match level.as_str() {
+            "read committed" => Isolation::ReadCommitted,
+            "repeatable read" => Isolation::RepeatableRead,
+            "serializable" => Isolation::Serializable,
+            _ => return Err(format!("isolation: unsupported value {level:?}").into()),
+        });
     }
     if options.trace {
         worker = worker.span(|message| tracing::warn_span!("span", trace_parent = message.trace_parent));
@@ -152,10 +165,16 @@ async fn take_steps<D: Backend>(
     if !tracing::Span::current().is_none() {
         tracing::warn!("in trace");
     }
+    let mut steps = message.json::<Payload>()?.steps;
+    steps.retain(|step| step.attempt.is_none_or(|attempt| attempt == message.attempt));
+    if let Some(first) = steps.iter().find(|step| matches!(step.r#do, Action::First)) {
+        D::run_in(tx, &first.text).await?;
+    }
     D::write(tx, &message.idempotency_key).await?;
-    for step in message.json::<Payload>()?.steps {
+    for step in steps {
         match step.r#do {
-            _ if step.attempt.is_some_and(|attempt| attempt != message.attempt) => {}
+            Action::First => {}
+            Action::Ignore => drop(D::run_in(tx, &step.text).await),
             Action::Sql => D::run_in(tx, &step.text).await?,
             Action::Try => D::run_in(tx, &step.text).await.map_err(|_| "cannot reserve")?,
             Action::Fail => return Err(step.text.into()),

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use queuebox_inbox::InboxWorker;
+use queuebox_inbox::{InboxWorker, Isolation};
 use queuebox_inbox_contract::Backend;
 use sqlx::PgPool;
 use tokio::sync::{mpsc::unbounded_channel, watch};
@@ -101,4 +101,24 @@ async fn contract_16_a_worker_outlives_an_outage_of_its_database_and_nothing_is_
     database.settled("processed").await;
     worker.stop().await;
     assert_eq!(database.text("SELECT effect FROM effects ORDER BY effect").await, "k0,k1,k2");
+}
+
+#[tokio::test]
+async fn a_function_that_takes_a_transaction_writes_at_the_level_of_the_worker() {
+    async fn note_level(tx: &mut sqlx::Transaction<'_, sqlx::Postgres>) -> sqlx::Result<()> {
+        let insert = sqlx::query("INSERT INTO effects VALUES (current_setting('transaction_isolation'))");
+        insert.execute(&mut **tx).await.map(drop)
+    }
+    let database = postgresql().await;
+    database.receive(&[""]).await;
+    let worker = database.worker().isolation(Isolation::RepeatableRead);
+    worker.handle_due(|_, mut tx| async move { Ok(note_level(tx.as_transaction()).await?) }).await.unwrap();
+    assert_eq!(database.text("SELECT effect FROM effects").await, "repeatable read");
+}
+
+#[tokio::test]
+async fn a_driver_that_cannot_apply_an_isolation_level_refuses_it() {
+    let worker = InboxWorker::new(Watched::new(postgresql().await.pool), "orders").isolation(Isolation::Serializable);
+    let error = worker.handle_due(|_, _| async { Ok(()) }).await.unwrap_err();
+    assert!(error.to_string().starts_with("isolation: not supported"), "{error}");
 }
