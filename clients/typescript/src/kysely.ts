@@ -41,15 +41,18 @@ export function fromKysely<Tx extends KyselyDatabase>(database: KyselyPool<Tx>, 
     session: kyselySession,
     transaction: transactions(database),
     reserve: (work) => database.connection().execute((connection) => work(kyselySession(connection), transactions(connection))),
-    gate: (tx, gate) => gateStreams(tx, gate, session.dialect),
+    gate: (tx, gate) => gateKysely(tx, gate, session.dialect),
   });
 }
 
-/** A stand-in for a transaction or query builder, whose streams end with the handler. Kysely itself refuses later queries. */
-function gateStreams<Builder extends object>(builder: Builder, gate: Gate, dialect: Dialect): Builder {
-  return intercept(builder, (_, call, given) => {
+/** A stand-in for a transaction or query builder, whose streams end with the handler. */
+function gateKysely<Builder extends object>(builder: Builder, gate: Gate, dialect: Dialect): Builder {
+  return intercept(builder, (name, call, given) => {
+    // Kysely 0.29.0 still takes a query during the rollback, and runs it afterwards.
+    if (!gate.isOpen && String(name).startsWith("execute")) return Promise.reject(gate.refusal());
     const result = call(...given);
-    if (!property(result, Symbol.asyncIterator)) return property(result, "withPlugin") ? gateStreams(result as object, gate, dialect) : result;
+    if (result instanceof Promise && String(name).startsWith("execute")) gate.track(result);
+    if (!property(result, Symbol.asyncIterator)) return property(result, "withPlugin") ? gateKysely(result as object, gate, dialect) : result;
     const rows = result as AsyncGenerator<unknown, void>;
     return gateRows(rows, gate, async () => {
       // MySQL sends the remaining rows anyway. If nobody read them, the error of a cancelled query would end the process.

@@ -54,3 +54,14 @@ test("17 the examples run with the packed package and the documented permissions
     assert.deepEqual(await database.sql("SELECT order_id::int FROM shipments"), [{ order_id: 7 }]);
   }
 });
+
+test("the README lists the tested version of each driver", () => {
+  const { packages } = JSON.parse(readFileSync(join(root, "test/drivers/package-lock.json"), "utf8"));
+  const rows = readFileSync(join(root, "README.md"), "utf8").split("\n").map((line) => line.split(" | "));
+  const adapters = { pg: "Pg", postgres: "Postgres", postgres3: "Postgres", mysql2: "Mysql", prisma: "Prisma", "drizzle-orm": "Drizzle", knex: "Knex", kysely: "Kysely", mssql: "Mssql" };
+  for (const [name, adapter] of Object.entries(adapters)) {
+    const minor = packages[`node_modules/${name}`].version.split(".", 2).join(".");
+    const listed = rows.find((cells) => cells[2]?.startsWith(`\`from${adapter}(`))?.[1];
+    assert.ok(listed?.split(/,? /).includes(minor), `${name} ${minor}`);
+  }
+});
