@@ -168,6 +168,7 @@ class SpringHooksTest {
             }
             var workers = context.getBean(InboxWorkers.class);
             workers.start();
+            Databases.eventually(() -> query(pool, "SELECT 1 FROM inbox WHERE state = 'processed'").size() >= 3);
             Databases.eventually(() -> SpringTest.health(context).startsWith("DOWN {orders=takes no messages"));
             CompletableFuture.runAsync(workers::stop).get(3, TimeUnit.MINUTES);
             assertEquals(List.of("3"), query(pool, "SELECT count(*) FROM inbox WHERE state = 'processed'"));

@@ -47,7 +47,8 @@ final class LentConnection {
 
     /** Says whether a closed connection broke in its transaction. One that a handler has returned to its pool stays open underneath. */
     boolean wasLost() throws SQLException {
-        return !wasEndedByCall && physical.isClosed();
+        // A pool closes a broken connection in another thread, so isClosed() may not know yet.
+        return !wasEndedByCall && !physical.isValid(30);
     }
 
     /** Refuses the calls of other threads. This one may still run a framework's hooks before the commit. */
