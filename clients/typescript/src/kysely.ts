@@ -1,7 +1,7 @@
 import { watchPgPool } from "./connections.js";
 import type { InboxDatabase } from "./database.js";
 import { fromDriver, type Transactions } from "./driver.js";
-import { type Gate, intercept } from "./gate.js";
+import { type Gate, intercept, type Method } from "./gate.js";
 import type { IsolationLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
 import { type Dialect, dialectOf, numberParameters, poolSize, property, type Row, type Session, type Value } from "./session.js";
@@ -50,6 +50,7 @@ function gateKysely<Builder extends object>(builder: Builder, gate: Gate, dialec
   return intercept(builder, (name, call, given) => {
     // Kysely 0.29.0 still takes a query during the rollback, and runs it afterwards.
     if (!gate.isOpen && String(name).startsWith("execute")) return Promise.reject(gate.refusal());
+    if (name === "$call") return (given[0] as Method)(gateKysely(builder, gate, dialect));
     const result = call(...given);
     if (result instanceof Promise && String(name).startsWith("execute")) gate.track(result);
     if (!property(result, Symbol.asyncIterator)) return property(result, "withPlugin") ? gateKysely(result as object, gate, dialect) : result;

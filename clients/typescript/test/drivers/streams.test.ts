@@ -66,7 +66,10 @@ const streams: Record<string, Record<string, Open>> = {
     stream: (tx: Knex) => tx.raw(ROWS).stream(),
     "nested stream": async (tx: Knex) => (await tx.transaction()).raw(ROWS).stream(),
   },
-  Kysely: { stream: (tx: Kysely<object>) => tx.withSchema("shop").selectFrom(sql.raw(`(${ROWS})`).as("r")).selectAll().stream() },
+  Kysely: {
+    stream: (tx: Kysely<object>) => tx.withSchema("shop").selectFrom(sql.raw(`(${ROWS})`).as("r")).selectAll().stream(),
+    "stream in $call": (tx: Kysely<object>) => tx.selectFrom(sql.raw(`(${ROWS})`).as("r")).selectAll().$call((query) => ({ rows: query.stream() })).rows,
+  },
 };
 
 function afterReturn(driver: string, stream: string): RegExp {
@@ -155,8 +158,11 @@ test("32 a stream that the worker cannot see costs the connection and the attemp
   let hidden: AsyncIterableIterator<unknown> | undefined;
   const worker = new InboxWorker({ ...inbox, evict: async () => [] }, { source: "orders", leaseMs: 6000, maxAttempts: 1, log: () => {} });
   const handling = worker.handleDue(async (_, tx) => {
-    [hidden] = (tx as Kysely<{ inbox: object }>).selectFrom("inbox").selectAll().$call((query) => [query.stream(1)]);
-    await hidden.next();
+    (tx as Kysely<{ inbox: object }>).selectFrom("inbox").selectAll().$if(true, (query) => {
+      hidden = query.stream(1);
+      return query;
+    });
+    await hidden?.next();
   });
   await assert.rejects(handling, /close each cursor and stream/);
   await eventually("the transaction ends", async () => (await namedSessions(database)) === 0);
