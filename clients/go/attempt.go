@@ -79,10 +79,18 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 	}
 	defer tx.close(ctx, name.remove)
 	if name.hasSnapshot && !errors.Is(err, errEnded) && mentionsSetTransaction(err) {
-		return w.avoidSnapshot("a handler runs SET TRANSACTION")
+		w.learn(true)
+		return errRestart
 	}
 	if err != nil {
 		return err
+	}
+	if name.isProbe {
+		var level string
+		if err := tx.query(ctx, func(row scanner) error { return row.Scan(&level) }, "SELECT current_setting('transaction_isolation')"); err != nil {
+			return err
+		}
+		w.learn(level != "read committed")
 	}
 	// From here on the transaction itself holds the row.
 	a.stopRenewing()

@@ -21,7 +21,12 @@ type sessionName struct {
 	remove string
 	// hasSnapshot says that naming was a query, after which PostgreSQL refuses SET TRANSACTION.
 	hasSnapshot bool
+	// isProbe says that the worker wants to know the isolation level at which the handler succeeds.
+	isProbe bool
 }
+
+// maxProbes bounds the attempts with which a worker finds out how it may name them. clients/sql/README.md has the rule.
+const maxProbes = 10
 
 var errRestart = errors.New("the attempt starts again, with another name for its transaction")
 
@@ -51,26 +56,23 @@ func (w *InboxWorker) beginNamed(ctx context.Context, level sql.IsolationLevel, 
 func (w *InboxWorker) nameOnPostgreSQL(ctx context.Context, tx transaction, id, token string) (sessionName, error) {
 	given := parameters{"id": id, "token": token}
 	locks, kill := w.statements["name"][0], w.statements["kill"][0]
-	name := sessionName{kill: kill.text, killArguments: kill.arguments(given), hasSnapshot: !w.avoidsSnapshot.Load()}
+	name := sessionName{kill: kill.text, killArguments: kill.arguments(given)}
+	name.isProbe = w.options.Isolation == sql.LevelDefault && w.probes.Add(1) <= maxProbes
+	name.hasSnapshot = !name.isProbe && !w.avoidsSnapshot.Load()
 	if !name.hasSnapshot {
 		return name, tx.execAll(ctx, "SET LOCAL queuebox.handler = 'on'", fmt.Sprintf("SET LOCAL application_name = 'queuebox %s %.8s'", id, token))
 	}
-	var level string
-	err := tx.query(ctx, func(row scanner) error { return row.Scan(&level, new(any), new(any)) },
-		"SELECT current_setting('transaction_isolation'), mark, locks FROM ("+locks.text+") named", locks.arguments(given)...)
-	// At these levels the snapshot lasts, and a handler may rely on taking it after its own LOCK TABLE.
-	if w.options.Isolation == sql.LevelDefault && (level == "repeatable read" || level == "serializable") {
-		err = w.avoidSnapshot("the default isolation level is above read committed")
-	}
+	_, err := tx.exec(ctx, locks.text, locks.arguments(given)...)
 	return name, err
 }
 
-// avoidSnapshot lets the worker name its transactions without a query from now on. It returns errRestart.
-func (w *InboxWorker) avoidSnapshot(reason string) error {
-	if !w.avoidsSnapshot.Swap(true) {
-		w.options.Logger.Warn(reason+", so each attempt gets its own application_name; set the option Isolation instead", "source", w.options.Source)
+// learn ends the probes. If the handler chooses its level, the worker names its transactions without a query from now on.
+func (w *InboxWorker) learn(choosesLevel bool) {
+	if choosesLevel && !w.avoidsSnapshot.Swap(true) {
+		const cost = "so each attempt gets its own application_name; set the option Isolation instead"
+		w.options.Logger.Warn("a handler or its connection chooses the isolation level, "+cost, "source", w.options.Source)
 	}
-	return errRestart
+	w.probes.Store(maxProbes)
 }
 
 // mentionsSetTransaction looks at an error and at all of its causes.

@@ -48,6 +48,7 @@ type InboxWorker struct {
 	cannotName sync.Once
 	// avoidsSnapshot is set once handlers on PostgreSQL are known to need a transaction in which no query has run.
 	avoidsSnapshot atomic.Bool
+	probes         atomic.Int64
 	uuids          atomic.Pointer[uuidLayout]
 }
 

@@ -165,6 +165,11 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
             {
                 return failure;
             }
+            if (session.IsProbe)
+            {
+                using var level = session.Command("SELECT current_setting('transaction_isolation')");
+                table.Sessions.Learn(await level.ExecuteScalarAsync(cancel).ConfigureAwait(false) is not "read committed");
+            }
             // From here on the transaction itself holds the row.
             await renewing.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (!await CompleteAsync(session, cancel).ConfigureAwait(false))
@@ -241,7 +246,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
         }
         if (session.HasSnapshot && Redaction.Causes(failure).Any(cause => cause.Message.Contains("SET TRANSACTION", StringComparison.Ordinal)))
         {
-            table.Sessions.AvoidSnapshot();
+            table.Sessions.Learn(choosesLevel: true);
             StartsAgain = true;
             return (Outcome.Cancelled, null);
         }

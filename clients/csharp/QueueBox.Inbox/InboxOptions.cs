@@ -46,7 +46,7 @@ public sealed record InboxOptions
     public TimeSpan? HandlerTimeout { get; init; }
 
     /// <summary>The level of a handler's transaction: ReadCommitted (the default), RepeatableRead or Serializable, as SQLite always is.</summary>
-    public IsolationLevel Isolation { get; init; } = IsolationLevel.ReadCommitted;
+    public IsolationLevel? Isolation { get; init; }
 
     /// <summary>Whether the log also gets the exceptions themselves, which may contain secrets. Default false.</summary>
     public bool LogExceptions { get; init; }
@@ -70,7 +70,7 @@ public sealed record InboxOptions
         {
             CheckTime(nameof(HandlerTimeout), limit, leastMs: 1);
         }
-        if (Isolation is not (IsolationLevel.ReadCommitted or IsolationLevel.RepeatableRead or IsolationLevel.Serializable))
+        if (Isolation is not (null or IsolationLevel.ReadCommitted or IsolationLevel.RepeatableRead or IsolationLevel.Serializable))
         {
             throw new ArgumentException($"Isolation: unsupported value {Isolation}: must be one of ReadCommitted, RepeatableRead, Serializable");
         }

@@ -23,7 +23,7 @@ internal sealed class ContractWorker(string? schema, Task go)
             PollInterval = TimeSpan.FromMilliseconds((int)given["pollIntervalMs"]!),
             Lease = TimeSpan.FromMilliseconds((int)given["leaseMs"]!),
             ShutdownGrace = TimeSpan.FromMilliseconds((int)given["shutdownGraceMs"]!),
-            Isolation = Enum.Parse<IsolationLevel>(((string?)given["isolation"] ?? "read committed").Replace(" ", ""), ignoreCase: true),
+            Isolation = (string?)given["isolation"] is { } level ? Enum.Parse<IsolationLevel>(level.Replace(" ", ""), ignoreCase: true) : null,
             HandlerTimeout = (int?)given["handlerTimeoutMs"] is { } limit ? TimeSpan.FromMilliseconds(limit) : null,
         };
         Console.OutputEncoding = new System.Text.UTF8Encoding(encoderShouldEmitUTF8Identifier: false);

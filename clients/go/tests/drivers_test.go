@@ -162,7 +162,21 @@ func TestHandlerChoosesItsIsolationLevelOnPostgreSQL(t *testing.T) {
 	t.Parallel()
 	d := open(t, queuebox.PostgreSQL)
 	d.receive("")
+	result := make(chan error, 1)
 	d.start(queuebox.Options{MaxAttempts: 1}, func(_ context.Context, _ queuebox.Message, tx *sql.Tx) error {
+		_, err := tx.Exec("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+		result <- err
+		return err
+	})
+	must(t, <-result)
+	d.settled("processed")
+}
+
+func TestRefusedSetTransactionIsFoundAmongTheCauses(t *testing.T) {
+	t.Parallel()
+	d := open(t, queuebox.PostgreSQL)
+	d.receive("")
+	d.start(queuebox.Options{MaxAttempts: 1, Isolation: sql.LevelReadCommitted}, func(_ context.Context, _ queuebox.Message, tx *sql.Tx) error {
 		if _, err := tx.Exec("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ"); err != nil {
 			return queuebox.DeadLetter(errors.Join(quietError{err}))
 		}

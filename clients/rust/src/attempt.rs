@@ -2,7 +2,7 @@
 
 use std::{
     future::{Future, pending},
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::Duration,
 };
 
@@ -33,8 +33,6 @@ const NOT_RENEWED: &str = "the lease of the message was not renewed in time; not
     check that the database responds, and that the pool has more connections than max_concurrency";
 const ENDED: &str =
     "ended the worker's transaction, so its writes may be saved; check them before you replay the message";
-const SETS_TRANSACTION: &str =
-    "a handler runs SET TRANSACTION, so each attempt gets its own application_name; set the option isolation instead";
 const RENEWED: &str = "the lease was renewed meanwhile: \
     at this isolation level, set a lease of more than three times the handler's duration";
 
@@ -104,9 +102,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
                 return Err("the worker stops".into());
             }
             Failure::SetsTransaction => {
-                if !self.sets_transaction.swap(true, Ordering::Relaxed) {
-                    tracing::warn!(source = self.source, "{SETS_TRANSACTION}");
-                }
+                self.namings.learn(&self.source, true);
                 self.settle(row, Change::Release).await;
                 return Ok(());
             }

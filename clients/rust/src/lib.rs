@@ -8,6 +8,7 @@ mod database;
 mod error;
 mod health;
 mod message;
+mod naming;
 mod outbox;
 mod pace;
 mod redact;

@@ -1,13 +1,14 @@
 //! On PostgreSQL and MySQL, each transaction has a name by which another connection can end its session. That frees the locks of
 //! a cancelled handler, and those of a lost node.
 
-use std::sync::{Arc, Once, atomic::Ordering};
+use std::sync::{Arc, Once};
 
 use tokio::{runtime::Handle, task::JoinHandle};
 
 use crate::{
     BoxError, Dialect, InboxWorker, Statement, Tx,
     database::{ClaimedMessage, InboxDatabase},
+    naming::{IS_STRICT, Naming},
     redact::{describe_error, redact_error},
     statements::{mysql_naming, postgresql_kill, postgresql_name},
     transaction::Lent,
@@ -21,8 +22,8 @@ pub(crate) struct Session<D: InboxDatabase> {
     transaction: Option<Lent<D::Transaction>>,
     kill: Option<Statement>,
     unname: Option<String>,
-    /// A query has named it, after which PostgreSQL refuses `SET TRANSACTION`.
-    is_named_by_query: bool,
+    /// Only on PostgreSQL.
+    naming: Option<Naming>,
 }
 
 impl<D: InboxDatabase> Session<D> {
@@ -32,8 +33,8 @@ impl<D: InboxDatabase> Session<D> {
             None => worker.database.begin().await?,
         };
         let transaction = Some(Lent::new(transaction));
-        let is_named_by_query = D::DIALECT == Dialect::PostgreSql && !worker.sets_transaction.load(Ordering::Relaxed);
-        let mut session = Self { worker: worker.clone(), transaction, kill: None, unname: None, is_named_by_query };
+        let naming = (D::DIALECT == Dialect::PostgreSql).then(|| worker.namings.next(worker.isolation.is_some()));
+        let mut session = Self { worker: worker.clone(), transaction, kill: None, unname: None, naming };
         let mut tx = session.borrow().await?;
         session.kill = match session.name(&mut tx.0, row).await? {
             Some(sql) => Some(Statement { sql, values: Vec::new() }),
@@ -48,7 +49,7 @@ impl<D: InboxDatabase> Session<D> {
         let InboxWorker { database, inbox, source, .. } = &*self.worker;
         let (outcome, kill) = match D::DIALECT {
             Dialect::Sqlite => return Ok(None),
-            Dialect::PostgreSql if self.is_named_by_query => {
+            Dialect::PostgreSql if self.naming == Some(Naming::Locks) => {
                 database.execute_in(tx, postgresql_name(row)).await?;
                 return Ok(Some(postgresql_kill(row)));
             }
@@ -77,7 +78,7 @@ impl<D: InboxDatabase> Session<D> {
 
     /// Whether the handler has failed only because of the way in which its transaction was named.
     pub(crate) fn has_caused(&self, error: &BoxError) -> bool {
-        self.is_named_by_query && describe_error(&**error).contains("SET TRANSACTION")
+        self.naming == Some(Naming::Locks) && describe_error(&**error).contains("SET TRANSACTION")
     }
 
     /// Waits until the previous user has dropped the transaction.
@@ -86,6 +87,11 @@ impl<D: InboxDatabase> Session<D> {
     }
 
     pub(crate) async fn commit(&mut self) -> Result<(), BoxError> {
+        if self.naming == Some(Naming::Probe) {
+            let is_strict = Statement { sql: IS_STRICT.to_owned(), values: Vec::new() };
+            let rows = self.worker.database.execute_in(&mut self.borrow().await?.0, is_strict).await?;
+            self.worker.namings.learn(&self.worker.source, rows > 0);
+        }
         if let Some(unname) = &self.unname {
             // The driver's commit gives the connection away.
             let mut tx = self.borrow().await?;

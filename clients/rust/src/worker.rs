@@ -3,7 +3,7 @@ use std::{
     future::Future,
     hash::{BuildHasher, Hasher},
     pin::pin,
-    sync::{Arc, atomic::AtomicBool},
+    sync::Arc,
     time::Duration,
 };
 
@@ -20,6 +20,7 @@ use crate::{
     activity::{Activity, lock},
     admission::QuietPeriod,
     database::{ClaimedMessage, InboxDatabase, Isolation, Statement},
+    naming::Namings,
     pace::EmptyClaim,
     redact::redact_error,
     statements::{Change, mysql_naming},
@@ -63,8 +64,7 @@ pub struct InboxWorker<D> {
     shutdown_grace: Duration,
     pub(crate) handler_timeout: Option<Duration>,
     pub(crate) isolation: Option<Isolation>,
-    /// Whether a handler has been seen to run `SET TRANSACTION` on PostgreSQL.
-    pub(crate) sets_transaction: Arc<AtomicBool>,
+    pub(crate) namings: Arc<Namings>,
     pub(crate) span: fn(&Message) -> Span,
     health: Health,
 }
@@ -116,7 +116,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
             shutdown_grace: Duration::from_secs(20),
             handler_timeout: None,
             isolation: None,
-            sets_transaction: Arc::default(),
+            namings: Arc::default(),
             span: |_| Span::none(),
             health: Health::new(),
         }
@@ -249,6 +249,8 @@ impl<D: InboxDatabase> InboxWorker<D> {
 
     fn prepare(mut self) -> Result<Arc<Self>, InvalidOption> {
         self.check()?;
+        // A clone may run another handler.
+        self.namings = Arc::default();
         self.inbox = D::DIALECT.table(self.schema.as_deref(), "inbox")?;
         Ok(Arc::new(self))
     }

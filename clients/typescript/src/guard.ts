@@ -42,6 +42,7 @@ export async function guard<Given>(
   const checked: Complete<Given> = async (given) => {
     isChecked = true;
     if (await hasEnded()) throw new TransactionEndedError();
+    if (session.dialect === "postgresql") claim?.noteLevel?.(await firstValue(session, "SELECT current_setting('transaction_isolation')"));
     return complete(given);
   };
   const gate = new Gate();
@@ -65,14 +66,17 @@ export async function guard<Given>(
   }
 }
 
+async function firstValue(session: Session, sql: string): Promise<unknown> {
+  return Object.values((await session.query(sql, []))[0] ?? {})[0];
+}
+
 async function mark(session: Session, claim?: Claim): Promise<() => Promise<boolean>> {
-  const value = async (sql: string): Promise<unknown> => Object.values((await session.query(sql, []))[0] ?? {})[0];
   if (session.dialect === "postgresql") {
     await nameTransaction(session, claim);
-    return async () => (await value("SELECT current_setting('queuebox.handler', true)")) === "on";
+    return async () => (await firstValue(session, "SELECT current_setting('queuebox.handler', true)")) === "on";
   }
   if (session.dialect === "sqlserver") {
-    const id = (): Promise<unknown> => value("SELECT CURRENT_TRANSACTION_ID() AS id");
+    const id = (): Promise<unknown> => firstValue(session, "SELECT CURRENT_TRANSACTION_ID() AS id");
     const first = await id();
     return async () => (await id()) === first;
   }

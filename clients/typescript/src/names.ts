@@ -1,12 +1,9 @@
 // A worker names its sessions, so that other workers can end them when its node is lost. clients/sql/README.md has the rules.
 import { kill } from "./cancel.js";
 import type { Claim, Parameters } from "./database.js";
-import { EarlySnapshotError } from "./isolation.js";
 import postgresql from "./postgresql.sql.js";
 import { mentions, type Session } from "./session.js";
 import { bind, type Statements } from "./statements.js";
-
-const NAME = `SELECT current_setting('transaction_isolation') AS isolation, named.* FROM (${postgresql.name}) named`;
 
 export function applicationName({ id, token }: Claim): string {
   return `queuebox ${id} ${token.slice(0, 8)}`.replace(/[^\w -]/g, "");
@@ -15,10 +12,8 @@ export function applicationName({ id, token }: Claim): string {
 /** Names a transaction of PostgreSQL, and marks it with the setting `queuebox.handler`. */
 export async function nameTransaction(session: Session, claim?: Claim): Promise<void> {
   if (claim && !claim.usesApplicationName) {
-    const [row = {}] = await session.query(...bind(NAME, { id: claim.id, token: claim.token }));
-    if (claim.hasIsolation || /^read (un)?committed$/.test(String(Object.values(row)[0]))) return;
-    // The handler may count on a later snapshot, as after LOCK TABLE.
-    throw new EarlySnapshotError("the default isolation level is above read committed");
+    await session.query(...bind(postgresql.name, { id: claim.id, token: claim.token }));
+    return;
   }
   const settings = ["SET LOCAL queuebox.handler = 'on'", ...(claim ? [`SET LOCAL application_name = '${applicationName(claim)}'`] : [])];
   for (const sql of session.alwaysPrepares ? settings : [settings.join("; ")]) await session.execute(sql, []);

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Claim, InboxDatabase, Parameters, Statement } from "./database.js";
 import { TransactionEndedError } from "./guard.js";
-import { EarlySnapshotError, ISOLATION_LEVELS, type IsolationLevel, RENEWAL_ADVICE, SERIALIZATION_FAILURE } from "./isolation.js";
+import { EarlySnapshotError, ISOLATION_LEVELS, type IsolationLevel, Naming, RENEWAL_ADVICE, SERIALIZATION_FAILURE } from "./isolation.js";
 import { Lease } from "./lease.js";
 import { keepListening } from "./listen.js";
 import { untraced } from "./opentelemetry.js";
@@ -115,7 +115,7 @@ export class InboxWorker<Tx> {
   readonly #options: Resolved;
   /** The health check of each call that is running. */
   readonly #checks = new Set<() => string | undefined>();
-  #usesApplicationName = false;
+  readonly #naming = new Naming((line) => this.#log(line));
 
   constructor(database: InboxDatabase<Tx>, options: InboxOptions) {
     const { schema, isolation } = options;
@@ -295,7 +295,7 @@ export class InboxWorker<Tx> {
     const { signal } = cancel;
     const { source, handlerTimeoutMs, leaseMs, tracer, isolation } = this.#options;
     const warn: Claim["warn"] = (text, error) => this.#log(`message ${row.id}: ${text}: ${describeError(error)}`);
-    const claim = { source, id: row.id, token: row.claim_token, warn, usesApplicationName: this.#usesApplicationName, hasIsolation: !!isolation };
+    const claim = { source, id: row.id, token: row.claim_token, warn, ...this.#naming.next(isolation) };
     let advice = "";
     let timer: NodeJS.Timeout | undefined;
     const timeOut = (limitMs: number): void => {
@@ -335,8 +335,7 @@ export class InboxWorker<Tx> {
       clearTimeout(timer);
       lease.stopRenewing();
       if (error instanceof EarlySnapshotError) {
-        if (!this.#usesApplicationName) this.#log(`${error.message}, so each attempt gets its own application_name; set the option isolation instead`);
-        this.#usesApplicationName = true;
+        this.#naming.learn(true);
         return this.#settle("release", row);
       }
       due?.errors.push(error);

@@ -32,10 +32,12 @@ suite("endings", { concurrency: 12 }, () => {
     if (pooled) await addPgBouncer(database);
     await createStock(database);
     await insert(database, [{ steps: [wait] }]);
-    const slow = start({ pooled, maxConcurrency: 1 });
+    // With a level of its own, a worker names even its first transactions by locks.
+    const isolation = "read committed";
+    const slow = start({ pooled, isolation, maxConcurrency: 1 });
     await slow.waiting();
     await insert(database, [{ steps: [sell(1), wait, sell(2)] }, { steps: [wait] }], 1);
-    const lost = start({ pooled, maxConcurrency: 2, leaseMs: shortLeaseMs });
+    const lost = start({ pooled, isolation, maxConcurrency: 2, leaseMs: shortLeaseMs });
     await lost.waiting(2);
     // It is lost in the handler of k1, and between `complete` and the commit of k2, whose row no claim can lock then.
     const blocked =
@@ -141,7 +143,7 @@ suite("endings", { concurrency: 12 }, () => {
   testEach("32 a handler that ignores its time limit loses its locks and its place, and is no crash", everyDatabase, async ({ database, start }) => {
     await createStock(database);
     await insert(database, [{ steps: [sell(1), { ...hang, attempt: 0 }, sell(2)] }, { steps: [sell(1)] }]);
-    const worker = start({ maxConcurrency: 1, maxCrashes: 1, handlerTimeoutMs: 2000 });
+    const worker = start({ maxConcurrency: 1, maxCrashes: 1, handlerTimeoutMs: 2000, isolation: "read committed" });
     await settled(database, "processed");
     worker.send("go");
     await worker.stop();

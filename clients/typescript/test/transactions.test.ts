@@ -100,13 +100,29 @@ suite("transactions", { concurrency: 6, skip: Boolean(process.env.QUEUEBOX_TEST_
     assert.match(await start({ isolation: "repeatable read", handleDue: true }).exited(), /due processed: 1$/m);
   });
 
-  testEach("36 a handler may begin with SET TRANSACTION, which costs no attempt", ["postgresql"], async ({ database, start }) => {
-    await insert(database, Array(2).fill({ steps: [setTransaction, writeLevel] }));
-    const log = await start({ handleDue: true, maxConcurrency: 1, maxAttempts: 1, maxCrashes: 1 }).exited();
-    assert.match(log, /due processed: 2$/m);
-    assert.deepEqual(await effects(database), [...keys(2), "serializable", "serializable"]);
-    assert.equal(log.match(/a handler runs SET TRANSACTION, so each attempt gets its own application_name/g)?.length, 1);
-  });
+  for (const [what, before, calls] of [["never fails", 0, 2], ["costs no attempt if it comes later", 1, 4]] as const) {
+    testEach(`36 a handler may begin with SET TRANSACTION, which ${what}`, ["postgresql"], async ({ database, start }) => {
+      await insert(database, [...Array(before).fill({}), ...Array(2).fill({ steps: [setTransaction, writeLevel] })]);
+      const worker = start({ handleDue: true, maxConcurrency: 1, maxAttempts: 1, maxCrashes: 1 });
+      const log = await worker.exited();
+      assert.match(log, new RegExp(`due processed: ${before + 2}$`, "m"));
+      assert.deepEqual([await effects(database), worker.messages().length], [[...keys(before + 2), "serializable", "serializable"], calls]);
+      assert.equal(log.match(/so each attempt gets its own application_name/g)?.length, 1);
+    });
+  }
+
+  for (const [what, options, ending, names] of [
+    ["no attempt with the option isolation", { isolation: "read committed" }, [], 0],
+    ["only ten attempts of a handler that always fails", {}, [{ do: "dead", text: "no" }], 10],
+  ] as const) {
+    testEach(`37 a worker names ${what}`, ["postgresql"], async ({ database, start }) => {
+      await database.sql("CREATE SEQUENCE names MINVALUE 0");
+      const count = sql("SELECT nextval('names') WHERE current_setting('application_name') LIKE 'queuebox %-%'");
+      await insert(database, Array(14).fill({ steps: [count, ...ending] }));
+      await start({ handleDue: true, ...options }).exited();
+      assert.deepEqual(await database.sql("SELECT CAST(nextval('names') AS integer) AS names"), [{ names }]);
+    });
+  }
 
   testEach("36 at the database's own higher level, the snapshot begins with the handler's first query", ["postgresql"], async ({ database, start }) => {
     await createAccount(database);
@@ -122,21 +138,21 @@ suite("transactions", { concurrency: 6, skip: Boolean(process.env.QUEUEBOX_TEST_
     assert.deepEqual([await effects(database), await inbox(database, "attempt")], [["100", "k0"], [[0]]]);
   });
 
-  testEach("37 attempts have neither a session name nor a statement of their own", ["postgresql"], async ({ database, start }) => {
+  testEach("37 after the first success, attempts have neither a session name nor a statement of their own", ["postgresql"], async ({ database, start }) => {
     await insert(database, Array(60).fill({ steps: [sql("INSERT INTO names VALUES (current_setting('application_name'))")] }));
     await database.sql("CREATE TABLE names (name TEXT); CREATE EXTENSION pg_stat_statements");
-    assert.match(await start({ handleDue: true }).exited(), /due processed: 60$/m);
-    assert.equal((await database.sql("SELECT DISTINCT name FROM names")).length, 1);
+    assert.match(await start({ handleDue: true, maxConcurrency: 1 }).exited(), /due processed: 60$/m);
+    assert.equal((await database.sql("SELECT DISTINCT name FROM names")).length, 2);
     const entries = await database.sql(`SELECT query FROM pg_stat_statements JOIN pg_database ON oid = dbid WHERE datname = current_database()`);
     assert.ok(entries.length < 60, entries.map(({ query }) => query.slice(0, 80)).join("\n"));
   });
 
-  // Earlier versions of the libraries name every transaction in this way.
+  // A worker names its first transaction in the way in which earlier versions name all.
   testEach("34 a lost worker's session is also found by its application_name", ["postgresql"], async ({ database, processes, start, language }) => {
     const pooled = language !== "rust" && !process.env.QUEUEBOX_TEST_NO_PGBOUNCER;
     if (pooled) await addPgBouncer(database);
     await createAccount(database);
-    await insert(database, [{ steps: [{ do: "first", text: "SET TRANSACTION NOT DEFERRABLE" }, sql(credit), wait] }]);
+    await insert(database, [{ steps: [sql(credit), wait] }]);
     const lost = processes.start("typescript", database, { pooled, maxConcurrency: 1, leaseMs: shortLeaseMs });
     await lost.waiting();
     lost.freeze();

@@ -81,9 +81,7 @@ class Attempt:
         elif isinstance(failure, StoppedError):
             await self._inbox.settle("release", self.row)
         elif isinstance(failure, RestartError):
-            if not self._inbox.avoids_snapshot.is_set():
-                self._inbox.report(WARNING, f"{failure}, {OWN_NAMES}", None)
-            self._inbox.avoids_snapshot.set()
+            self._learn(chooses_level=True)
             await self._inbox.settle("release", self.row)
         elif failure is not None:
             await self._fail(failure)
@@ -167,11 +165,11 @@ class Attempt:
         if inbox.dialect == "sqlite":
             # A write in front keeps every other writer out, so no other worker can take over the message.
             await inbox.change(tx, "renew", self.row)
-        may_query = inbox.dialect == "postgresql" and not inbox.avoids_snapshot.is_set()
-        keeps_snapshot = await set_mark(inbox.dialect, tx, claim_of(self.row), may_query=may_query)
-        if keeps_snapshot and not self._options.isolation:
-            # A handler that begins with LOCK TABLE would read rows from before its lock.
-            raise RestartError("the default isolation level is above read committed")
+        is_postgresql = inbox.dialect == "postgresql"
+        is_probe = is_postgresql and not self._options.isolation and inbox.naming.probes_left > 0
+        inbox.naming.probes_left -= 1
+        may_query = is_postgresql and not is_probe and not inbox.naming.avoids_snapshot
+        await set_mark(inbox.dialect, tx, claim_of(self.row), may_query=may_query)
         failure = self._cause or await self._call(handler, message, tx)
         if not self._cause and await was_ended(inbox.dialect, tx, failure):
             raise EndedError(ENDED if failure is None else f"{ENDED}: {inbox.describe(failure)}") from failure
@@ -179,6 +177,16 @@ class Attempt:
             raise RestartError("a handler runs SET TRANSACTION")
         if failure is not None:
             raise failure
+        if is_probe and not self._cause:
+            [row] = (await tx.execute("SELECT current_setting('transaction_isolation') AS level")).rows
+            self._learn(chooses_level=row["level"] != "read committed")
+
+    def _learn(self, *, chooses_level: bool) -> None:
+        naming = self._inbox.naming
+        if chooses_level and not naming.avoids_snapshot:
+            naming.avoids_snapshot = True
+            self._inbox.report(WARNING, f"a handler or its connection chooses the isolation level, {OWN_NAMES}", None)
+        naming.probes_left = 0
 
     async def _call(self, handler: Handler, message: Message, tx: Transaction[Any]) -> Exception | None:
         self._is_in_handler = True

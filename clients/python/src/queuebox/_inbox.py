@@ -4,12 +4,11 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Coroutine
 from logging import ERROR, WARNING
-from threading import Event
 from typing import Any, TypeVar
 
 from ._database import Adapter, Result, Row, Transaction
 from ._errors import LostError, causes, describe, log
-from ._mark import mysql_code
+from ._mark import Naming, mysql_code
 from ._options import Options
 from ._sql import LIMIT_IDLE_TIME, statements
 from ._threads import Threads
@@ -24,12 +23,9 @@ def claim_of(row: Row) -> dict[str, str]:
 
 
 class Inbox:
-    def __init__(
-        self, adapter: Adapter[Any], options: Options, threads: Threads | None, avoids_snapshot: Event
-    ) -> None:
+    def __init__(self, adapter: Adapter[Any], options: Options, threads: Threads | None, naming: Naming) -> None:
         self.adapter, self.options, self.threads = adapter, options, threads
-        # It is set once the snapshot of name.sql has been in the way of this worker's handler.
-        self.avoids_snapshot = avoids_snapshot
+        self.naming = naming
         self.dialect = adapter.dialect
         # Claims and renewals take turns, so they need only one connection.
         self._spare_connection = asyncio.Lock()

@@ -4,6 +4,7 @@ Such a handler may have saved its writes although the message is not done, so an
 worker leaves a mark that only lives as long as the transaction, and looks for it afterwards.
 """
 
+from dataclasses import dataclass
 from traceback import format_exception_only
 from typing import Any
 from uuid import UUID
@@ -24,21 +25,26 @@ class EndedError(AttemptError, DeadLetterError):
     """The handler has committed or rolled back."""
 
 
-async def set_mark(dialect: str, tx: Transaction[Any], claim: Row, *, may_query: bool) -> bool:
-    """On PostgreSQL it also names the transaction. Returns whether that keeps the snapshot of the mark's query."""
+@dataclass
+class Naming:
+    """How a worker names its transactions on PostgreSQL. clients/sql/README.md has the rule."""
+
+    probes_left: int = 10
+    avoids_snapshot: bool = False
+
+
+async def set_mark(dialect: str, tx: Transaction[Any], claim: Row, *, may_query: bool) -> None:
+    """On PostgreSQL it also names the transaction."""
     if dialect != "postgresql":
         await tx.execute("SAVEPOINT queuebox_handler")
     elif may_query:
         [sql] = statements(dialect, None, "name")
-        columns = "named.*, current_setting('transaction_isolation') AS level"
         if hasattr(tx.driver, "pgconn"):
-            columns += f", set_config('application_name', '{NAME}', true)"
-        [row] = (await tx.execute(f"SELECT {columns} FROM ({sql}) named", claim)).rows
-        return row["level"] in ("repeatable read", "serializable")
+            sql = f"SELECT named.*, set_config('application_name', '{NAME}', true) FROM ({sql}) named"
+        await tx.execute(sql, claim)
     else:
         await tx.execute("SET LOCAL queuebox.handler = 'on'")
         await tx.execute(f"SET LOCAL application_name = 'queuebox {UUID(claim['id'])} {UUID(claim['token']).hex[:8]}'")
-    return False
 
 
 def reports_name(driver: Any) -> bool:

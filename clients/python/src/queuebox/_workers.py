@@ -5,7 +5,6 @@ import inspect
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
 from dataclasses import replace
-from threading import Event
 from typing import Any, Generic
 
 from ._attempt import Handler
@@ -13,6 +12,7 @@ from ._database import Adapter, AsyncDatabase, Database, Tx
 from ._dispatcher import Dispatcher
 from ._errors import AttemptError
 from ._inbox import Inbox
+from ._mark import Naming
 from ._message import Message
 from ._options import Options
 from ._threads import Threads
@@ -105,13 +105,13 @@ class Runner:
         self.adapter, self._options = adapter, replace(options, schema=options.schema or adapter.default_schema)
         self._dispatcher: Dispatcher | None = None
         self._is_stopped = False
-        self._avoids_snapshot = Event()
+        self._naming = Naming()
         self._wake: Callable[[], object] | None = None
 
     async def run(self, handler: Handler, threads: Threads | None, *, only_due: bool) -> int:
         if self._wake:
             raise RuntimeError("the worker is already running")
-        inbox, loop = Inbox(self.adapter, self._options, threads, self._avoids_snapshot), asyncio.get_running_loop()
+        inbox, loop = Inbox(self.adapter, self._options, threads, self._naming), asyncio.get_running_loop()
         self._dispatcher = dispatcher = Dispatcher(inbox, handler, lambda: self._is_stopped, only_due=only_due)
         self._wake = lambda: loop.call_soon_threadsafe(dispatcher.wake.set)
         running = asyncio.create_task(dispatcher.run())

@@ -61,7 +61,7 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, connect: (
 
     await t.test("37 attempts have no session name of their own", async () => {
       await receive(database, null, null);
-      await worker().handleDue(async (_, tx) => void (await run(tx, writeSetting("application_name"))));
+      await worker({ isolation: "read committed" }).handleDue(async (_, tx) => void (await run(tx, writeSetting("application_name"))));
       assert.equal(new Set(await effects(database)).size, 1);
     });
   }

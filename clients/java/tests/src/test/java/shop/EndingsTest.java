@@ -50,7 +50,7 @@ class EndingsTest {
             boolean isFirst = nameQuery == null;
             String token = jdbc.queryForObject("SELECT claim_token FROM inbox", String.class);
             nameQuery = tx.getMetaData().getURL().contains("postgresql")
-                    ? "SELECT 1 FROM pg_locks WHERE classid = 1902273404 AND objid = " + Long.parseLong(token.substring(0, 8), 16)
+                    ? "SELECT 1 FROM pg_stat_activity WHERE application_name LIKE 'queuebox " + message.id() + " %'"
                     : "SELECT 1 FROM inbox WHERE IS_USED_LOCK('queuebox " + token + "')";
             if (!isFirst) {
                 TransactionSynchronizationManager.registerSynchronization(this);

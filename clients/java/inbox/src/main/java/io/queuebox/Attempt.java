@@ -192,12 +192,9 @@ final class Attempt {
         if (inbox.dialect == Dialect.SQLITE && !inbox.change(tx, "renew", row, Map.of())) {
             throw Lease.takenOver();
         }
-        boolean mayQuery = inbox.dialect == Dialect.POSTGRESQL && !inbox.avoidsSnapshot.get();
+        boolean isProbe = inbox.sessions.beginsProbe();
+        boolean mayQuery = inbox.dialect == Dialect.POSTGRESQL && !isProbe && !inbox.sessions.avoidsSnapshot.get();
         var mark = TransactionMark.set(inbox, tx, row, mayQuery);
-        if (options.level() == null && mark.keepsSnapshot()) {
-            // A handler that begins with LOCK TABLE would read rows from before its lock.
-            throw restart("the default isolation level is above read committed");
-        }
         allowCancellation(tx);
         try {
             handler.handle(row, lent.handle);
@@ -207,19 +204,15 @@ final class Attempt {
         } catch (Exception | Error failure) {
             checkTransaction(mark, failure);
             if (mayQuery && Failures.causes(failure).stream().anyMatch(it -> String.valueOf(it.getMessage()).contains("SET TRANSACTION"))) {
-                throw restart("a handler runs SET TRANSACTION");
+                inbox.sessions.learn(true);
+                throw new AttemptException(Kind.RESTARTED, "a handler runs SET TRANSACTION", null);
             }
             throw failure;
         }
         checkTransaction(mark, null);
-    }
-
-    private AttemptException restart(String reason) {
-        String text = reason + ", so each attempt gets its own application_name; set the option isolation instead";
-        if (!inbox.avoidsSnapshot.getAndSet(true)) {
-            failures.log(Level.WARNING, text, null, null);
+        if (isProbe) {
+            inbox.sessions.learn(!"read committed".equals(Sql.run(tx, "SELECT current_setting('transaction_isolation')")));
         }
-        return new AttemptException(Kind.RESTARTED, text, null);
     }
 
     private void complete(Connection tx) throws SQLException {

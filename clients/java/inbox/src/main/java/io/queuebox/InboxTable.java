@@ -8,7 +8,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /** The worker's own statements and transactions. */
@@ -20,8 +19,6 @@ final class InboxTable {
     final Options options;
     final Failures failures;
     final Sessions sessions = new Sessions(this);
-    /** Whether the first query of a transaction is left to the handler, because the snapshot of name.sql would be in its way. */
-    final AtomicBoolean avoidsSnapshot = new AtomicBoolean();
     /** The lease of new claims. */
     final AtomicInteger leaseMillis;
     /** It is known from the first connection on, since a worker may start while its database is down. */

@@ -5,11 +5,15 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicLong;
 
 /** Ends the sessions of lost workers, which would keep their locks for hours. They are found by the names of their transactions. */
 final class Sessions {
     private static final int UNKNOWN_THREAD = 1094;
 
+    /** Whether the first query of a transaction is left to the handler, because the snapshot of name.sql would be in its way. */
+    final AtomicBoolean avoidsSnapshot = new AtomicBoolean();
+    private final AtomicLong probesLeft = new AtomicLong(10);
     private final InboxTable inbox;
     private final AtomicBoolean hasWarned = new AtomicBoolean();
 
@@ -25,6 +29,19 @@ final class Sessions {
                 throw error;
             }
         }
+    }
+
+    /** Says whether the next attempt is one that finds out how it may be named. clients/sql/README.md has the rule. */
+    boolean beginsProbe() {
+        return inbox.dialect == Dialect.POSTGRESQL && inbox.options.level() == null && probesLeft.getAndDecrement() > 0;
+    }
+
+    void learn(boolean choosesLevel) {
+        if (choosesLevel && !avoidsSnapshot.getAndSet(true)) {
+            String cost = "so each attempt gets its own application_name; set the option isolation instead";
+            inbox.failures.log(Level.WARNING, "a handler or its connection chooses the isolation level, " + cost, null, null);
+        }
+        probesLeft.set(0);
     }
 
     /**

@@ -25,8 +25,6 @@ record Sql(String text, List<String> names) {
         if (dialect == Dialect.SQLSERVER) {
             // Its claim is one command. The driver's count is missing under NOCOUNT, and includes the rows of triggers.
             return List.of(parse(name.equals("claim") ? whole : whole + ";\nSELECT @@ROWCOUNT"));
-        } else if (dialect == Dialect.POSTGRESQL && name.equals("name")) {
-            return List.of(parse("SELECT current_setting('transaction_isolation'), named.* FROM (" + whole + ") named"));
         }
         return Arrays.stream(whole.split(";\n")).map(Sql::parse).toList();
     }

@@ -33,11 +33,6 @@ record TransactionMark(Dialect dialect, Connection tx, String value) {
         return new TransactionMark(dialect, tx, Sql.run(tx, sql));
     }
 
-    /** Says whether PostgreSQL keeps the snapshot of the mark's query, whose value is the isolation level. */
-    boolean keepsSnapshot() {
-        return "repeatable read".equals(value) || "serializable".equals(value);
-    }
-
     /** Says whether the handler has ended the transaction. {@code failure} is what it threw, or null. */
     boolean wasEnded(LentConnection lent, Throwable failure) throws SQLException {
         if (Failures.causes(failure).stream().anyMatch(this::mayHaveRolledBack)) {
