@@ -57,6 +57,10 @@ def _default_schema() -> str | None:
     return getattr(project_settings, "QUEUEBOX_SCHEMA", None)
 
 
+def _refuse_to_connect() -> None:
+    raise AttemptError("cannot connect again inside a handler: let it fail, and the message is tried again")
+
+
 class _Transaction(Transaction[BaseDatabaseWrapper]):
     def __init__(self, connection: BaseDatabaseWrapper) -> None:
         self._connection, self.driver = connection, connection.connection
@@ -74,9 +78,12 @@ class _Transaction(Transaction[BaseDatabaseWrapper]):
     async def for_handler(self) -> AsyncIterator[BaseDatabaseWrapper]:
         self._connection.on_commit(self._after_commit)
         token = handler_connection.set(self._connection)
+        # A new connection would commit each write at once.
+        vars(self._connection)["connect"] = _refuse_to_connect
         try:
             yield self._connection
         finally:
+            del vars(self._connection)["connect"]
             handler_connection.reset(token)
         if self._connection.get_rollback():
             raise AttemptError("left the transaction marked for rollback: catch database errors around an atomic()")
