@@ -61,6 +61,9 @@ def test_a_handler_that_recovers_from_a_lost_connection_saves_nothing(shop: Shop
                 await done(tx.commit())
             with suppress(Exception):
                 await done(close_old_connections() if shop.name == "django" else tx.rollback())
+            if shop.name == "django":
+                with suppress(Exception):
+                    tx.connect()
 
     shop.receive("1")
     shop.sql("UPDATE inbox SET attempt = 10")
@@ -84,7 +87,9 @@ def test_the_time_limit_covers_the_events_of_a_session(shop: Shop, name: str) ->
 
 
 @only("django postgresql")
-def test_hanging_hooks_are_bounded_and_hold_up_no_stop(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hanging_hooks_are_bounded_and_hold_up_no_stop(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
     monkeypatch.setattr("queuebox._dispatcher.MAX_HOOKS", 1)
     monkeypatch.setattr("queuebox._dispatcher.STUCK_LEASES", 1)
     go = threading.Event()
@@ -95,6 +100,7 @@ def test_hanging_hooks_are_bounded_and_hold_up_no_stop(shop: Shop, monkeypatch: 
         try:
             eventually(lambda: len(shop.sql("SELECT 1 FROM inbox WHERE state = 'processed'")) == 2)
             eventually(worker.problem)
+            eventually(lambda: "a slow hook keeps its place" in caplog.text)
             worker.stop()
             running.result(180)
         finally:

@@ -18,6 +18,7 @@ MAX_ABANDONED = 100
 HOOK_TIME = 1
 # Abandoned hooks keep their connections. This is their limit where no pool gives one.
 MAX_HOOKS = 10
+HOOK_STAYS = "a slow hook keeps its place, because no more connections can be spared: give its calls a time-out"
 # A cancelled handler has this number of seconds to clean up, before it is reported or left behind.
 CLEAN_UP = 1
 # After this number of leases, a handler without a time limit counts as stuck.
@@ -111,6 +112,7 @@ class Dispatcher:
         """Frees the places of slow hooks, but leaves half of the pool's other connections to the application."""
         pool = self._inbox.adapter.connections
         limit = (pool - self._options.max_concurrency) // 2 if pool else MAX_HOOKS
+        kept: list[Attempt] = []
         while True:
             await asyncio.sleep(HOOK_TIME / 2)
             now = time.monotonic()
@@ -118,6 +120,10 @@ class Dispatcher:
             free = 0 if self._only_due else limit - len(self._abandoned_hooks())
             for attempt in slow if now >= self._grace_ends else slow[:free]:
                 attempt.leave_hooks()
+            for attempt in slow[free:]:
+                if attempt not in kept and not self._only_due:
+                    self._inbox.report(WARNING, HOOK_STAYS, attempt.row)
+            kept = slow
 
     def _on_notification(self) -> None:
         if not self._failed_claims:

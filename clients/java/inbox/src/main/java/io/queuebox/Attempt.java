@@ -37,6 +37,7 @@ final class Attempt {
     private final Threads threads;
     private final boolean waitsForHooks;
     private final AtomicBoolean hasOutcome = new AtomicBoolean();
+    private final AtomicBoolean isHookReported = new AtomicBoolean();
     private Runnable removeName = () -> { };
     private Throwable rollbackCause;
     private volatile String hint = "";
@@ -99,6 +100,9 @@ final class Attempt {
         }
         timeLimit = threads.startAt(System.nanoTime() + Hooks.PATIENCE_NANOS, () -> {
             if (!isGraceOver && !Hooks.tryToAbandon(options, returned)) {
+                if (!isHookReported.getAndSet(true)) {
+                    failures.log(Level.WARNING, Hooks.STAYS, row, null);
+                }
                 watchHooks(failure);
             } else if (!hasOutcome.getAndSet(true)) {
                 end(failure);

@@ -50,6 +50,20 @@ record Failures(String source, Function<Throwable, String> describeError) {
 
     void log(Level level, String event, ClaimedRow message, Throwable error) {
         String fields = message == null ? "" : " message=" + message.rowId() + " attempt=" + (message.attempt() + 1);
-        LOG.log(level, event + ": source=" + source + fields + (error == null ? "" : " error=" + describe(error)), error);
+        String line = event + ": source=" + source + fields + (error == null ? "" : " error=" + describe(error));
+        LOG.log(level, line, error);
+        // Java's logging removes its handlers as soon as the JVM shuts down, while handlers still have their grace period.
+        if (level.getSeverity() >= Level.WARNING.getSeverity() && isShuttingDown()) {
+            System.err.println("queuebox: " + line);
+        }
+    }
+
+    private static boolean isShuttingDown() {
+        try {
+            Runtime.getRuntime().removeShutdownHook(Thread.currentThread());
+            return false;
+        } catch (IllegalStateException shuttingDown) {
+            return true;
+        }
     }
 }

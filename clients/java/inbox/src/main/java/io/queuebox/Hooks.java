@@ -15,6 +15,7 @@ import javax.sql.DataSource;
 final class Hooks {
     /** Hooks keep their place for this time, so that quick ones stay in order. */
     static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(1);
+    static final String STAYS = "a slow hook keeps its place, because no more connections can be spared: give its calls a time-out";
 
     private static final int LIMIT_OF_UNKNOWN_POOL = 4;
     private static final Map<DataSource, AtomicInteger> ABANDONED = Collections.synchronizedMap(new WeakHashMap<>());
