@@ -28,7 +28,8 @@ impl RelayView<'_> {
             return self.why_not_running().filter(|_| is_image_trusted);
         }
         // A worker that has started and is not ready is evidence about the release.
-        if self.new_pods.iter().any(|pod| !pods::is_ready(pod) && pods::unstarted_for(pod, now).is_none()) {
+        let mut unready = self.new_pods.iter().filter(|pod| !pods::is_ready(pod) && !pods::has_ended(pod));
+        if unready.any(|pod| pods::unstarted_for(pod, now).is_none()) {
             return None;
         }
         let is_late = self.pods.iter().any(|pod| pods::unstarted_for(pod, now) >= Some(START_MAX));

@@ -44,11 +44,10 @@ pub struct Crash {
 }
 
 impl Faults {
-    /// Reads them. Pods that have ended for good, such as evicted ones, stay for days and say nothing about the present.
+    /// Reads them.
     pub fn of(pods: &[&Pod], relay: Option<&Relay>, now: Timestamp) -> Self {
-        let is_over = |status: &&PodStatus| matches!(status.phase.as_deref(), Some("Failed" | "Succeeded"));
         let present = || pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
-        let pods = || present().filter_map(|pod| pod.status.as_ref()).filter(|status| !is_over(status));
+        let pods = || present().filter(|pod| !has_ended(pod)).filter_map(|pod| pod.status.as_ref());
         let containers = || pods().flat_map(containers);
         let crashes = containers().filter_map(|container| crash(container, relay, now));
         Self {
@@ -73,6 +72,11 @@ impl Faults {
     pub fn crash_loop(&self) -> Option<&Crash> {
         self.crash.as_ref().filter(|it| it.is_down && it.cause.reason == LOOP)
     }
+}
+
+/// Whether a pod has ended for good, as an evicted one has. It stays for days, and says nothing about the present.
+pub fn has_ended(pod: &Pod) -> bool {
+    matches!(pod.status.as_ref().and_then(|it| it.phase.as_deref()), Some("Failed" | "Succeeded"))
 }
 
 /// Whether the worker of a pod is ready.

@@ -22,6 +22,8 @@ pub enum Lack {
     Node,
     /// The kubelet gives no reason for a volume that it cannot mount.
     Volume,
+    /// A node has evicted the first new pod, and the next one does not start.
+    Disk,
 }
 
 /// The pods of one template.
@@ -265,6 +267,10 @@ impl Team {
             status["conditions"].as_array_mut().unwrap().push(failure);
         }
         self.observed.pods = self.sets.iter().filter(|it| !is_refused(it)).map(|it| pod(it, self.lacks)).collect();
+        for set in self.sets.iter().filter(|it| self.lacks == Some(Lack::Disk) && it.is_ready.is_none()) {
+            let status = typed(json!({"phase": "Failed", "reason": "Evicted"}));
+            self.observed.pods.push(Pod { status, ..pod(set, None) });
+        }
         self.store_replica_sets(&template);
         let sample =
             |set: &ReplicaSet| Some(Sample { pod: set.template.clone(), at: at(second), status: self.report_of(set)? });

@@ -23,7 +23,12 @@ fn hold(team: &mut Team) {
 
 #[test]
 fn a_canary_without_room_is_named_and_follows_when_it_has_some() {
-    for (lack, why) in [(Lack::Quota, "exceeded quota"), (Lack::Node, "no node fits"), (Lack::Volume, "describe pod")] {
+    for (lack, why) in [
+        (Lack::Quota, "exceeded quota"),
+        (Lack::Node, "no node fits"),
+        (Lack::Volume, "describe pod"),
+        (Lack::Disk, "describe pod"),
+    ] {
         let mut cluster = Cluster::new("old", vec![busy(), healthy()]);
         cluster.teams[0].lacks = Some(lack);
         cluster.install("new");
