@@ -11,6 +11,9 @@ use serde_json::{Value, json};
 use super::{Stall, StallKind};
 use crate::plan::{names, object_view::sorted};
 
+/// A verdict with one of these is about the database. The stores name their server in every error of a connection.
+const OF_DATABASE: [&str; 5] = ["spec.database", "database refuses", "PostgreSQL", "MySQL", "SQL Server"];
+
 /// A part of a Relay's manifests.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Part {
@@ -38,7 +41,7 @@ pub fn blamed(stall: &Stall, manifests: &str) -> Digests {
         let is_unrouted = rest.contains("`drop` route") || rest.contains("`no_route`");
         parts.push(if is_unrouted { Part::Routes(topic.to_owned()) } else { Part::Delivery(topic.to_owned()) });
     }
-    if why.contains("spec.database") || why.starts_with("database refuses") {
+    if parts.is_empty() && OF_DATABASE.iter().any(|words| why.contains(words)) {
         parts.push(Part::Database);
     }
     parts.iter().filter(|_| stall.kind == StallKind::Blocked).map(|part| (part.clone(), specs.digest(part))).collect()
@@ -96,6 +99,27 @@ impl Part {
             Self::Database | Self::Source(_) => false,
             Self::Destination(name) => route.destinations.contains(name),
             Self::Routes(topic) | Self::Delivery(topic) => route.topics.iter().any(|it| it.matches(topic)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn manifests(host: &str, drain_timeout: &str) -> String {
+        let spec = json!({"database": {"postgres": {"host": host}}, "drainTimeout": drain_timeout});
+        json!({"apiVersion": "queuebox.io/v1alpha1", "kind": "Relay", "metadata": {"name": "shop"}, "spec": spec})
+            .to_string()
+    }
+
+    #[test]
+    fn only_a_change_of_the_database_corrects_a_wrong_host() {
+        for server in ["PostgreSQL", "MySQL", "SQL Server"] {
+            let stall = Stall::new(StallKind::Blocked, &format!("{server} at bd:1/shop: no such host"), "1");
+            let blamed = blamed(&stall, &manifests("bd", "30s"));
+            assert!(!is_corrected(&blamed, &manifests("bd", "40s")), "{server}");
+            assert!(is_corrected(&blamed, &manifests("db", "30s")), "{server}");
         }
     }
 }
