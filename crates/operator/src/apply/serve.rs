@@ -83,7 +83,7 @@ async fn upgrade(State(parts): State<Parts>) -> Response {
     if !*parts.cache.synced().borrow() {
         return error(StatusCode::SERVICE_UNAVAILABLE, "still reading objects from the API server");
     }
-    let mut progress = Progress::default();
+    let mut progress = Progress::without(parts.cache.unreadable());
     for namespace in parts.cache.namespaces() {
         let deployments = parts.cache.list(&namespace, Watched::Owned(Owned::Deployment));
         for relay in parts.cache.list(&namespace, Watched::User(Kind::Relay)) {

@@ -22,11 +22,17 @@ pub struct Progress {
     unfinished: Vec<Unfinished>,
     stopped_at: Vec<String>,
     set_aside: Vec<String>,
+    unreadable_namespaces: Vec<String>,
     #[serde(skip)]
     has_run: bool,
 }
 
 impl Progress {
+    /// Begins with the namespaces whose Relays cannot be seen. Like a Relay that is set aside, they hold up no other.
+    pub fn without(unreadable_namespaces: Vec<String>) -> Self {
+        Self { unreadable_namespaces, ..Self::default() }
+    }
+
     /// Adds one Relay.
     pub fn add(&mut self, relay: &ObjectView, deployment: &ObjectView, settings: &Settings) {
         let name = format!("{}/{}", relay.namespace(), relay.name());

@@ -194,5 +194,6 @@ async fn a_namespace_without_rights_holds_up_no_other_and_is_served_when_it_has_
     grant_to(&other, &world.namespace, "operator").await;
     other.existing("deployments", "shop-relay").await;
     assert_eq!((unreadable(&other.namespace).await, unreadable("deleted").await), (0, 1));
+    assert_eq!(operator.get("/v1/upgrade").await.1["unreadableNamespaces"], json!(["deleted"]));
     operator.stop().await;
 }
