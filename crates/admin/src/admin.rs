@@ -26,7 +26,7 @@ use queuebox_core::{
     Uuid,
     ports::{MessageHistory, Pauses, Scope},
 };
-use queuebox_engine::{intake::WebhookReplay, tail::Tail, worker::WorkerState};
+use queuebox_engine::{inbox::intake::WebhookReplay, tail::Tail, worker::WorkerState};
 use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 

@@ -19,12 +19,13 @@ use queuebox_api::{
 };
 use queuebox_core::{Fault, Uuid, message::Consumption, ports::Scope, redact::redact};
 use queuebox_engine::{
+    lease::LeaseState,
     outbox::DestinationState,
-    worker::{COUNT_BOUND, WorkerState, lease_manager::LeaseState},
+    worker::{COUNT_BOUND, WorkerState},
 };
 use tokio::time::Instant;
 
-use crate::{ManagementParts, Readiness, SourceStatus, database_check::DatabaseCheck, replay::table_name};
+use crate::{ManagementParts, Readiness, SourceStatus, database_check::DatabaseCheck};
 
 /// Messages that wait for less are simply on their way.
 pub(crate) const LATE: Duration = Duration::from_secs(5);
@@ -74,11 +75,8 @@ impl Cause {
     }
 
     fn naming(self, table: Scope, ids: impl IntoIterator<Item = Uuid>) -> Self {
-        let named = |id: Uuid| NamedMessage {
-            table: table_name(table).to_owned(),
-            id: id.to_string(),
-            ..NamedMessage::default()
-        };
+        let named =
+            |id: Uuid| NamedMessage { table: table.as_str().to_owned(), id: id.to_string(), ..NamedMessage::default() };
         Self { messages: ids.into_iter().map(named).collect(), ..self }
     }
 

@@ -20,7 +20,7 @@ use queuebox_core::{
     },
     redact::redact,
 };
-use queuebox_engine::intake::WebhookReplay;
+use queuebox_engine::inbox::intake::WebhookReplay;
 use serde::Serialize;
 use serde_json::{Map, Value};
 

@@ -58,7 +58,7 @@ use queuebox_core::ports::{
     MessageHistory, Pauses,
     schema::{Schema, SchemaReport},
 };
-use queuebox_engine::{intake::WebhookReplay, metrics::Metrics, tail::Tail, worker::WorkerState};
+use queuebox_engine::{inbox::intake::WebhookReplay, metrics::Metrics, tail::Tail, worker::WorkerState};
 use tokio::sync::watch;
 
 use crate::{admin::Admin, answer::Failure, database_check::DatabaseCheck, transform_test::TransformTest};

@@ -6,7 +6,10 @@ use queuebox_api::{
     Kind, checked,
     status::{CauseKind, SourceState},
 };
-use queuebox_engine::{inbox_observer::Arrival, metrics::Metrics, source_activity::SourceActivity};
+use queuebox_engine::{
+    inbox::{observer::Arrival, source_activity::SourceActivity},
+    metrics::Metrics,
+};
 
 use crate::{ManagementParts, causes};
 

@@ -10,7 +10,7 @@ use queuebox_api::{
     },
 };
 use queuebox_core::{FaultCode, redact::redact};
-use queuebox_engine::{inbox_observer::Arrival, worker::WorkerState};
+use queuebox_engine::{inbox::observer::Arrival, worker::WorkerState};
 
 use crate::{
     ManagementParts,

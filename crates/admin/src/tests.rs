@@ -25,10 +25,11 @@ use queuebox_core::{
     },
 };
 use queuebox_engine::{
+    lease::LaneOwner,
     metrics::Metrics,
     outbox::DestinationState,
     tail::{Outcome, Status},
-    worker::{WorkerState, lease_manager::LaneOwner},
+    worker::WorkerState,
 };
 use serde_json::{Value, json};
 use tokio::{

@@ -6,7 +6,7 @@ use queuebox_core::{
     headers,
     settings::CloudEventsMode,
 };
-use queuebox_engine::outbox::cloud_events::CloudEvents;
+use queuebox_engine::cloud_events::CloudEvents;
 
 pub(crate) fn for_engine(destination: &checked::Destination, relay: &checked::Relay) -> Option<CloudEvents> {
     let events = destination.cloud_events.clone()?;

@@ -21,12 +21,14 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use queuebox_api::{SecretResolver, checked};
 use queuebox_core::ports::{Inbox, Scope, outbox::PruneRule};
 use queuebox_engine::{
+    condition::Condition,
     config::{RelayConfig, Route},
     expression::{Bounds, Expression},
-    forward,
-    intake::{AdmissionLimits, WebhookReplay},
+    inbox::{
+        forward,
+        intake::{AdmissionLimits, WebhookReplay},
+    },
     memory::MemoryLimit,
-    outbox::condition::Condition,
     retention::TableRetention,
     transform::Transform,
     worker::WorkerConfig,

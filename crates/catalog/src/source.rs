@@ -9,7 +9,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     expression::{Bounds, Expression},
-    intake::{Origins, PublishTime, SourceConfig, SourceKind, StoreLimits},
+    inbox::intake::{Origins, PublishTime, SourceConfig, SourceKind, StoreLimits},
     json::Path,
 };
 use queuebox_http::{

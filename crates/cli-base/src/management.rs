@@ -25,7 +25,7 @@ use queuebox_core::{
     },
     redact::redact,
 };
-use queuebox_engine::{intake::WebhookReplay, metrics::Metrics, tail::Tail, worker::WorkerView};
+use queuebox_engine::{inbox::intake::WebhookReplay, metrics::Metrics, tail::Tail, worker::WorkerView};
 use queuebox_http::Authenticator;
 use tokio::sync::watch;
 

@@ -18,7 +18,7 @@ use queuebox_api::{Target, checked::Relay};
 use queuebox_catalog::{BrokerSource, Catalog, HttpSourceParts, Sources};
 use queuebox_core::ports::{Source, Store};
 use queuebox_engine::{
-    intake::WebhookReplay,
+    inbox::intake::WebhookReplay,
     metrics::Metrics,
     worker::{Worker, WorkerConfig, health::HealthOptions, lease_manager::fresh_seed, spawn_until},
 };

@@ -6,7 +6,7 @@ use anyhow::bail;
 use clap::Args;
 use queuebox_admin::replay::candidates;
 use queuebox_api::{Problem, Problems, Report, SecretResolver, Target, check, checked::Relay};
-use queuebox_engine::outbox::condition::{Condition, Subject, first_match};
+use queuebox_engine::condition::{Condition, Subject, first_match};
 use serde_json::{Value, json};
 
 use crate::{

@@ -17,7 +17,7 @@ use queuebox_core::{
     ending::Ending,
     ports::{Scope, Store},
 };
-use queuebox_engine::intake::WebhookReplay;
+use queuebox_engine::inbox::intake::WebhookReplay;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -11,7 +11,10 @@ use queuebox_core::{
     template::Template,
 };
 
-use crate::{outbox::cloud_events::CloudEvents, transform::Transform};
+use crate::{cloud_events::CloudEvents, transform::Transform};
+
+/// How long messages gather to share a statement, which costs the database as much as twenty rows.
+pub(crate) const GATHER: Duration = Duration::from_millis(8);
 
 /// One Relay: its identity, its outbox and inbox settings, its routes and destinations.
 #[derive(Clone)]
@@ -130,7 +133,7 @@ pub struct Route {
     /// Any of these.
     pub topics: Vec<Pattern>,
     /// Only messages for which this is true.
-    pub when: Option<crate::outbox::condition::Condition>,
+    pub when: Option<crate::condition::Condition>,
     /// One, several for a fan-out, or none to drop the messages.
     pub destinations: Vec<String>,
     /// Names that they had before, each with the current one.

@@ -11,7 +11,7 @@ use prometheus::{
     Registry, core::Collector,
 };
 
-use crate::source_activity::SourceActivities;
+use crate::inbox::source_activity::SourceActivities;
 
 /// One row of the metrics table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -30,9 +30,9 @@ use self::last_pass::{LastPass, rules_of};
 use crate::{
     config::RelayConfig,
     ids::Ids,
-    inbox_observer::{InboxEvent, InboxObserver},
+    inbox::observer::{InboxEvent, InboxObserver},
+    lease::LeaseState,
     outbox::routing::Routes,
-    worker::lease_manager::LeaseState,
 };
 
 /// What is kept of one table.
@@ -188,7 +188,7 @@ impl Retention {
 
     /// Returns what it had to skip.
     async fn pass(&self, cleanups: &mut Cleanups<'_>) -> Result<Option<CleanupProblem>, Interrupted> {
-        let table = crate::worker::table_name(self.table);
+        let table = self.table.as_str();
         let mut skipped = 0;
         let mut named = Vec::new();
         for (state, cleanup) in cleanups {

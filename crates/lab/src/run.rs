@@ -19,7 +19,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     config::{DeliverySettings, DestinationConfig, OutboxSettings, RelayConfig, Route},
-    intake::AdmissionLimits,
+    inbox::intake::AdmissionLimits,
     metrics::Metrics,
     worker::{Worker, WorkerConfig},
 };

@@ -2,6 +2,8 @@
 //!
 //! The crates are listed here manually, because a new crate is a decision.
 
+mod engine;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, bail};
@@ -129,7 +131,7 @@ pub fn check() -> Result<Vec<String>> {
         bail!("cargo metadata: {}", String::from_utf8_lossy(&output.stderr));
     }
     let metadata: Metadata = serde_json::from_slice(&output.stdout).context("cargo metadata")?;
-    Ok(metadata.packages.iter().flat_map(violations).collect())
+    Ok(metadata.packages.iter().flat_map(violations).chain(engine::check()?).collect())
 }
 
 fn violations(package: &Package) -> Vec<String> {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use queuebox_api::{checked, status::CauseKind};
-use queuebox_engine::source_activity::{DoubtfulRepeat, LostWebhooks, Recent, RefusedWebhook, SourceActivity};
+use queuebox_engine::inbox::source_activity::{DoubtfulRepeat, LostWebhooks, Recent, RefusedWebhook, SourceActivity};
 
 use super::{Cause, words};
 

@@ -7,7 +7,7 @@ use queuebox_core::{
     ports::schema::{Hazard, HazardKind},
 };
 use queuebox_engine::{
-    inbox_observer::{InboxEvent, InboxObserver},
+    inbox::observer::{InboxEvent, InboxObserver},
     metrics::Metrics,
     worker::{SourceStall, WorkerState, watchdog::OutboxStall},
 };

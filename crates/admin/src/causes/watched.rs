@@ -8,11 +8,9 @@ use queuebox_core::ports::{
     schema::{Hazard, HazardKind},
 };
 use queuebox_engine::{
-    rejected_webhooks::Rejections,
-    worker::{
-        WorkerState,
-        lease_manager::{CountedLimit, ExceededLimit},
-    },
+    inbox::rejected_webhooks::Rejections,
+    lease::{CountedLimit, ExceededLimit},
+    worker::WorkerState,
 };
 use tokio::time::Instant;
 

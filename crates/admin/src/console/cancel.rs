@@ -15,7 +15,7 @@ use super::{
     access::Visitor,
     format::count,
     guard::check_form,
-    page::{Page, Problem, Section, table_name},
+    page::{Page, Problem, Section},
     repair::{Asked, list, rows_of, value},
 };
 use crate::replay::{NotStopped, Outcome, Verb};
@@ -84,9 +84,9 @@ fn filters(table: Scope, pairs: &Pairs) -> Markup {
         Scope::Inbox => ([("source", "Source"), ("aggregateId", "Aggregate"), ("eventType", "Event type")], "outbox"),
     };
     html! {
-        p.muted { "In the " (table_name(table)) ". " a href={ "/console/cancel?table=" (other) } { "Look in the " (other) " instead" } }
+        p.muted { "In the " (table.as_str()) ". " a href={ "/console/cancel?table=" (other) } { "Look in the " (other) " instead" } }
         form.filters action="/console/cancel" {
-            input type="hidden" name="table" value=(table_name(table));
+            input type="hidden" name="table" value=(table.as_str());
             @for (name, title) in texts.into_iter().chain((table == Scope::Outbox).then_some(("endpoint", "Endpoint"))).chain([("ids", "Id")]) {
                 label { (title) input type="text" name=(name) value=[value(pairs, name)]; }
             }
@@ -108,5 +108,5 @@ pub(super) async fn act(
     let asked = Asked::of(Verb::Cancel, &pairs)?;
     let Outcome { done, not_stopped, .. } = asked.run(&console, &visitor, false).await?;
     let left = format!("deadLetters={}&withoutCopies={}", not_stopped.dead_letters, not_stopped.without_copies);
-    Ok(Redirect::to(&format!("/console/cancel?table={}&done={done}&{left}", table_name(asked.table))))
+    Ok(Redirect::to(&format!("/console/cancel?table={}&done={done}&{left}", asked.table.as_str())))
 }

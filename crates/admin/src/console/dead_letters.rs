@@ -16,7 +16,7 @@ use super::{
     access::Visitor,
     endpoints::Names,
     format::{clock, count, number, short, when},
-    page::{Page, Problem, Section, reason, table_name},
+    page::{Page, Problem, Section, reason},
 };
 use crate::replay::{self, GROUPS_MAX, Group, Groups, Request};
 
@@ -111,7 +111,7 @@ fn sum(groups: &[&Group], found: &Groups) -> Markup {
 /// The address of a page for all dead letters of a destination or source, or for those of one group.
 fn link(verb: &str, table: Scope, to: Option<&str>, group: Option<&Group>) -> String {
     let pairs = [
-        ("table", Some(table_name(table).to_owned())),
+        ("table", Some(table.as_str().to_owned())),
         (if table == Scope::Outbox { "destination" } else { "source" }, to.map(str::to_owned)),
         ("code", group.and_then(|group| group.code).map(|code| code.as_str().to_owned())),
         ("reason", group.map(|group| group.reason.clone())),

@@ -10,7 +10,7 @@ use super::{
     Console,
     endpoints::Names,
     format::{short, when},
-    page::{message_path, name, reason, state_badge, table_name},
+    page::{message_path, name, reason, state_badge},
     ticked,
 };
 use crate::replay::destinations;
@@ -55,7 +55,7 @@ pub(super) fn table(rows: &Rows<'_>, has_ticks: bool, details: impl Fn(&HistoryR
                 @for (table, row) in rows {
                     tr {
                         td {
-                            @if has_ticks { label.tick { input type="checkbox" name=(table_name(*table)) value=(row.id) aria-label={ "Tick message " (row.id) }; (state_badge(row)) } }
+                            @if has_ticks { label.tick { input type="checkbox" name=(table.as_str()) value=(row.id) aria-label={ "Tick message " (row.id) }; (state_badge(row)) } }
                             @else { (state_badge(row)) }
                         }
                         td { a.message href=(message_path(*table, row.id)) { (short(name(row), 80)) } " " (details(row)) }

@@ -21,7 +21,7 @@ use super::{
     access::Visitor,
     endpoints::Names,
     format::{clock, short, when},
-    page::{Page, Problem, Section, message_path, name, reason, state_badge, table_name},
+    page::{Page, Problem, Section, message_path, name, reason, state_badge},
 };
 use crate::{
     causes,
@@ -62,7 +62,7 @@ pub(super) async fn show(
     let Some(entry) = replay::show(history, table, id).await? else {
         return Err(Problem::not_found(format!(
             "There is no message {id} in the {}. Retention may have deleted it.",
-            table_name(table)
+            table.as_str()
         )));
     };
     let journey = follow(&console, table, &entry).await?;

@@ -24,7 +24,7 @@ use super::{
     filters::{self, Filters, WINDOW},
     format::{clock, short},
     list, lookup,
-    page::{Page, Problem, Section, message_path, table_name},
+    page::{Page, Problem, Section, message_path},
     repair::value,
     tabs::{self, TABS, Tab},
 };
@@ -225,7 +225,7 @@ async fn find(console: &Console, asked: &Asked<'_>, way: Way) -> Result<Found, P
 }
 
 async fn find_in(console: &Console, asked: &Asked<'_>, way: Way, table: Scope) -> Result<SearchResult, Problem> {
-    let after = match asked.get(table_name(table)) {
+    let after = match asked.get(table.as_str()) {
         place if place == END || !asked.filters.may_match(table) => return Ok(SearchResult::default()),
         "" => None,
         cursor => Some(Cursor::parse(table, cursor).ok_or_else(|| Problem::invalid("This page has expired."))?.place()),

@@ -19,7 +19,6 @@ use super::{
 };
 use crate::replay::RequestError;
 
-pub(super) use crate::replay::table_name;
 pub(super) use queuebox_pages::{HOME, Tone, badge, document, prose};
 
 /// The entries of the menu.
@@ -206,5 +205,5 @@ pub(super) fn name(row: &HistoryRow) -> &str {
 
 /// Where one message is shown.
 pub(super) fn message_path(table: Scope, id: queuebox_core::Uuid) -> String {
-    format!("/console/messages/{}/{id}", table_name(table))
+    format!("/console/messages/{}/{id}", table.as_str())
 }

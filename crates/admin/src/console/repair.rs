@@ -292,7 +292,7 @@ pub(super) async fn list(console: &Console, table: Scope, rows: &[HistoryRow]) -
 
 /// What can be done with one finished message.
 pub(super) fn of_message(visitor: &Visitor, table: Scope, row: &HistoryRow) -> Markup {
-    let name = super::page::table_name(table);
+    let name = table.as_str();
     let link =
         |verb: &str| format!("/console/dead-letters/{verb}?table={name}&ids={}&state={}", row.id, row.state.as_str());
     html! {

@@ -20,7 +20,7 @@ use super::{
     format::count,
     guard::check_form,
     list::{self, Rows},
-    page::{Page, Problem, Section, table_name},
+    page::{Page, Problem, Section},
     repair::{Asked, replayed_webhooks, rows_of, value},
 };
 use crate::replay::{self, Caller, Decision, RequestError, Verb, is_unfinished};
@@ -102,7 +102,7 @@ fn action(pairs: &Pairs) -> Result<&'static Action, Problem> {
 /// The ticked rows of a table.
 async fn read(console: &Console, pairs: &Pairs, table: Scope) -> Result<Vec<HistoryRow>, Problem> {
     let ids: Option<Vec<Uuid>> =
-        pairs.iter().filter(|(name, _)| name == table_name(table)).map(|(_, id)| id.parse().ok()).collect();
+        pairs.iter().filter(|(name, _)| name == table.as_str()).map(|(_, id)| id.parse().ok()).collect();
     let ids =
         ids.filter(|ids| ids.len() <= IDS_MAX).ok_or_else(|| Problem::invalid("These are not the ids of a list."))?;
     rows_of(console, table, &ids).await
@@ -132,7 +132,7 @@ pub(super) async fn preview(
             form.confirm method="post" action=(PATH) {
                 input type="hidden" name="token" value=(visitor.form_token);
                 input type="hidden" name="verb" value=(action.name);
-                @for (table, row) in &rows { input type="hidden" name=(table_name(*table)) value=(row.id); }
+                @for (table, row) in &rows { input type="hidden" name=(table.as_str()) value=(row.id); }
                 button.danger[is_harmful].primary[!is_harmful] type="submit" { (command) }
             }
         }
@@ -173,7 +173,7 @@ pub(super) async fn act(
 }
 
 fn request(verb: Verb, table: Scope, rows: &[HistoryRow]) -> Result<Asked, Problem> {
-    let mut fields = vec![("table".to_owned(), table_name(table).to_owned())];
+    let mut fields = vec![("table".to_owned(), table.as_str().to_owned())];
     fields.extend(rows.iter().map(|row| ("ids".to_owned(), row.id.to_string())));
     if verb == Verb::Replay {
         fields

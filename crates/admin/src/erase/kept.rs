@@ -8,7 +8,7 @@ use queuebox_core::{
         history::{Direction, Edit, HistoryFilter, HistoryRow},
     },
 };
-use queuebox_engine::intake::{Found, WebhookReplay};
+use queuebox_engine::inbox::intake::{Found, WebhookReplay};
 
 use super::{Eraser, Outcome, PAGE, SAMPLE};
 

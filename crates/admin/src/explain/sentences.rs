@@ -11,7 +11,7 @@ use queuebox_engine::transform::iso_8601;
 use serde_json::{Value, json};
 
 use super::{Diagnosis, Reason, between, is_pull, waited};
-use crate::{causes::words, replay::table_name};
+use crate::causes::words;
 
 /// Characters of a key or an error that a sentence has.
 const QUOTED_MAX: usize = 300;
@@ -39,7 +39,7 @@ impl Diagnosis {
     /// Says which message it is, and where.
     pub fn title(&self) -> String {
         let row = &self.message.row;
-        let mut parts = vec![format!("Message {} in the {}", row.id, table_name(self.table()))];
+        let mut parts = vec![format!("Message {} in the {}", row.id, self.table().as_str())];
         parts.extend(row.source.as_ref().map(|source| format!("from {source}")));
         if !self.destinations.is_empty() {
             parts.push(format!("to {}", self.destinations.join(" and ")));
@@ -87,7 +87,7 @@ impl Diagnosis {
     /// Returns the message as a cause names it.
     pub fn named(&self) -> NamedMessage {
         NamedMessage {
-            table: table_name(self.table()).to_owned(),
+            table: self.table().as_str().to_owned(),
             id: self.message.row.id.to_string(),
             title: Some(self.title()),
             explanation: Some(self.explanation()),
@@ -100,7 +100,7 @@ impl Diagnosis {
         let row = &self.message.row;
         let has_next_attempt = matches!(self.reason, Reason::Retrying | Reason::Scheduled);
         json!({
-            "table": table_name(self.table()),
+            "table": self.table().as_str(),
             "id": row.id,
             "key": row.key,
             "source": row.source,

@@ -12,7 +12,7 @@ use queuebox_core::{
     },
     redact::redact,
 };
-use queuebox_engine::intake::WebhookReplay;
+use queuebox_engine::inbox::intake::WebhookReplay;
 use serde::Serialize;
 use serde_json::{Map, Value, json, value::RawValue};
 
@@ -21,7 +21,7 @@ use super::{
     entry::children,
     replay,
     retrying::{in_progress, is_retrying},
-    table_name, unknown_field,
+    unknown_field,
 };
 
 /// What replaces parts of a dead letter. `None` keeps a part.
@@ -119,7 +119,7 @@ pub async fn correct(
         }
         if history.edit(table, row.id, edit).await.map_err(not_stored)? {
             let (caller, payload, headers) = (redact(&caller.0), payload.is_some(), headers.is_some());
-            tracing::info!(caller, id = %row.id, payload, headers, "message of the {} corrected", table_name(table));
+            tracing::info!(caller, id = %row.id, payload, headers, "message of the {} corrected", table.as_str());
             ids.push(row.id);
         }
     }
@@ -192,6 +192,6 @@ pub(super) async fn copies(
     match (children.is_empty(), own.is_empty()) {
         (false, _) => Ok(children),
         (true, false) => Ok(own),
-        (true, true) => Err(RequestError::NotFound(format!("There is no message {id} in the {}.", table_name(table)))),
+        (true, true) => Err(RequestError::NotFound(format!("There is no message {id} in the {}.", table.as_str()))),
     }
 }

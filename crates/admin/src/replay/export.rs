@@ -38,7 +38,7 @@ struct Scan {
 impl Export {
     /// One line for each message that matches, with its line break. The stream ends after an error.
     pub fn lines(self, caller: &Caller) -> impl Stream<Item = Result<String, RequestError>> + Send + use<> {
-        let table = super::table_name(self.table);
+        let table = self.table.as_str();
         tracing::info!(caller = redact(&caller.0), filter = redact(&self.request.given), "export of the {table}");
         let scan = Scan { export: self, page: Vec::new().into_iter(), pages: None, written: 0 };
         stream::try_unfold(scan, |mut scan| async move { Ok(scan.next().await?.map(|line| (line, scan))) })

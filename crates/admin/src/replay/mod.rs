@@ -24,7 +24,7 @@ mod routing;
 mod walk;
 mod webhooks;
 
-use queuebox_core::{Fault, ports::Scope, redact::redact};
+use queuebox_core::{Fault, redact::redact};
 use queuebox_engine::pages::{self, BATCH};
 
 pub use self::{
@@ -74,10 +74,6 @@ pub enum RequestError {
         /// Why it failed.
         fault: Fault,
     },
-}
-
-pub(crate) fn table_name(table: Scope) -> &'static str {
-    if table == Scope::Outbox { "outbox" } else { "inbox" }
 }
 
 fn so_far(done: u64) -> String {

@@ -13,7 +13,7 @@ use queuebox_core::{
 };
 use serde::Serialize;
 
-use super::{Caller, RequestError, edit::copies, outlast_reads, table_name};
+use super::{Caller, RequestError, edit::copies, outlast_reads};
 
 /// What becomes of the message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub async fn decide(
             Decision::GiveUp => (Edit::GiveUp { error: &error }, "given up"),
         };
         if history.edit(table, row.id, edit).await? {
-            tracing::info!(caller, id = %row.id, "message of the {} {done}", table_name(table));
+            tracing::info!(caller, id = %row.id, "message of the {} {done}", table.as_str());
             changed += 1;
         }
     }

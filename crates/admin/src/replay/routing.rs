@@ -8,7 +8,7 @@ use queuebox_core::{
     message::DeadCode,
     ports::{MessageHistory, Scope, history::HistoryRow},
 };
-use queuebox_engine::outbox::condition::{Condition, Subject, first_match};
+use queuebox_engine::condition::{Condition, Subject, first_match};
 
 /// The routes that match a topic, with their indexes, up to the first without a condition.
 pub fn candidates<'a>(routes: &'a [Route], topic: Option<&str>) -> impl Iterator<Item = (usize, &'a Route)> {

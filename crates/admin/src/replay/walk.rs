@@ -12,7 +12,7 @@ use queuebox_core::{
     },
     redact::redact,
 };
-use queuebox_engine::intake::WebhookReplay;
+use queuebox_engine::inbox::intake::WebhookReplay;
 
 use super::{
     BATCH, Request, RequestError, Verb,

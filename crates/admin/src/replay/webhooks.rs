@@ -8,7 +8,7 @@ use queuebox_core::{
     ports::{Admission, MessageHistory, Scope, history::HistoryRow},
     redact::redact,
 };
-use queuebox_engine::intake::WebhookReplay;
+use queuebox_engine::inbox::intake::WebhookReplay;
 use serde::Serialize;
 
 pub(crate) fn is_refused_webhook(row: &HistoryRow) -> bool {

@@ -10,7 +10,7 @@ use queuebox_core::{
     settings::{BatchFormat, BodyMode, OnError},
     signature::Signatures,
 };
-use queuebox_engine::{expression::Variables, outbox::condition::Condition, transform::Transform};
+use queuebox_engine::{condition::Condition, expression::Variables, transform::Transform};
 use queuebox_http::{
     HttpDestination, HttpDestinationConfig, HttpSource, InboundAuth,
     destination::{AccessTokens, BodyTransform, OutboundAuth, Signing, SuccessCondition, Target},

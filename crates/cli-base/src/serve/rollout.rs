@@ -13,10 +13,8 @@ use anyhow::bail;
 use queuebox_admin::StartupRouter;
 use queuebox_engine::{
     config::RelayConfig,
-    worker::{
-        Worker,
-        health::{Admission, Verdicts},
-    },
+    lease::Admission,
+    worker::{Worker, health::Verdicts},
 };
 
 use self::others::OtherWorkers;

@@ -24,6 +24,16 @@ pub enum Scope {
     Inbox,
 }
 
+impl Scope {
+    /// `outbox` or `inbox`, whatever the name of the table is.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Outbox => "outbox",
+            Self::Inbox => "inbox",
+        }
+    }
+}
+
 /// Proof of a live registration, repeated by every write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fence {

@@ -3,11 +3,10 @@
 //! The [`scheduler`] decides what to read, publish and write. The [`dispatcher`] runs its statements on the
 //! database, and hands its messages to [`publish`].
 
-pub mod cloud_events;
-pub mod condition;
 pub mod copies;
 pub mod dispatcher;
 pub(crate) mod endpoints;
+pub(crate) mod evidence;
 pub(crate) mod expiry;
 mod growth;
 pub(crate) mod holds;

@@ -12,7 +12,6 @@ use queuebox_core::{
 };
 
 use super::{
-    condition::{first_match, is_repeatable},
     endpoints::{Directories, choose, tenant_of},
     growth::GrowthBudget,
     publish::Publisher,
@@ -20,6 +19,7 @@ use super::{
     scheduler::{Decision, Failure},
 };
 use crate::{
+    condition::{first_match, is_repeatable},
     config::{RelayConfig, Route},
     metrics::Metrics,
 };

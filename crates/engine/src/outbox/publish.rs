@@ -12,13 +12,14 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 use super::{
-    condition, copies,
+    copies,
     endpoints::Directory,
     growth::GrowthBudget,
     routing,
     scheduler::{Failure, Loaded, Published},
 };
 use crate::{
+    condition,
     config::{DestinationConfig, RelayConfig, Route},
     memory::MemoryLimit,
     metrics::Metrics,

@@ -21,8 +21,10 @@ use queuebox_core::{
     settings::OnDeadLetter,
 };
 
-use super::condition::Condition;
-use crate::config::{RelayConfig, Route};
+use crate::{
+    condition::Condition,
+    config::{RelayConfig, Route},
+};
 
 /// Where a row goes. Destinations and routes are known by their index in the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +48,7 @@ pub const DROPPED_LATER: &str = "by a route with `drop: true`";
 /// Topics whose routes are cached. Further ones are matched each time.
 const CACHED_MAX: usize = 4096;
 
-/// Routes with their indexes, for [`first_match`](super::condition::first_match).
+/// Routes with their indexes, for [`first_match`](crate::condition::first_match).
 pub type Candidates = Arc<[(usize, Option<Condition>)]>;
 
 /// A destination, and the routes that lead only to it.
@@ -193,7 +195,7 @@ impl Routes {
     }
 }
 
-/// The routes that a topic could take, for [`first_match`](super::condition::first_match). `to`: only those that lead
+/// The routes that a topic could take, for [`first_match`](crate::condition::first_match). `to`: only those that lead
 /// to this destination.
 pub fn conditions(routes: &[Route], topic: &str, to: Option<&str>) -> Vec<(usize, Option<Condition>)> {
     candidates(routes, topic, to).map(|(index, route)| (index, route.when.clone())).collect()

@@ -15,7 +15,7 @@ use queuebox_core::{
 };
 
 use super::{routing, scheduler::Stage};
-use crate::{config::RelayConfig, worker::health::RouteChange};
+use crate::{config::RelayConfig, outbox::evidence::routes::RouteChange};
 
 /// How a message ends without a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -33,12 +33,11 @@ use tokio::{
     time::Instant,
 };
 
-pub(crate) use self::renewal::LocalLease;
-pub use self::status::{CountedLimit, ExceededLimit, LaneOwner, LeaseState};
 use super::health::HealthMonitor;
 use crate::{
     config::RelayConfig,
-    forward::InboxAssignment,
+    inbox::forward::InboxAssignment,
+    lease::{LeaseState, LocalLease},
     metrics::Metrics,
     outbox::{
         Share,

@@ -21,9 +21,8 @@ use tokio_util::sync::CancellationToken;
 use super::{
     count_pace::CountPace,
     held_keys::{HeldCounter, HeldKeys},
-    lease_manager::LeaseState,
 };
-use crate::{config::RelayConfig, metrics::Metrics, outbox::dispatcher::Command};
+use crate::{config::RelayConfig, lease::LeaseState, metrics::Metrics, outbox::dispatcher::Command};
 
 /// Rows of a gauge are counted up to this; beyond it "many" is enough.
 pub const COUNT_BOUND: u64 = 100_000;

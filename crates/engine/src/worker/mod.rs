@@ -22,6 +22,7 @@ mod source_history;
 mod source_lease;
 mod source_watch;
 pub(crate) mod startable;
+mod sweeper;
 mod waits;
 pub mod watchdog;
 
@@ -40,27 +41,29 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::lease_manager::LocalLease;
 use self::{
-    health::{Admission, HealthMonitor, HealthOptions},
-    lease_manager::{LeaseManager, LeaseState},
+    health::{HealthMonitor, HealthOptions, WithNetwork},
+    lease_manager::LeaseManager,
     source_watch::SourceStalls,
     watchdog::{ForwardWatchdog, OutboxStall, OutboxWatchdog},
 };
 use crate::{
     config::RelayConfig,
-    forward,
     ids::Ids,
-    inbox_observer::{InboxEvent, InboxObserver},
-    intake::{AdmissionLimits, Admissions, IntakeParts, SourceConfig, SourceIntake, StoreProblem, Storing},
+    inbox::{
+        forward,
+        intake::{AdmissionLimits, Admissions, IntakeParts, SourceConfig, SourceIntake, StoreProblem, Storing},
+        observer::{InboxEvent, InboxObserver},
+        rejected_webhooks::{RejectedWebhooks, Rejections},
+        source_activity::{DoubtfulRepeat, Recent, RefusedWebhook, SourceActivities, SourceActivity},
+    },
+    lease::{Admission, LeaseState},
     metrics::Metrics,
     outbox::{
         dispatcher::{self, Dispatcher, DispatcherState},
-        endpoints::{Directories, Directory, WithNetwork},
+        endpoints::{Directories, Directory},
     },
-    rejected_webhooks::{RejectedWebhooks, Rejections},
     retention::{CleanupProblem, Retention, TableRetention},
-    source_activity::{DoubtfulRepeat, Recent, RefusedWebhook, SourceActivities, SourceActivity},
     spans::Tracer,
     tail::Tail,
 };
@@ -349,7 +352,7 @@ impl Worker {
             backlog: backlog_seen.clone(),
             stalled_since: findings.forward_stall.clone(),
         });
-        let sweeper = crate::outbox::expiry::Sweeper {
+        let sweeper = sweeper::Sweeper {
             directories: directories.clone(),
             relay: config.relay.clone(),
             store: store.clone(),
@@ -401,7 +404,7 @@ impl Worker {
             let holding = (table == Scope::Outbox && config.relay.holds_keys()).then(|| config.relay.clone());
             let clock = crate::retention::clock_of(store.clone());
             // The alert needs the series also if no cleanup ever succeeds.
-            metrics.cleanup_last.with_label_values(&[table_name(table)]);
+            metrics.cleanup_last.with_label_values(&[table.as_str()]);
             let task = Retention { table, keep, history, records, lease, clock, holding, ids, observer, failure }.run();
             side_tasks.push(spawn_watcher("retention", &stop_tasks, once_admitted(spine.lease.clone(), task)));
         }
@@ -664,10 +667,10 @@ impl InboxObserver for Metrics {
             InboxEvent::ForwardFailed { .. } => self.inbox_relay_errors.inc(),
             InboxEvent::ClaimsLost { rows } => self.claims_lost.with_label_values(&["inbox"]).inc_by(*rows as u64),
             InboxEvent::Deleted { table, rows } => {
-                self.cleanup_deleted.with_label_values(&[table_name(*table)]).inc_by(*rows);
+                self.cleanup_deleted.with_label_values(&[table.as_str()]).inc_by(*rows);
             }
             InboxEvent::Cleaned { table, took, ended_at_us } => {
-                let label = &[table_name(*table)];
+                let label = &[table.as_str()];
                 if let Some(took) = took {
                     self.cleanup_duration.with_label_values(label).observe(took.as_secs_f64());
                 }
@@ -675,12 +678,5 @@ impl InboxObserver for Metrics {
                 self.cleanup_last.with_label_values(label).set(*ended_at_us as f64 / 1e6);
             }
         }
-    }
-}
-
-pub(crate) fn table_name(table: Scope) -> &'static str {
-    match table {
-        Scope::Outbox => "outbox",
-        Scope::Inbox => "inbox",
     }
 }

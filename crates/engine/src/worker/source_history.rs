@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::WorkerView;
-use crate::source_activity::History;
+use crate::inbox::source_activity::History;
 
 const EXCHANGE_EVERY: Duration = Duration::from_secs(10);
 /// How long a stop waits for the last exchange.

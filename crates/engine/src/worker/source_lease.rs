@@ -29,7 +29,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::lease_manager::LeaseState;
+use crate::lease::LeaseState;
 
 /// How often a waiting worker asks for the lease.
 const ASK_EVERY: Duration = Duration::from_millis(400);

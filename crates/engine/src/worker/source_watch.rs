@@ -24,7 +24,7 @@ use tokio::{
 };
 
 use super::watchdog::ticks;
-use crate::source_activity::{Recent, SourceActivities};
+use crate::inbox::source_activity::{Recent, SourceActivities};
 
 /// From the start of one look to that of the next.
 const LOOK_EVERY: Duration = Duration::from_secs(3);

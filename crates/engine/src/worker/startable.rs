@@ -21,9 +21,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Backlog, COUNT_BOUND, lease_manager::LeaseState};
+use super::{Backlog, COUNT_BOUND};
 use crate::{
     budget,
+    lease::LeaseState,
     outbox::dispatcher::{Command, DispatcherState},
 };
 

@@ -31,10 +31,11 @@ use tokio::{
 
 pub(super) use self::forward::ForwardWatchdog;
 use self::further::Further;
-use super::{Backlog, lease_manager::LeaseState};
+use super::Backlog;
 use crate::{
     budget,
     config::RelayConfig,
+    lease::LeaseState,
     outbox::{
         DueRow,
         dispatcher::{Command, DispatcherState},

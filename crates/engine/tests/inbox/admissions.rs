@@ -7,7 +7,7 @@ use std::{
 
 use futures::future::join_all;
 use queuebox_core::{Fault, FaultCode, message::NewInboxRow, ports::Admitted};
-use queuebox_engine::intake::{AdmissionLimits, Admissions};
+use queuebox_engine::inbox::intake::{AdmissionLimits, Admissions};
 use tokio::sync::Notify;
 
 use crate::fake::{FakeInbox, push_row};
@@ -17,7 +17,7 @@ fn start(inbox: &Arc<FakeInbox>, limits: AdmissionLimits) -> (Admissions, Arc<No
     (Admissions::start(inbox.clone(), limits, stored.clone(), None), stored)
 }
 
-fn is_new(answers: &[queuebox_engine::intake::admissions::Answered]) -> bool {
+fn is_new(answers: &[queuebox_engine::inbox::intake::admissions::Answered]) -> bool {
     answers.iter().all(|answered| matches!(answered.answer, Ok(Admitted::New(_))))
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use queuebox_core::ports::{Admission, Received};
 use queuebox_engine::{
     expression::Expression,
-    intake::{KeyFallback, SourceConfig, SourceKind},
+    inbox::intake::{KeyFallback, SourceConfig, SourceKind},
 };
 
 use crate::intake::{message, source, with, with_headers, world};

@@ -8,7 +8,7 @@ use queuebox_core::{
     ports::{Admission, Received, source::Refusal},
     settings::BodyMode,
 };
-use queuebox_engine::intake::{Origins, SourceConfig, SourceKind};
+use queuebox_engine::inbox::intake::{Origins, SourceConfig, SourceKind};
 
 use crate::intake::{World, message, source, with, with_headers, world};
 

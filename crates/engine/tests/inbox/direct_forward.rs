@@ -12,9 +12,11 @@ use queuebox_core::{
     ports::{Admitted, Fence},
 };
 use queuebox_engine::{
-    forward::{DirectForward, InboxAssignment, RelayParts},
     ids::Ids,
-    intake::{AdmissionLimits, Admissions},
+    inbox::{
+        forward::{DirectForward, InboxAssignment, RelayParts},
+        intake::{AdmissionLimits, Admissions},
+    },
 };
 use tokio::{sync::watch, time::Instant};
 

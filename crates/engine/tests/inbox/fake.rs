@@ -25,7 +25,7 @@ use queuebox_core::{
         waiting::{WaitingQuery, WaitingRow},
     },
 };
-use queuebox_engine::inbox_observer::{InboxEvent, InboxObserver};
+use queuebox_engine::inbox::observer::{InboxEvent, InboxObserver};
 use tokio::{sync::Notify, time::Instant};
 
 /// A stored row.

@@ -14,11 +14,13 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     expression::{Bounds, Expression},
-    forward::Outages,
     ids::Ids,
-    intake::{
-        AdmissionLimits, Admissions, IntakeParts, KeyFallback, Origins, PublishTime, SourceConfig, SourceIntake,
-        SourceKind, StoreLimits,
+    inbox::{
+        forward::Outages,
+        intake::{
+            AdmissionLimits, Admissions, IntakeParts, KeyFallback, Origins, PublishTime, SourceConfig, SourceIntake,
+            SourceKind, StoreLimits,
+        },
     },
     json::Path,
     transform::{OnError, Transform},

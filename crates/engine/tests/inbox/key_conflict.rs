@@ -8,7 +8,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     expression::{Bounds, Expression},
-    intake::{KeyFallback, SourceConfig, SourceKind},
+    inbox::intake::{KeyFallback, SourceConfig, SourceKind},
     transform::{OnError, Transform},
 };
 

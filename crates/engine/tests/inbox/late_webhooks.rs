@@ -7,7 +7,7 @@ use queuebox_core::{
     ports::{Admission, Intake, Received},
     settings::{BodyMode, RepeatRule},
 };
-use queuebox_engine::intake::{SourceConfig, SourceKind};
+use queuebox_engine::inbox::intake::{SourceConfig, SourceKind};
 use tokio::time::sleep;
 
 use crate::intake::{World, message, source, with, with_headers, world};

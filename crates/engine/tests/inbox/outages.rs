@@ -9,7 +9,7 @@ use queuebox_core::{
     ports::Admission,
     settings::{BodyMode, RepeatRule},
 };
-use queuebox_engine::{forward::Outages, intake::SourceKind};
+use queuebox_engine::inbox::{forward::Outages, intake::SourceKind};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::sleep;
 

@@ -10,7 +10,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     expression::{Bounds, Expression},
-    intake::{SourceConfig, SourceKind},
+    inbox::intake::{SourceConfig, SourceKind},
     memory::MemoryLimit,
     transform::{OnError, Transform},
 };

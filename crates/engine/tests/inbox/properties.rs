@@ -13,7 +13,7 @@ use queuebox_core::{
     message::{NewInboxRow, State},
     ports::{Admission, Admitted, Intake as _},
 };
-use queuebox_engine::intake::{AdmissionLimits, Admissions, SourceKind};
+use queuebox_engine::inbox::intake::{AdmissionLimits, Admissions, SourceKind};
 use tokio::sync::Notify;
 
 use crate::{

@@ -13,8 +13,8 @@ use queuebox_core::{
     template::{Template, Vocabulary},
 };
 use queuebox_engine::{
-    forward::{InboxAssignment, Outages, Relay, RelayConfig, RelayParts},
     ids::Ids,
+    inbox::forward::{InboxAssignment, Outages, Relay, RelayConfig, RelayParts},
 };
 use tokio::{
     sync::{Notify, watch},
@@ -32,7 +32,7 @@ pub struct World {
     stored: Arc<Notify>,
     forwarded: Arc<Notify>,
     lanes_in_use: watch::Receiver<LaneSet>,
-    health: watch::Receiver<queuebox_engine::forward::RelayHealth>,
+    health: watch::Receiver<queuebox_engine::inbox::forward::RelayHealth>,
     stop: CancellationToken,
     task: JoinHandle<()>,
 }

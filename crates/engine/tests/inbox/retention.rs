@@ -11,8 +11,8 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     ids::Ids,
+    lease::LeaseState,
     retention::{CleanupProblem, Retention, TableRetention},
-    worker::lease_manager::LeaseState,
 };
 use tokio::{
     sync::watch,

@@ -22,7 +22,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     config::{BreakerSettings, DeliverySettings, DestinationConfig, OutboxSettings, Rate, RelayConfig, Route},
-    intake::AdmissionLimits,
+    inbox::intake::AdmissionLimits,
     metrics::Metrics,
     outbox::SharedLimit,
     worker::{Worker, WorkerConfig, health::HealthOptions},

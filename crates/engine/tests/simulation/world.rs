@@ -24,7 +24,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     config::{Bounds, BreakerSettings, DeliverySettings, DestinationConfig, OutboxSettings, RelayConfig, Route},
-    intake::AdmissionLimits,
+    inbox::intake::AdmissionLimits,
     metrics::Metrics,
     worker::{Worker, WorkerConfig},
 };
@@ -192,7 +192,7 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
     if world.plan.fan_out {
         routes.push(route("both.*", &["east", "south"]));
         if std::env::var_os("QUEUEBOX_CONDITIONS").is_some() {
-            let when = |source| Some(queuebox_engine::outbox::condition::Condition::compile(source).unwrap());
+            let when = |source| Some(queuebox_engine::condition::Condition::compile(source).unwrap());
             routes.iter_mut().for_each(|route| route.when = when("$exists($topic)"));
             routes.insert(0, Route { when: when("$topic = 'other'"), ..route("**", &[]) });
         }

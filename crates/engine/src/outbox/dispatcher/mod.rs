@@ -30,7 +30,6 @@ use tokio::{
     time::Instant,
 };
 
-pub(crate) use self::pace::GATHER;
 use self::{
     database::{Call, response},
     pace::Pace,
@@ -46,11 +45,8 @@ use super::{
     trial::Terms,
 };
 use crate::{
-    config::RelayConfig,
-    metrics::Metrics,
-    spans::Tracer,
+    config::RelayConfig, lease::LocalLease, metrics::Metrics, outbox::evidence::attempts::Attempts, spans::Tracer,
     tail::Tail,
-    worker::{LocalLease, health::Attempts},
 };
 
 /// What the rest of the worker tells the dispatcher.

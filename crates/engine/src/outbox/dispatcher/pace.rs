@@ -9,7 +9,7 @@ use std::time::Duration;
 use queuebox_core::retry::Backoff;
 use tokio::time::Instant;
 
-use crate::outbox::scheduler::Look;
+use crate::{config::GATHER, outbox::scheduler::Look};
 
 /// After a poll that found nothing; doubles up to the poll interval.
 const PAUSE_FIRST: Duration = Duration::from_millis(2);
@@ -17,8 +17,6 @@ const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// Polls with rows after which the database need not wake the worker any more.
 const BUSY_POLLS: u32 = 16;
-/// How long messages gather to share a statement, which costs the database as much as twenty rows.
-pub const GATHER: Duration = Duration::from_millis(8);
 /// The same for the two statements that find and read the messages of a stream.
 const STREAM_GATHER: Duration = Duration::from_millis(12);
 /// The pause of a resting worker.

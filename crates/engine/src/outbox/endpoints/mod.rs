@@ -36,16 +36,15 @@ use tokio::time::Instant;
 use self::lookup::{Found, Lookup};
 pub use self::{
     majority::{CommonFailure, Standing},
-    network::WithNetwork,
     reports::LookupState,
 };
 use super::{
-    condition,
     publish::render_with,
     routing::Candidates,
     scheduler::{Decision, Failure},
 };
 use crate::{
+    condition,
     config::{DestinationConfig, RelayConfig},
     metrics::Metrics,
 };

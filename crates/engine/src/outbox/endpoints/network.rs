@@ -5,17 +5,15 @@
 //! Attempts alone cannot show that, because in a quiet hour all of them may be retries at dead hosts. So the worker
 //! connects to the host that has responded last, and then to others from the table.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use async_trait::async_trait;
 use foldhash::HashSet;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use queuebox_core::{Fault, ports::endpoints::Endpoint};
 use tokio::time::{Instant, timeout};
 
-use super::{Directories, Directory};
-use crate::worker::health::{ConnectionCheck, Connector};
+use super::Directory;
 
 /// Fewer hosts than this may well be down at the same time.
 const HOSTS_MIN: usize = 3;
@@ -69,7 +67,7 @@ impl Directory {
     }
 
     /// Fails while an outage lasts. Without one, it connects to no customer.
-    pub(super) async fn probe_network(&self) -> Result<(), Fault> {
+    pub async fn probe_network(&self) -> Result<(), Fault> {
         let has_outage = self.network.known.lock().outage.is_some();
         if has_outage { self.check_network().await } else { Ok(()) }
     }
@@ -128,28 +126,5 @@ impl Directory {
             self.network.note_reached(&url);
         }
         Some(is_reachable)
-    }
-}
-
-/// Adds these outages to the checks by which workers compare themselves, so that lanes move.
-pub struct WithNetwork(pub Arc<dyn ConnectionCheck>, pub Arc<Directories>);
-
-#[async_trait]
-impl ConnectionCheck for WithNetwork {
-    fn sources(&self) -> Vec<String> {
-        self.0.sources()
-    }
-
-    async fn check(&self, connector: &Connector) -> Result<(), String> {
-        if let Connector::Destination(name) = connector
-            && let Some(directory) = self.1.get(name)
-        {
-            directory.probe_network().await.map_err(|fault| fault.detail)?;
-        }
-        self.0.check(connector).await
-    }
-
-    fn have_secrets_changed(&self) -> bool {
-        self.0.have_secrets_changed()
     }
 }

@@ -14,14 +14,18 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use super::{
-    Admission, Decision,
-    endings::TrialResults,
+    Decision,
     obstacles::{Obstacles, Subject},
-    record::{Connection, Connector, Deliveries, Digest, Evidence, Health},
-    routes::RouteChange,
+    record::{Connector, Health},
     verdicts::Verdict,
 };
-use crate::outbox::trial::NonDelivery;
+use crate::{
+    lease::Admission,
+    outbox::{
+        evidence::{Connection, Deliveries, Digest, Evidence, endings::TrialResults, routes::RouteChange},
+        trial::NonDelivery,
+    },
+};
 
 /// How long a trial waits for messages once it has lanes.
 const TRIAL: Duration = Duration::from_secs(8);

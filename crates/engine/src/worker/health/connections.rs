@@ -7,8 +7,11 @@ use futures::FutureExt as _;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::record::{Connection, Connector};
-use crate::config::RelayConfig;
+use super::record::Connector;
+use crate::{
+    config::RelayConfig,
+    outbox::{endpoints::Directories, evidence::Connection},
+};
 
 /// The time limit of a check.
 pub const CHECK_MAX: Duration = Duration::from_secs(5);
@@ -40,6 +43,29 @@ impl ConnectionCheck for RelayConfig {
     async fn check(&self, connector: &Connector) -> Result<(), String> {
         let Some(destination) = self.destinations.get(connector.name()) else { return Ok(()) };
         destination.port.probe().await.map_err(|fault| fault.public_detail())
+    }
+}
+
+/// Adds an outage of the network to the endpoints to the checks by which workers compare themselves, so that lanes move.
+pub(crate) struct WithNetwork(pub Arc<dyn ConnectionCheck>, pub Arc<Directories>);
+
+#[async_trait]
+impl ConnectionCheck for WithNetwork {
+    fn sources(&self) -> Vec<String> {
+        self.0.sources()
+    }
+
+    async fn check(&self, connector: &Connector) -> Result<(), String> {
+        if let Connector::Destination(name) = connector
+            && let Some(directory) = self.1.get(name)
+        {
+            directory.probe_network().await.map_err(|fault| fault.detail)?;
+        }
+        self.0.check(connector).await
+    }
+
+    fn have_secrets_changed(&self) -> bool {
+        self.0.have_secrets_changed()
     }
 }
 

@@ -8,14 +8,11 @@
 //!                  survey ──► peers ───────┴──► serving:   should it give up its lanes?
 //! ```
 
-mod attempts;
 mod candidate;
 mod connections;
-mod endings;
 mod obstacles;
 mod peers;
 mod record;
-mod routes;
 mod serving;
 mod verdicts;
 
@@ -32,14 +29,12 @@ use queuebox_core::{
 };
 use tokio::{sync::watch, time::Instant};
 
-pub(crate) use self::{attempts::Attempts, routes::RouteChange};
+pub(super) use self::connections::WithNetwork;
 use self::{
-    attempts::DestinationAttempts,
     candidate::{Candidate, Situation},
     connections::Connections,
-    endings::TrialResults,
     peers::Peers,
-    record::{Connection, Evidence, Health},
+    record::Health,
     serving::Serving,
     verdicts::Verdict,
 };
@@ -54,9 +49,16 @@ use super::{
 };
 use crate::{
     config::RelayConfig,
+    lease::{Admission, HealthState, ImpairedWorker},
     outbox::{
         Share,
         dispatcher::{DispatcherState, TimeAtCpuLimit},
+        evidence::{
+            Connection, Evidence,
+            attempts::{self, Attempts, DestinationAttempts},
+            endings::TrialResults,
+            routes::RouteChange,
+        },
         trial::Terms,
     },
 };
@@ -81,46 +83,6 @@ pub struct HealthOptions {
     pub remote_workers: Vec<String>,
     /// Tells whether a CPU limit holds the worker back.
     pub time_at_cpu_limit: Option<TimeAtCpuLimit>,
-}
-
-/// The state of a worker's rollout check.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Admission {
-    /// It has no result yet.
-    Checking,
-    /// This fails for the worker and works for the running ones, so a user has to act.
-    Blocked(String),
-    /// The worker has passed it, or needs none.
-    #[default]
-    Admitted,
-}
-
-/// What users see of the comparison.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct HealthState {
-    /// The rollout check of this worker.
-    pub admission: Admission,
-    /// The ready workers that do worse than another one. This one may be among them.
-    pub impaired: Vec<ImpairedWorker>,
-    /// The Destinations that no message has reached since the rollout of this worker's template.
-    pub unproven: BTreeSet<String>,
-    /// Those of them to which the workers before that rollout were delivering.
-    pub delivered_before: BTreeSet<String>,
-    /// What keeps the late messages of other workers waiting, by Destination.
-    pub obstacles_of_others: BTreeMap<String, String>,
-    /// Its record for new workers on other tables. It needs no login, so it has the patterns of routes instead of topics.
-    pub summary: Arc<str>,
-}
-
-/// A worker for which a destination fails that works for another one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ImpairedWorker {
-    /// Its registration.
-    pub worker: String,
-    /// The destination and the reason.
-    pub trouble: String,
-    /// It has given up its lanes.
-    pub is_aside: bool,
 }
 
 #[derive(Default)]

@@ -14,14 +14,11 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    attempts::TOPICS_MAX,
-    candidate::Situation,
-    endings::MESSAGES_MAX,
-    record::{Connection, Connector, Deliveries, Digest, Evidence, digest},
-    verdicts::Verdict,
+use super::{candidate::Situation, record::Connector, verdicts::Verdict};
+use crate::outbox::{
+    evidence::{Connection, Deliveries, Digest, Evidence, attempts::TOPICS_MAX, digest, endings::MESSAGES_MAX},
+    trial::NonDelivery,
 };
-use crate::outbox::trial::NonDelivery;
 
 const CONFIRMED_AFTER: Duration = Duration::from_secs(15);
 /// No further topic becomes an obstacle while there are this many.

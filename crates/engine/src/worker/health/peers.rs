@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use queuebox_core::ports::lanes::{LaneOwnership, WorkerRow};
 
-use super::record::{Connection, Connector, Deliveries, Digest, Evidence, Health};
-use crate::config::RelayConfig;
+use super::record::{Connector, Health};
+use crate::{
+    config::RelayConfig,
+    outbox::evidence::{Connection, Deliveries, Digest, Evidence},
+};
 
 #[derive(Default)]
 pub struct Peers {

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use super::{
     Decision,
-    record::{Connection, Connector, Deliveries, Evidence, Health},
+    record::{Connector, Health},
 };
+use crate::outbox::evidence::{Connection, Deliveries, Evidence};
 
 /// Only messages show whether a receiver accepts this worker again. A try delays them, so it is rare.
 const RETRY_REFUSED_AFTER: Duration = Duration::from_secs(300);

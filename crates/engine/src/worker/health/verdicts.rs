@@ -11,8 +11,10 @@ use queuebox_core::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::record::{Digest, digest};
-use crate::config::RelayConfig;
+use crate::{
+    config::RelayConfig,
+    outbox::evidence::{Digest, digest},
+};
 
 const PASSED_MAX: usize = 5;
 const SUBJECTS_MAX: usize = 6;

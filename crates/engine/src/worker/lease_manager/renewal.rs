@@ -1,26 +1,9 @@
 //! Renews the lease, and tells by the local clock when it has ended.
 
-use std::time::Duration;
-
 use tokio::time::Instant;
 
 use super::{LeaseManager, millis};
-
-/// How long the present lease holds by the local clock.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct LocalLease {
-    /// Its end, counted from before the renewal was sent.
-    pub until: Instant,
-    /// Nothing starts from here on: the last third of an unrenewed lease (contract 5.1.6).
-    pub start_until: Instant,
-}
-
-impl LocalLease {
-    /// A lease of that length, whose renewal was sent at `sent_at`.
-    pub fn new(sent_at: Instant, length: Duration) -> Self {
-        Self { until: sent_at + length, start_until: sent_at + length - length / 3 }
-    }
-}
+use crate::lease::LocalLease;
 
 impl LeaseManager {
     /// Renews the lease in parallel with everything else. Returns why it has ended; never, without a registration.

@@ -8,10 +8,7 @@ use queuebox_core::{
 use sha2::{Digest as _, Sha256};
 
 use super::LeaseManager;
-use crate::{
-    config::RelayConfig,
-    outbox::{condition::Condition, dispatcher::Command},
-};
+use crate::{condition::Condition, config::RelayConfig, outbox::dispatcher::Command};
 
 /// `<number>/<content hash>/<hash of the routes>`. Earlier releases write and read only the first two parts.
 pub(super) fn version(config: &RelayConfig) -> String {

@@ -10,72 +10,9 @@ use tokio::time::Instant;
 
 use super::{LeaseManager, holding};
 use crate::{
+    lease::{Admission, CountedLimit, ExceededLimit, LaneOwner},
     outbox::dispatcher::Command,
-    worker::health::{Admission, HealthState},
 };
-
-/// What users see of the registration.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LeaseState {
-    /// The registration; `None` = not registered.
-    pub fence: Option<Fence>,
-    /// Outbox lanes that are ours, as a bit mask.
-    pub outbox_lanes: u64,
-    /// The first lane of the outbox is ours, even if it waits for a foreign claim. That singles out one worker of the Relay.
-    pub owns_first_lane: bool,
-    /// Why this worker stands by, if it does.
-    pub stand_by: Option<String>,
-    /// The identity of the Relay that it stands by for, if that is another one.
-    pub other_relay: Option<String>,
-    /// Lanes of the outbox, lanes of the inbox.
-    pub lanes: (u32, u32),
-    /// Live workers of the Relay.
-    pub workers: usize,
-    /// The limits of Destinations that are below the number of workers that deliver.
-    pub exceeded_limits: Vec<ExceededLimit>,
-    /// Workers whose lanes this one waits for.
-    pub lane_owners: Vec<LaneOwner>,
-    /// Messages of our lanes that another process has claimed; their lanes wait until its lease has ended.
-    pub claimed_elsewhere: u64,
-    /// Why the database refuses the registration, while it does.
-    pub failing: Option<Fault>,
-    /// When the database answered last.
-    pub answered_at: Option<Instant>,
-    /// It is asked only every [`SURVEY_AT_REST`](super::SURVEY_AT_REST).
-    pub is_resting: bool,
-    /// How the workers compare.
-    pub health: HealthState,
-}
-
-/// A limit that counts whole requests. Each worker gets at least one of them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CountedLimit {
-    MaxInFlight,
-    Burst,
-}
-
-/// A limit that does not hold, because there are more workers than it allows requests.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ExceededLimit {
-    /// The name of the Destination.
-    pub destination: String,
-    pub limit: CountedLimit,
-    /// What holds instead, and what to do.
-    pub detail: String,
-}
-
-/// Another worker whose lanes this one waits for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LaneOwner {
-    /// Its name.
-    pub worker: String,
-    /// How many lanes of the outbox it owns.
-    pub lanes: usize,
-    /// It did not renew its lease when it should have: it has probably ended.
-    pub is_silent: bool,
-    /// When its lease ends, unless it is renewed.
-    pub lease_ends: Instant,
-}
 
 impl LeaseManager {
     /// The database did what it was asked.

@@ -10,7 +10,7 @@ use tokio::{
 
 use super::{LOOK_EVERY, OVERDUE_US, Streak, is_current, ticks};
 use crate::{
-    forward::{InboxAssignment, RelayHealth},
+    inbox::forward::{InboxAssignment, RelayHealth},
     worker::Backlog,
 };
 

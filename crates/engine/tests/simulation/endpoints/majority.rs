@@ -12,10 +12,8 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     config::{BreakerSettings, OutboxSettings},
-    worker::{
-        Worker,
-        health::{Admission, HealthOptions},
-    },
+    lease::Admission,
+    worker::{Worker, health::HealthOptions},
 };
 use rand::{
     RngExt, SeedableRng,

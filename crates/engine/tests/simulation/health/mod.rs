@@ -25,10 +25,8 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     config::{BreakerSettings, DestinationConfig, OutboxSettings},
-    worker::{
-        Worker,
-        health::{Admission, HealthOptions, HealthState},
-    },
+    lease::{Admission, HealthState},
+    worker::{Worker, health::HealthOptions},
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::sleep;

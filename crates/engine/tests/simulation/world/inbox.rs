@@ -8,7 +8,7 @@ use queuebox_core::{
     settings::IntakeSettings,
     template::{Template, Vocabulary},
 };
-use queuebox_engine::{
+use queuebox_engine::inbox::{
     forward::RelayConfig,
     intake::{Origins, SourceConfig, SourceKind},
 };

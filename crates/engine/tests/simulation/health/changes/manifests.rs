@@ -15,8 +15,8 @@ use queuebox_core::{
     template::{Template, Vocabulary},
 };
 use queuebox_engine::{
+    condition::Condition,
     config::{BatchConfig, BreakerSettings, OutboxSettings, RelayConfig, Route},
-    outbox::condition::Condition,
 };
 use tokio::time::sleep;
 

@@ -13,9 +13,9 @@ use std::{
 };
 
 use queuebox_core::message::State;
-use queuebox_engine::worker::{
-    Worker,
-    health::{Admission, HealthOptions},
+use queuebox_engine::{
+    lease::Admission,
+    worker::{Worker, health::HealthOptions},
 };
 use rand::RngExt;
 use tokio::time::{Instant, sleep};

@@ -1,0 +1,388 @@
+//! From a received message to the row that stands for it.
+
+use std::borrow::Cow;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use bytes::Bytes;
+use queuebox_core::{
+    Fault, headers,
+    message::{Consumption, DeadCode, Format, NewInboxRow},
+    ports::{Admission, Received, source::Refusal},
+    settings::{BodyMode, RepeatRule},
+    template::{Template, TemplateContext},
+};
+use serde_json::{Map, Value};
+
+use super::{
+    Mode, SourceIntake, body_format,
+    candidate::{Candidate, Role},
+    cloud_event,
+    config::SourceConfig,
+    form,
+    key_conflict::{BODY_DIGEST, Evidence},
+};
+use crate::{
+    inbox::{
+        attributes::{self, Attributes, DIGEST, KEY_CHARACTERS_MAX, KeyOrigin, digest, key_problem},
+        observer::{Arrival, InboxEvent, Rejection},
+    },
+    json::{self, Unusable},
+    transform::{self, Staged},
+};
+
+/// What is to be done with a message.
+pub(super) enum Prepared {
+    /// It leaves no row.
+    Answered(Admission),
+    /// It is stored, perhaps dead.
+    Row(Box<Candidate>),
+    /// It is stored in parts, as dead letters.
+    TooLarge(Box<Received>),
+}
+
+impl SourceIntake {
+    /// Steps 6 to 9 of contract 6.1.
+    pub(super) async fn prepare(&self, received: Received) -> Prepared {
+        if self.is_filtered(&received) {
+            return Prepared::Answered(Admission::Filtered);
+        }
+        self.prepare_unfiltered(Cow::Owned(received)).await
+    }
+
+    /// Whether the filter ignores the message, which is then counted.
+    pub(super) fn is_filtered(&self, received: &Received) -> bool {
+        let config = self.config();
+        let is_filtered = !config.settings.filter.takes(&received.headers);
+        if is_filtered {
+            tracing::debug!(source = config.name, "filter ignored a message");
+            self.count(&InboxEvent::Filtered { source: &config.name });
+            self.writer.arrived(Arrival::Filtered);
+        }
+        is_filtered
+    }
+
+    /// Steps 7 to 9. A webhook is only borrowed, because it is kept as it came if it is refused.
+    pub(super) async fn prepare_unfiltered(&self, mut received: Cow<'_, Received>) -> Prepared {
+        let config = self.config();
+        if self.is_too_large(&received) {
+            return Prepared::TooLarge(Box::new(received.into_owned()));
+        }
+        if config.settings.body_mode == BodyMode::Bytes {
+            return Box::pin(self.prepare_bytes(received.into_owned())).await;
+        }
+        let body = body_format::without_byte_order_mark(received.body.clone());
+        if body.len() < received.body.len() {
+            received.to_mut().body = body;
+        }
+        let undecodable = received.undecodable.clone();
+        let (code, prepared) = match self.reader.read(config, &received).await {
+            Ok(attributes) => (DeadCode::Undecodable, self.with_attributes(&received, attributes).await),
+            Err(Unusable::NotJson { .. }) if !config.kind.is_broker() && form::is_form(&received) => {
+                return Box::pin(self.prepare_form(received.into_owned())).await;
+            }
+            Err(problem) => (DeadCode::NotJson, self.prepare_unusable(received.into_owned(), &problem).await),
+        };
+        match (prepared, undecodable) {
+            // A row that is dead already keeps its code, which tells a replay what its payload is.
+            (Prepared::Row(candidate), Some(reason)) if candidate.row.dead.is_none() || code == DeadCode::NotJson => {
+                dead(candidate, code, &reason)
+            }
+            (prepared, _) => prepared,
+        }
+    }
+
+    async fn prepare_form(&self, mut received: Received) -> Prepared {
+        received.body = match form::to_json(&received.body) {
+            Ok(json) => json,
+            Err(reason) => return self.refuse(Refusal::NotJson, Rejection::ExtractionFailed, reason),
+        };
+        headers::set(&mut received.headers, body_format::CONTENT_TYPE, body_format::JSON);
+        match self.reader.read(self.config(), &received).await {
+            Ok(attributes) => self.with_attributes(&received, attributes).await,
+            Err(problem) => self.prepare_unusable(received, &problem).await,
+        }
+    }
+
+    async fn prepare_unusable(&self, received: Received, problem: &Unusable) -> Prepared {
+        match (self.writer.mode, problem) {
+            (Mode::Receiving, _) | (_, Unusable::NotJson { .. }) => self.unusable(received, problem),
+            (Mode::Replaying { takes_unstorable: true }, _) => Box::pin(self.prepare_unstorable(received)).await,
+            (Mode::Replaying { .. }, _) => {
+                self.bad_attribute(format!("{problem}, or replay it with --include-rejected"))
+            }
+        }
+    }
+
+    pub(super) async fn with_attributes(&self, received: &Received, mut attributes: Attributes) -> Prepared {
+        let config = self.config();
+        let Some(key) = attributes.idempotency_key.take() else {
+            return match attributes.key_error.filter(|error| error.is_too_slow()) {
+                Some(error) => self.refuse(
+                    Refusal::TimedOut,
+                    Rejection::ExtractionFailed,
+                    format!("idempotencyKeyExpression: {error}"),
+                ),
+                None => self.bad_attribute(no_key(config)),
+            };
+        };
+        let bad_key = first_problem(config, &key, &attributes);
+        if let Some(problem) = bad_key {
+            if !config.kind.is_broker() {
+                return self.refuse(Refusal::BadAttribute, Rejection::ExtractionFailed, problem);
+            }
+            let key = usable_key(config, key);
+            let row = self.row(received, key, fitting(config, attributes), received.body.clone());
+            return dead(row, DeadCode::BadKey, &problem);
+        }
+        let mut candidate = self.row(received, key, attributes, received.body.clone());
+        let Some(transform) = &config.transform else { return Prepared::Row(candidate) };
+        match transform.run(received.body.clone(), self.variables(&candidate.row, received)).await {
+            Staged::Output(output, error) => {
+                if let Some(error) = error.filter(|_| self.warnings.may("transform")) {
+                    tracing::warn!(source = config.name, %error, "transform failed, storing the original body");
+                }
+                candidate.row.payload = output;
+                Prepared::Row(candidate)
+            }
+            Staged::Failed(error) | Staged::Dead(error) if !config.kind.is_broker() => {
+                let kind = if error.is_too_slow() { Refusal::TimedOut } else { Refusal::Transform };
+                self.refuse(kind, Rejection::TransformFailed, error.to_string())
+            }
+            Staged::Failed(error) | Staged::Dead(error) => dead(candidate, DeadCode::Rejected, &error.to_string()),
+        }
+    }
+
+    fn unusable(&self, received: Received, problem: &Unusable) -> Prepared {
+        let config = self.config();
+        if !config.kind.is_broker() {
+            let (kind, reason) = match problem {
+                Unusable::NotJson { offset } => {
+                    let cause = body_format::explain_to_sender(&received.body, *offset);
+                    (Refusal::NotJson, format!("Invalid JSON: {cause}"))
+                }
+                _ => (Refusal::BadAttribute, problem.to_string()),
+            };
+            return self.refuse(kind, Rejection::ExtractionFailed, reason);
+        }
+        if self.is_too_large_to_wrap(&received) {
+            return Prepared::TooLarge(Box::new(received));
+        }
+        let mut attributes = self.reader.without_body(config, &received);
+        let key = attributes.idempotency_key.take().unwrap_or_else(|| digest(&received.body));
+        let row = self.row(&received, usable_key(config, key), fitting(config, attributes), wrapped(&received.body));
+        let format = match problem {
+            Unusable::NotJson { offset } => body_format::explain(&received.body, *offset),
+            _ => None,
+        };
+        let format = format.map(|format| format!(": {format}")).unwrap_or_default();
+        dead(row, DeadCode::NotJson, &format!("{problem}{format}"))
+    }
+
+    /// The dead letter of a broker message that no expression may see.
+    pub(super) fn rejected_unread(&self, mut received: Received, reason: &str) -> Prepared {
+        let config = self.config();
+        received.body = body_format::without_byte_order_mark(received.body);
+        if let Err(problem) = json::scan(&received.body, config.limits.json, &mut ()) {
+            return self.unusable(received, &problem);
+        }
+        dead(self.unread_row(&received, received.body.clone()), DeadCode::Rejected, reason)
+    }
+
+    /// The row of a message whose body is not read.
+    fn unread_row(&self, received: &Received, payload: Bytes) -> Box<Candidate> {
+        let attributes = fitting(self.config(), self.reader.without_body(self.config(), received));
+        self.row(received, unread_key(received), Attributes { key_origin: KeyOrigin::Trusted, ..attributes }, payload)
+    }
+
+    /// The dead letter of an element of a batch. Its key comes from its bytes, so that a corrected one is no duplicate.
+    pub(super) fn invalid_element(&self, element: &Received, reason: &str) -> Candidate {
+        let config = self.config();
+        let (code, payload) = match json::scan(&element.body, config.limits.json, &mut ()) {
+            Ok(()) => (DeadCode::Rejected, element.body.clone()),
+            Err(_) => (DeadCode::NotJson, wrapped(&element.body)),
+        };
+        let mut candidate = *self.unread_row(element, payload);
+        candidate.row.dead = Some(code.because(reason));
+        candidate
+    }
+
+    pub(super) fn bad_attribute(&self, reason: String) -> Prepared {
+        self.refuse(Refusal::BadAttribute, Rejection::ExtractionFailed, reason)
+    }
+
+    fn refuse(&self, kind: Refusal, rejection: Rejection, reason: String) -> Prepared {
+        self.count(&InboxEvent::Rejected(rejection));
+        Prepared::Answered(Admission::Refused { kind, reason })
+    }
+
+    pub(super) fn row(
+        &self,
+        received: &Received,
+        key: String,
+        attributes: Attributes,
+        payload: Bytes,
+    ) -> Box<Candidate> {
+        let config = self.config();
+        let ids = &self.parts.ids;
+        let mut headers = attributes::stored_headers(received);
+        headers.retain(|(name, _)| !name.eq_ignore_ascii_case(BODY_DIGEST) && is_stored(config, received, name));
+        let event_type = config.event_type.header.as_deref().and_then(|name| headers::last(&received.headers, name));
+        let evidence = Evidence::of(received, attributes.key_origin, event_type, attributes::query(config, received));
+        headers.extend(evidence.iter().map(|evidence| (BODY_DIGEST.to_owned(), evidence.digest.clone())));
+        let row = NewInboxRow {
+            id: ids.next(),
+            source: config.name.clone(),
+            idempotency_key: key,
+            topic: stored_topic(config, attributes.event_type.as_deref()),
+            aggregate_id: attributes.aggregate_id,
+            event_type: attributes.event_type,
+            payload,
+            format: Format::Json,
+            headers: json::object_of_strings(&headers),
+            correlation_id: Some(attributes::correlation_id(config.kind, received, ids)),
+            consumption: config.settings.consumption,
+            trace_parent: attributes::trace_parent(received),
+            delay_us: i64::try_from(config.settings.initial_delay.as_micros()).unwrap_or(i64::MAX),
+            published_at_us: attributes.published_at_us,
+            dead: None,
+        };
+        let has_random_key = !config.kind.is_broker() && config.settings.repeat_rule == RepeatRule::Redelivery;
+        let content = has_random_key.then(|| attributes::content_digest(config, received));
+        Box::new(Candidate { row, evidence, content, role: Role::Message, outcome: None })
+    }
+
+    /// The variables of the source stage (contract 9).
+    fn variables(&self, row: &NewInboxRow, received: &Received) -> crate::expression::Variables {
+        let headers: Map<String, Value> =
+            attributes::stored_headers(received).into_iter().map(|(name, value)| (name, Value::from(value))).collect();
+        let event_type = row.event_type.as_deref();
+        transform::variables(row.id, event_type.unwrap_or_default(), 0, self.parts.ids.now_us())
+            .with("source", row.source.as_str())
+            .with("headers", headers)
+            .with("idempotencyKey", row.idempotency_key.as_str())
+            .with("eventType", event_type.map_or(Value::Null, Value::from))
+    }
+}
+
+/// Whether a row keeps a header. The attributes of a CloudEvent and a stored query are part of the message. A digest of
+/// bytes that the row does not keep is stored only if `storedHeaders` has its full name.
+pub(super) fn is_stored(config: &SourceConfig, received: &Received, name: &str) -> bool {
+    if !config.kind.is_broker() {
+        if name == headers::RECEIVED_QUERY {
+            return true;
+        }
+        let keeps_bytes = config.settings.body_mode == BodyMode::Bytes && !received.was_compressed;
+        if !keeps_bytes && headers::is_digest(name) {
+            return config.settings.stored_headers.iter().flatten().any(|entry| entry.eq_ignore_ascii_case(name));
+        }
+    }
+    let Some(entries) = &config.settings.stored_headers else { return true };
+    let matches = |entry: &String| match entry.strip_suffix('*') {
+        Some(prefix) => headers::has_prefix(name, prefix),
+        None => name.eq_ignore_ascii_case(entry),
+    };
+    entries.iter().any(matches)
+        || config.settings.body_mode == BodyMode::CloudEvents && headers::has_prefix(name, cloud_event::PREFIX)
+}
+
+pub(super) fn dead(mut candidate: Box<Candidate>, code: DeadCode, reason: &str) -> Prepared {
+    candidate.row.dead = Some(code.because(reason));
+    Prepared::Row(candidate)
+}
+
+/// The dead row for a broker message that the database refused, for whatever it holds. First the body is wrapped up, then the
+/// columns are emptied and the key is replaced by its digest. `None`: nothing is left that could be the cause.
+pub(super) fn reduced(mut row: NewInboxRow, fault: &Fault) -> Option<NewInboxRow> {
+    match row.dead.take() {
+        None => {
+            row.payload = wrapped(&row.payload);
+            row.format = Format::Json;
+            row.dead = Some(DeadCode::NotJson.because(&fault.detail));
+        }
+        Some(error) if row.idempotency_key.starts_with(DIGEST) && error.starts_with(DeadCode::BadKey.as_str()) => {
+            return None;
+        }
+        Some(_) => {
+            if !row.idempotency_key.starts_with(DIGEST) {
+                row.idempotency_key = digest(row.idempotency_key.as_bytes());
+            }
+            row.aggregate_id = None;
+            row.event_type = None;
+            row.topic = None;
+            row.correlation_id = None;
+            row.trace_parent = None;
+            row.dead = Some(DeadCode::BadKey.because(&fault.detail));
+        }
+    }
+    Some(row)
+}
+
+/// The key of a broker message whose body is not read. It is never that of another message.
+pub(super) fn unread_key(received: &Received) -> String {
+    let [id, position] = [&received.message_id, &received.position].map(|text| text.as_deref().unwrap_or_default());
+    digest(format!("{id} {position} {}", digest(&received.body)).as_bytes())
+}
+
+fn first_problem(config: &SourceConfig, key: &str, attributes: &Attributes) -> Option<String> {
+    let rule = config.limits.keys;
+    let other = |name: &str, value: &Option<String>| value.as_deref().and_then(|value| key_problem(name, value, rule));
+    key_problem("the idempotency key", key, rule)
+        .or_else(|| other("the aggregate id", &attributes.aggregate_id))
+        .or_else(|| other("the event type", &attributes.event_type))
+}
+
+/// The key itself, or the digest that stands for one that cannot be stored.
+fn usable_key(config: &SourceConfig, key: String) -> String {
+    match key_problem("", &key, config.limits.keys) {
+        None => key,
+        Some(_) => digest(key.as_bytes()),
+    }
+}
+
+/// The same attributes without those that cannot be stored.
+pub(super) fn fitting(config: &SourceConfig, attributes: Attributes) -> Attributes {
+    let fits = |value: &String| key_problem("", value, config.limits.keys).is_none();
+    Attributes {
+        aggregate_id: attributes.aggregate_id.filter(fits),
+        event_type: attributes.event_type.filter(fits),
+        ..attributes
+    }
+}
+
+/// The topic as it is stored: `None` for pull rows, and for one that the relay will find fault with (contract 8).
+fn stored_topic(config: &SourceConfig, event_type: Option<&str>) -> Option<String> {
+    if config.settings.consumption == Consumption::Pull {
+        return None;
+    }
+    let topic = render_topic(&config.topic, &config.name, event_type);
+    let fits = !topic.is_empty() && topic.chars().count() <= KEY_CHARACTERS_MAX && !topic.contains('\0');
+    fits.then_some(topic)
+}
+
+/// A source's template, rendered and trimmed.
+pub(crate) fn render_topic(template: &Template, source: &str, event_type: Option<&str>) -> String {
+    template.render(&TemplateContext { source, event_type, ..TemplateContext::default() }).trim().to_owned()
+}
+
+/// A body that cannot be stored as it is (contract 6.4).
+pub(super) fn wrapped(body: &[u8]) -> Bytes {
+    match std::str::from_utf8(body) {
+        Ok(text) if !text.contains('\0') => json::object_of_strings(&[("raw".to_owned(), text.to_owned())]).into(),
+        _ => in_base64(body),
+    }
+}
+
+/// The form of [`wrapped`] that holds any bytes.
+pub(super) fn in_base64(body: &[u8]) -> Bytes {
+    format!(r#"{{"rawBase64":"{}"}}"#, BASE64.encode(body)).into()
+}
+
+/// Names the places where a key was looked for.
+pub(super) fn no_key(config: &SourceConfig) -> String {
+    let origins = &config.idempotency_key;
+    let mut places = Vec::new();
+    places.extend(origins.header.iter().map(|name| format!("header {name}")));
+    places.extend(origins.expression.iter().map(|_| "idempotencyKeyExpression".to_owned()));
+    places.extend(origins.paths.iter().map(|path| format!("path {}", path.as_str())));
+    format!("No idempotency key found in {}", places.join(", "))
+}
