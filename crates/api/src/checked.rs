@@ -179,8 +179,8 @@ impl DatabaseServer {
 pub struct Server {
     /// Where, and who.
     pub login: DatabaseLogin,
-    /// Gives the access tokens that replace the password.
-    pub oauth2: Option<Box<OutboundAuth>>,
+    /// Gives the access tokens that replace the password: `oauth2` or `googleIam`.
+    pub token_source: Option<Box<OutboundAuth>>,
     /// Schema of the tables; `None` = the search path.
     pub schema: Option<String>,
     /// Protection of the connection.
@@ -190,7 +190,7 @@ pub struct Server {
 impl Server {
     /// Whether its access tokens are those of `googleIam`.
     pub fn has_google_login(&self) -> bool {
-        matches!(self.oauth2.as_deref(), Some(OutboundAuth::Google(_)))
+        matches!(self.token_source.as_deref(), Some(OutboundAuth::Google(_)))
     }
 }
 

@@ -65,7 +65,7 @@ impl Traces {
         }
         let provider = SdkTracerProvider::builder()
             .with_resource(resource.build())
-            .with_batch_exporter(Said { exporter, fails: AtomicBool::new(false) })
+            .with_batch_exporter(LoggingExporter { exporter, fails: AtomicBool::new(false) })
             .build();
         tracing::info!("exporting traces");
         Ok(Some(Self { provider }))
@@ -96,12 +96,12 @@ fn is_on(variable: impl Fn(&str) -> Option<String>) -> bool {
 
 /// An exporter that logs a failure once, until it works again.
 #[derive(Debug)]
-struct Said {
+struct LoggingExporter {
     exporter: SpanExporter,
     fails: AtomicBool,
 }
 
-impl opentelemetry_sdk::trace::SpanExporter for Said {
+impl opentelemetry_sdk::trace::SpanExporter for LoggingExporter {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         let result = self.exporter.export(batch).await;
         let failed_before = self.fails.swap(result.is_err(), Ordering::Relaxed);

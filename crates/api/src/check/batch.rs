@@ -7,7 +7,7 @@ use queuebox_core::settings::{
 };
 
 use super::{
-    Case,
+    Checker,
     text_payload::{self, Input},
 };
 use crate::{
@@ -20,26 +20,26 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 /// Consumers of a broker do not see batches, so only speed decides their default size.
 const BROKER_MESSAGES: usize = 1_000;
 
-pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<BatchSettings> {
+pub(super) fn check(checker: &Checker<'_>, destination: &DestinationSpec) -> Option<BatchSettings> {
     let (spec, defaults) = (destination.batch.as_ref()?, BatchSettings::default());
     if destination.connector.kafka.is_some() {
-        return Some(for_broker(case, spec, "kafka"));
+        return Some(for_broker(checker, spec, "kafka"));
     }
     if let Some(topic) = &destination.connector.pubsub {
-        let settings = BatchSettings { is_per_key: topic.is_ordered(), ..for_broker(case, spec, "pubsub") };
+        let settings = BatchSettings { is_per_key: topic.is_ordered(), ..for_broker(checker, spec, "pubsub") };
         if settings.max_messages > pubsub::MESSAGES_MAX {
-            case.error("spec.batch.maxMessages", format!("must be at most {} with pubsub", pubsub::MESSAGES_MAX));
+            checker.error("spec.batch.maxMessages", format!("must be at most {} with pubsub", pubsub::MESSAGES_MAX));
         }
         return Some(settings);
     }
     let Some(http) = &destination.connector.http else {
-        case.error("spec.batch", "supported only with http, kafka and pubsub");
+        checker.error("spec.batch", "supported only with http, kafka and pubsub");
         return None;
     };
     let (events, max_wait) = (destination.cloud_events.as_ref(), spec.max_wait.map_or(defaults.max_wait, |it| it.0));
     let refuse = |is_wrong: bool, at: &str, reason: &str| {
         if is_wrong {
-            case.error(at, reason);
+            checker.error(at, reason);
         }
     };
     refuse(
@@ -70,7 +70,7 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Ba
         "must be Fail or Dead, because Skip would send a body of another form",
     );
     if destination.on_dead_letter == Some(OnDeadLetter::HoldKey) {
-        case.warning(
+        checker.warning(
             "spec.onDeadLetter",
             "with batch, later messages pass a dead letter if the receiver keeps a part of a request that it refuses, as \
              Elasticsearch does; remove batch for such a receiver",
@@ -108,7 +108,7 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Ba
     })
 }
 
-fn for_broker(case: &Case<'_>, spec: &BatchSpec, broker: &str) -> BatchSettings {
+fn for_broker(checker: &Checker<'_>, spec: &BatchSpec, broker: &str) -> BatchSettings {
     const NO_BODY: &str = "each message stays a record of its own";
     for (field, is_set, reason) in [
         ("format", spec.format.is_some(), NO_BODY),
@@ -117,7 +117,8 @@ fn for_broker(case: &Case<'_>, spec: &BatchSpec, broker: &str) -> BatchSettings 
         ("maxWait", spec.max_wait.is_some_and(|it| !it.0.is_zero()), "a batch takes the messages that wait already"),
     ] {
         if is_set {
-            case.error(&format!("spec.batch.{field}"), format!("unsupported with {broker}, where {reason}; remove it"));
+            checker
+                .error(&format!("spec.batch.{field}"), format!("unsupported with {broker}, where {reason}; remove it"));
         }
     }
     let defaults = BatchSettings::default();
@@ -130,11 +131,11 @@ fn for_broker(case: &Case<'_>, spec: &BatchSpec, broker: &str) -> BatchSettings 
 }
 
 /// The messages of a request differ, so its transform has no variables.
-pub(super) fn transform(case: &Case<'_>, destination: &DestinationSpec) -> Option<Transform> {
+pub(super) fn transform(checker: &Checker<'_>, destination: &DestinationSpec) -> Option<Transform> {
     const AT: &str = "spec.batch.transform";
     let batch = destination.batch.as_ref()?;
     let transform = batch.transform.as_ref()?;
     let input = if batch.element == Some(BatchElement::Payload) { Input::Text } else { Input::Elements };
-    text_payload::check(case, AT, transform, input);
-    Some(case.transform_with(AT, transform, &[]))
+    text_payload::check(checker, AT, transform, input);
+    Some(checker.transform_with(AT, transform, &[]))
 }

@@ -2,28 +2,28 @@
 
 use queuebox_core::{headers::SECRET_HEADERS, settings::BodyMode};
 
-use super::{Case, source::Attributes};
+use super::{Checker, source::Attributes};
 use crate::{checked::Origins, connectors::http::HttpSourceSpec};
 
 /// Sets the body mode of `source`, and the origins that follow from it.
-pub(crate) fn mode(case: &Case<'_>, spec: &HttpSourceSpec, source: &mut Attributes<'_>) {
+pub(crate) fn mode(checker: &Checker<'_>, spec: &HttpSourceSpec, source: &mut Attributes<'_>) {
     let splits = spec.splits();
     if let Some(path) = &spec.split_path {
-        case.json_path("spec.http.splitPath", path);
+        checker.json_path("spec.http.splitPath", path);
         if spec.split == Some(false) {
-            case.error_with_hint("spec.http.split", "must not be false with splitPath", "remove one of them");
+            checker.error_with_hint("spec.http.split", "must not be false with splitPath", "remove one of them");
         }
     }
     if spec.cloud_events == Some(true) {
         if splits {
             let hint = "remove it: a batch of events is always split";
-            case.error_with_hint(split_field(source), "must not be set with cloudEvents", hint);
+            checker.error_with_hint(split_field(source), "must not be set with cloudEvents", hint);
         }
-        cloud_events(case, spec, source);
+        cloud_events(checker, spec, source);
     } else if splits {
         source.settings.body_mode = BodyMode::Split;
         if source.idempotency_key.header.is_some() {
-            case.error_with_hint(
+            checker.error_with_hint(
                 split_field(source),
                 "the idempotency key is in a header, so all elements but the first would be duplicates",
                 "remove http.idempotencyKeyHeader, and set idempotencyKeyPath to a field of each element",
@@ -38,7 +38,7 @@ fn split_field(source: &Attributes<'_>) -> &'static str {
     if has_path { "spec.http.splitPath" } else { "spec.http.split" }
 }
 
-fn cloud_events(case: &Case<'_>, spec: &HttpSourceSpec, source: &mut Attributes<'_>) {
+fn cloud_events(checker: &Checker<'_>, spec: &HttpSourceSpec, source: &mut Attributes<'_>) {
     source.settings.body_mode = BodyMode::CloudEvents;
     let keys = [
         ("spec.http.idempotencyKeyHeader", spec.idempotency_key_header.is_some()),
@@ -46,7 +46,7 @@ fn cloud_events(case: &Case<'_>, spec: &HttpSourceSpec, source: &mut Attributes<
         ("spec.idempotencyKeyExpression", source.spec.idempotency_key_expression.is_some()),
     ];
     for (path, _) in keys.iter().filter(|(_, is_set)| *is_set) {
-        case.error_with_hint(path, "must not be set with http.cloudEvents", "remove it: source and id are the key");
+        checker.error_with_hint(path, "must not be set with http.cloudEvents", "remove it: source and id are the key");
     }
     source.idempotency_key = Origins::default();
     if source.event_type == Origins::default() {
@@ -56,7 +56,7 @@ fn cloud_events(case: &Case<'_>, spec: &HttpSourceSpec, source: &mut Attributes<
 }
 
 /// `payloadFormat: Bytes` excludes whatever reads the body.
-pub(super) fn bytes(case: &Case<'_>, source: &mut Attributes<'_>) {
+pub(super) fn bytes(checker: &Checker<'_>, source: &mut Attributes<'_>) {
     let spec = source.spec;
     let readers = [
         ("spec.idempotencyKeyPath", spec.idempotency_key_path.as_ref().is_some_and(|paths| !paths.is_empty_list())),
@@ -71,32 +71,36 @@ pub(super) fn bytes(case: &Case<'_>, source: &mut Attributes<'_>) {
         ("spec.http.cloudEvents", source.settings.body_mode == BodyMode::CloudEvents),
     ];
     for (path, _) in readers.iter().filter(|(_, is_set)| *is_set) {
-        case.error_with_hint(path, "needs JSON, but payloadFormat is Bytes", "remove it; keys can come from headers");
+        checker.error_with_hint(
+            path,
+            "needs JSON, but payloadFormat is Bytes",
+            "remove it; keys can come from headers",
+        );
     }
     if spec.idempotency_key_path.is_none() && !source.idempotency_key.paths.is_empty() {
         let problem = "the idempotency key of this sender is in the body, which is not read with Bytes";
-        case.error_with_hint("spec.payloadFormat", problem, "set http.idempotencyKeyHeader, or use Json");
+        checker.error_with_hint("spec.payloadFormat", problem, "set http.idempotencyKeyHeader, or use Json");
     }
     source.settings.body_mode = BodyMode::Bytes;
 }
 
 /// Each entry is a name, or the beginning of names and a star.
-pub(super) fn stored_headers(case: &Case<'_>, entries: &[String]) {
+pub(super) fn stored_headers(checker: &Checker<'_>, entries: &[String]) {
     for (index, entry) in entries.iter().enumerate() {
         let at = format!("spec.storedHeaders[{index}]");
-        case.header_name(&at, entry);
+        checker.header_name(&at, entry);
         if entry.is_empty() || entry.strip_suffix('*').unwrap_or(entry).contains('*') {
-            case.error(&at, "must be the name of a header, or its beginning and one * at the end");
+            checker.error(&at, "must be the name of a header, or its beginning and one * at the end");
         }
     }
-    no_secret_is_stored(case, entries, &SECRET_HEADERS);
+    no_secret_is_stored(checker, entries, &SECRET_HEADERS);
 }
 
 /// No entry of `storedHeaders` names one of `secret`.
-pub(crate) fn no_secret_is_stored(case: &Case<'_>, entries: &[String], secret: &[&str]) {
+pub(crate) fn no_secret_is_stored(checker: &Checker<'_>, entries: &[String], secret: &[&str]) {
     for (index, entry) in entries.iter().enumerate() {
         if secret.iter().any(|name| name.eq_ignore_ascii_case(entry)) {
-            case.error(
+            checker.error(
                 &format!("spec.storedHeaders[{index}]"),
                 format!("{entry} is a secret header: it is never stored"),
             );

@@ -6,24 +6,24 @@ use queuebox_core::{
     template::Vocabulary,
 };
 
-use super::Case;
+use super::Checker;
 use crate::{checked::CloudEvents, spec::DestinationSpec};
 
-pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<CloudEvents> {
+pub(super) fn check(checker: &Checker<'_>, destination: &DestinationSpec) -> Option<CloudEvents> {
     let spec = destination.cloud_events.as_ref()?;
     let is_of_uri = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/?#[]@!$&'()*+,;=%".contains(&byte);
     if spec.source.as_ref().is_some_and(|source| !source.bytes().all(is_of_uri)) {
-        case.error(
+        checker.error(
             "spec.cloudEvents.source",
             "must be a URI or a path, such as /shop; percent-encode other characters",
         );
     }
     if destination.connector.http.as_ref().is_some_and(|http| http.method == Some(HttpMethod::Get)) {
-        case.error("spec.cloudEvents", "requires a body, and GET sends none; change http.method");
+        checker.error("spec.cloudEvents", "requires a body, and GET sends none; change http.method");
     }
     let properties = destination.connector.rabbitmq.as_ref().and_then(|it| it.properties.as_ref());
     if properties.is_some_and(|it| it.content_type.is_some()) {
-        case.error_with_hint(
+        checker.error_with_hint(
             "spec.rabbitmq.properties.contentType",
             "cloudEvents sets this property",
             "name the type of the payload as Content-Type in spec.headers",
@@ -35,14 +35,14 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Cl
         let at = format!("spec.headers.{header}");
         if header.eq_ignore_ascii_case("content-type") {
             if !is_json_data(value) {
-                case.error(&at, "with cloudEvents this is the type of the payload: use application/json, or a type that ends in +json");
+                checker.error(&at, "with cloudEvents this is the type of the payload: use application/json, or a type that ends in +json");
             }
             data_content_type.clone_from(value);
         } else if let Some((name, value)) = attribute(header, value) {
             if matches!(&*name, "id" | "time" | "specversion" | "datacontenttype") {
-                case.error(&at, "cloudEvents sets this attribute; remove it");
+                checker.error(&at, "cloudEvents sets this attribute; remove it");
             } else if let Some(problem) = problem(&name, &value) {
-                case.error(&at, format!("invalid CloudEvents attribute: {problem}"));
+                checker.error(&at, format!("invalid CloudEvents attribute: {problem}"));
             }
             attributes.push((name, value.into_owned()));
         }
@@ -52,7 +52,7 @@ pub(super) fn check(case: &Case<'_>, destination: &DestinationSpec) -> Option<Cl
     Some(CloudEvents {
         mode: spec.mode.or(shares_body.then_some(CloudEventsMode::Structured)).unwrap_or_default(),
         source: spec.source.clone(),
-        event_type: case.template("spec.cloudEvents.type", event_type, Vocabulary::Address)?,
+        event_type: checker.template("spec.cloudEvents.type", event_type, Vocabulary::Address)?,
         data_content_type,
         attributes,
     })

@@ -8,7 +8,7 @@ use queuebox_core::{
     template::{Template, Vocabulary},
 };
 
-use super::{Case, batch, cloud_events, endpoints, http, ignored, omitted_headers, relay};
+use super::{Checker, batch, cloud_events, endpoints, http, ignored, omitted_headers, relay};
 use crate::{
     checked::{self, Transform},
     connectors::{DestinationConnector, http::HttpUrl},
@@ -31,14 +31,14 @@ pub(super) struct Draft {
     connector: Option<DestinationConnector>,
 }
 
-pub(super) fn check(case: &Case<'_>) -> Draft {
-    let Some(spec) = case.spec::<DestinationSpec>() else { return Draft::default() };
-    spec.connector.check_exactly_one(case);
+pub(super) fn check(checker: &Checker<'_>) -> Draft {
+    let Some(spec) = checker.spec::<DestinationSpec>() else { return Draft::default() };
+    spec.connector.check_exactly_one(checker);
     for (name, value) in spec.headers.iter().flatten() {
-        check_header(case, &format!("spec.headers.{name}"), name, value);
+        check_header(checker, &format!("spec.headers.{name}"), name, value);
     }
     let limits = spec.limits.unwrap_or_default();
-    case.at_most_one(
+    checker.at_most_one(
         "spec.limits",
         &[
             ("requestsPerSecond", limits.requests_per_second.is_some()),
@@ -46,50 +46,50 @@ pub(super) fn check(case: &Case<'_>) -> Draft {
         ],
     );
     if limits.burst.is_some() && rate(limits).is_none() {
-        case.error("spec.limits.burst", "requires requestsPerSecond or requestsPerMinute");
+        checker.error("spec.limits.burst", "requires requestsPerSecond or requestsPerMinute");
     }
-    let transform = case.transform("spec.transform", spec.transform.as_ref());
-    let cloud_events = cloud_events::check(case, &spec);
-    let connector = spec.connector.check(case);
+    let transform = checker.transform("spec.transform", spec.transform.as_ref());
+    let cloud_events = cloud_events::check(checker, &spec);
+    let connector = spec.connector.check(checker);
     if let Some(connector) = &connector {
-        ignored::destination(case, &spec, connector);
-        omitted_headers::check(case, &spec, connector);
+        ignored::destination(checker, &spec, connector);
+        omitted_headers::check(checker, &spec, connector);
         if let Some(sending) = connector.aws() {
-            sending.check_destination(case, &spec);
+            sending.check_destination(checker, &spec);
         }
         if let DestinationConnector::PubSub(settings) = connector {
-            crate::connectors::pubsub::check_destination(case, &spec, settings);
+            crate::connectors::pubsub::check_destination(checker, &spec, settings);
         }
     }
-    endpoints::check_destination(case, &spec);
-    let group_by = group_by(case, &spec);
-    let (header_templates, batch) = (header_templates(case, &spec), batch::check(case, &spec));
-    let batch_transform = batch::transform(case, &spec);
+    endpoints::check_destination(checker, &spec);
+    let group_by = group_by(checker, &spec);
+    let (header_templates, batch) = (header_templates(checker, &spec), batch::check(checker, &spec));
+    let batch_transform = batch::transform(checker, &spec);
     Draft { spec: Some(spec), transform, group_by, header_templates, batch, batch_transform, cloud_events, connector }
 }
 
-fn check_header(case: &Case<'_>, at: &str, name: &str, value: &str) {
+fn check_header(checker: &Checker<'_>, at: &str, name: &str, value: &str) {
     if !http::is_token(name) {
-        case.error(at, format!("invalid header name {name:?}"));
+        checker.error(at, format!("invalid header name {name:?}"));
     }
     if !http::is_header_value(value) {
-        case.error(at, "must not contain control characters");
+        checker.error(at, "must not contain control characters");
     }
 }
 
-fn header_templates(case: &Case<'_>, spec: &DestinationSpec) -> Vec<(String, Template)> {
+fn header_templates(checker: &Checker<'_>, spec: &DestinationSpec) -> Vec<(String, Template)> {
     let mut templates: Vec<(String, Template)> = Vec::new();
     for (name, text) in spec.header_templates.iter().flatten() {
         let at = format!("spec.headerTemplates.{name}");
-        check_header(case, &at, name, text);
+        check_header(checker, &at, name, text);
         let mut others = spec.headers.iter().flat_map(BTreeMap::keys).chain(templates.iter().map(|(name, _)| name));
         if let Some(other) = others.find(|other| other.eq_ignore_ascii_case(name)) {
-            case.error(&at, format!("duplicate header: {other} is set already"));
+            checker.error(&at, format!("duplicate header: {other} is set already"));
         }
         if ["host", "content-type"].iter().any(|fixed| fixed.eq_ignore_ascii_case(name)) {
-            case.error_with_hint(&at, "must not depend on the message", "set it in spec.headers");
+            checker.error_with_hint(&at, "must not depend on the message", "set it in spec.headers");
         }
-        templates.extend(case.template(&at, text, Vocabulary::Address).map(|template| (name.clone(), template)));
+        templates.extend(checker.template(&at, text, Vocabulary::Address).map(|template| (name.clone(), template)));
     }
     templates
 }
@@ -109,33 +109,33 @@ fn breaker_settings(spec: BreakerSpec) -> BreakerSettings {
     }
 }
 
-fn group_by(case: &Case<'_>, spec: &DestinationSpec) -> Option<Template> {
+fn group_by(checker: &Checker<'_>, spec: &DestinationSpec) -> Option<Template> {
     const AT: &str = "spec.fairness.groupBy";
     let parsed = Template::parse(&spec.fairness.as_ref()?.group_by, Vocabulary::Address);
-    let template = parsed.inspect_err(|error| case.error(AT, error.to_string())).ok()?;
+    let template = parsed.inspect_err(|error| checker.error(AT, error.to_string())).ok()?;
     if template.placeholders().next().is_none() {
-        case.error(AT, "must contain a placeholder, such as {{ payload.tenant }}");
+        checker.error(AT, "must contain a placeholder, such as {{ payload.tenant }}");
     }
     if spec.retry_after_scope == Some(RetryAfterScope::Destination) {
-        case.warning("spec.retryAfterScope", "with fairness, Retry-After delays only the group of the message");
+        checker.warning("spec.retryAfterScope", "with fairness, Retry-After delays only the group of the message");
     }
     Some(template)
 }
 
 impl Draft {
     /// Adds its former names to those of the Relay's other Destinations. Each name must lead to one Destination.
-    pub fn add_former_names(&self, case: &Case<'_>, relay: &relay::Draft, known: &mut BTreeMap<String, String>) {
+    pub fn add_former_names(&self, checker: &Checker<'_>, relay: &relay::Draft, known: &mut BTreeMap<String, String>) {
         for (place, name) in self.spec.iter().flat_map(|spec| spec.former_names.iter().flatten()).enumerate() {
             let at = format!("spec.formerNames[{place}]");
             if relay.uses(name) {
-                case.error(
+                checker.error(
                     &at,
                     format!("a route still names {name:?}: use the new name in all routes, or remove this one"),
                 );
             } else if let Some(other) = known.get(name) {
-                case.error(&at, format!("duplicate value {name:?}: it is a former name of Destination {other}"));
+                checker.error(&at, format!("duplicate value {name:?}: it is a former name of Destination {other}"));
             } else {
-                known.insert(name.clone(), case.object.name.clone());
+                known.insert(name.clone(), checker.object.name.clone());
             }
         }
     }
@@ -146,7 +146,7 @@ impl Draft {
     }
 
     /// `backoff.initial` is at most `backoff.max`, with what the Relay says where the Destination says nothing.
-    pub fn check_schedule(&self, case: &Case<'_>, relay: Option<&relay::Draft>) {
+    pub fn check_schedule(&self, checker: &Checker<'_>, relay: Option<&relay::Draft>) {
         let backoff = self.spec.as_ref().and_then(|spec| spec.backoff).unwrap_or_default();
         let of_relay = relay.map(|relay| self.default_schedule(relay));
         let initial = backoff.initial.map(|it| it.0).or(of_relay.map(|it| it.initial));
@@ -156,7 +156,7 @@ impl Draft {
             && initial > max
         {
             let write = crate::value::format_duration;
-            case.error(
+            checker.error(
                 "spec.backoff",
                 format!("initial ({}) must not be greater than max ({})", write(initial), write(max)),
             );
@@ -164,7 +164,7 @@ impl Draft {
     }
 
     /// The checked value, with what the Relay says where the Destination says nothing.
-    pub fn finish(&self, case: &Case<'_>, relay: &relay::Draft) -> Option<checked::Destination> {
+    pub fn finish(&self, checker: &Checker<'_>, relay: &relay::Draft) -> Option<checked::Destination> {
         let spec = self.spec.as_ref()?;
         let mut connector = self.connector.clone()?;
         let limits = spec.limits.unwrap_or_default();
@@ -175,7 +175,7 @@ impl Draft {
         if let DestinationConnector::Http(http) = &mut connector
             && let HttpUrl::Endpoints(from) = &mut http.url
         {
-            endpoints::finish(case, from, spec, relay.spec());
+            endpoints::finish(checker, from, spec, relay.spec());
             max_in_flight = endpoints::MAX_IN_FLIGHT.min(relay.max_in_flight());
         }
         // With groups, the wider scope is the group.
@@ -185,7 +185,7 @@ impl Draft {
             RetryAfterScope::Message
         };
         Some(checked::Destination {
-            name: case.object.name.clone(),
+            name: checker.object.name.clone(),
             settings: DeliverySettings {
                 paused: spec.paused.unwrap_or(false),
                 max_in_flight: limits.max_in_flight.unwrap_or(max_in_flight),

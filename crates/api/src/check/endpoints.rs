@@ -8,7 +8,7 @@ use queuebox_core::{
     template::{Placeholder, Vocabulary},
 };
 
-use super::Case;
+use super::Checker;
 use crate::{
     checked::{Destination, Route},
     connectors::http::{EndpointsFromSpec, HttpDestinationSpec},
@@ -27,28 +27,28 @@ const COLUMNS: [&str; 7] = ["id", "tenant", "url", "secret", "previous_secret", 
 /// Many receivers share these places, and some of them hang.
 pub(super) const MAX_IN_FLIGHT: u32 = 256;
 
-pub(crate) fn check(case: &Case<'_>, http: &HttpDestinationSpec) -> Option<EndpointsFrom> {
+pub(crate) fn check(checker: &Checker<'_>, http: &HttpDestinationSpec) -> Option<EndpointsFrom> {
     let spec = http.endpoints_from.as_ref()?;
     let allow_private_addresses = spec.allow_private_addresses.unwrap_or(false);
-    refuse(case, http.auth.is_some(), "spec.http.auth", "every customer would get these credentials");
+    refuse(checker, http.auth.is_some(), "spec.http.auth", "every customer would get these credentials");
     if http.proxy.is_some() && !allow_private_addresses {
         let hint = "let the proxy refuse private addresses, and set endpointsFrom.allowPrivateAddresses";
-        case.error_with_hint("spec.http.proxy", "workers cannot check the address that a proxy connects to", hint);
+        checker.error_with_hint("spec.http.proxy", "workers cannot check the address that a proxy connects to", hint);
     }
     let is_name =
         |name: &str| (1..=63).contains(&name.len()) && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_');
     if !spec.table.splitn(2, '.').all(is_name) {
-        case.error(
+        checker.error(
             &format!("{AT}.table"),
             "must be NAME or SCHEMA.NAME, each with up to 63 letters, digits and underscores",
         );
     }
     match &spec.headers_column {
         Some(name) if !is_name(name) => {
-            case.error(&format!("{AT}.headersColumn"), "must have only letters, digits and underscores")
+            checker.error(&format!("{AT}.headersColumn"), "must have only letters, digits and underscores")
         }
         Some(name) if COLUMNS.contains(&&*name.to_lowercase()) => {
-            case.error(&format!("{AT}.headersColumn"), format!("the column {name} has another meaning"))
+            checker.error(&format!("{AT}.headersColumn"), format!("the column {name} has another meaning"))
         }
         _ => {}
     }
@@ -56,25 +56,25 @@ pub(crate) fn check(case: &Case<'_>, http: &HttpDestinationSpec) -> Option<Endpo
     for (index, text) in spec.blocked_networks.iter().flatten().enumerate() {
         match text.parse().or_else(|_| text.parse::<IpAddr>().map(Into::into)) {
             Ok(network) => blocked_networks.push(network),
-            Err(_) => case.error(
+            Err(_) => checker.error(
                 &format!("{AT}.blockedNetworks[{index}]"),
                 format!("invalid network {text:?}: must be an address or a range, such as 11.0.0.0/8"),
             ),
         }
     }
     if http.proxy.is_some() && !blocked_networks.is_empty() {
-        case.error_with_hint(
+        checker.error_with_hint(
             &format!("{AT}.blockedNetworks"),
             "workers cannot check the address that a proxy connects to",
             "let the proxy refuse these networks",
         );
     }
     let at = format!("{AT}.tenant");
-    let tenant = case.template(&at, &spec.tenant, Vocabulary::Address)?;
+    let tenant = checker.template(&at, &spec.tenant, Vocabulary::Address)?;
     if tenant.placeholders().any(|it| *it == Placeholder::MessageId) {
-        case.error(&at, "must not contain the id of the message, because each copy has another one");
+        checker.error(&at, "must not contain the id of the message, because each copy has another one");
     } else if tenant.placeholders().next().is_none() {
-        case.warning(&at, "has no placeholder such as {{ headers.tenant }}, so all messages go to this one tenant");
+        checker.warning(&at, "has no placeholder such as {{ headers.tenant }}, so all messages go to this one tenant");
     }
     let from = EndpointsFrom {
         table: spec.table.clone(),
@@ -92,7 +92,7 @@ pub(crate) fn check(case: &Case<'_>, http: &HttpDestinationSpec) -> Option<Endpo
         headers_column: spec.headers_column.clone(),
         is_ordered: spec.ordered.unwrap_or(true),
     };
-    check_notices(case, spec, &from);
+    check_notices(checker, spec, &from);
     Some(from)
 }
 
@@ -106,30 +106,30 @@ fn notice_topics(from: &EndpointsFrom) -> impl Iterator<Item = (&'static str, &s
     all.into_iter().filter_map(|(field, topic)| Some((field, topic.as_deref()?)))
 }
 
-fn check_notices(case: &Case<'_>, spec: &EndpointsFromSpec, from: &EndpointsFrom) {
+fn check_notices(checker: &Checker<'_>, spec: &EndpointsFromSpec, from: &EndpointsFrom) {
     for (index, (field, topic)) in notice_topics(from).enumerate() {
         if topic.contains("{{") || topic.contains(char::is_control) {
-            case.error(&format!("{AT}.{field}"), "must not contain placeholders or control characters");
+            checker.error(&format!("{AT}.{field}"), "must not contain placeholders or control characters");
         } else if let Some((other, _)) = notice_topics(from).take(index).find(|(_, it)| *it == topic) {
-            case.error(
+            checker.error(
                 &format!("{AT}.{field}"),
                 format!("must differ from {other}, because only the topic tells notices apart"),
             );
         }
     }
     if spec.failing_after.is_some() && !from.announces_failures() {
-        case.warning(&format!("{AT}.failingAfter"), "has no effect without failingTopic or recoveredTopic");
+        checker.warning(&format!("{AT}.failingAfter"), "has no effect without failingTopic or recoveredTopic");
     } else if from.announces_failures() && from.failing_after >= from.disable_after {
-        case.warning(
+        checker.warning(
             &format!("{AT}.failingAfter"),
             "is not shorter than disableAfter, so endpoints are disabled first",
         );
     }
 }
 
-fn refuse(case: &Case<'_>, is_set: bool, at: &str, reason: &str) {
+fn refuse(checker: &Checker<'_>, is_set: bool, at: &str, reason: &str) {
     if is_set {
-        case.error(at, format!("unsupported with endpointsFrom: {reason}"));
+        checker.error(at, format!("unsupported with endpointsFrom: {reason}"));
     }
 }
 
@@ -138,19 +138,19 @@ pub(super) fn is_set(spec: &DestinationSpec) -> bool {
 }
 
 /// Refuses the settings outside of `http` that do not combine with endpoints.
-pub(super) fn check_destination(case: &Case<'_>, spec: &DestinationSpec) {
+pub(super) fn check_destination(checker: &Checker<'_>, spec: &DestinationSpec) {
     let Some(http) = &spec.connector.http else { return };
     let Some(from) = &http.endpoints_from else { return };
     if from.ordered == Some(false) && spec.on_dead_letter == Some(OnDeadLetter::HoldKey) {
-        case.error("spec.onDeadLetter", "HoldKey keeps the order of a key, but endpointsFrom.ordered is false");
+        checker.error("spec.onDeadLetter", "HoldKey keeps the order of a key, but endpointsFrom.ordered is false");
     }
     // With `signing`, a header that it sets gets a warning, as at other Destinations.
     let signed = http.signing.is_none().then_some(HeaderPrefix::Webhook.headers());
-    refuse(case, spec.batch.is_some(), "spec.batch", "each request has one message");
-    refuse(case, spec.fairness.is_some(), "spec.fairness", "each endpoint is a group already");
+    refuse(checker, spec.batch.is_some(), "spec.batch", "each request has one message");
+    refuse(checker, spec.fairness.is_some(), "spec.fairness", "each endpoint is a group already");
     for name in [&spec.headers, &spec.header_templates].into_iter().flatten().flat_map(|headers| headers.keys()) {
         let is_taken = signed.into_iter().flatten().chain(["host"]).any(|it| it.eq_ignore_ascii_case(name));
-        refuse(case, is_taken, "spec", &format!("the header {name} depends on the endpoint"));
+        refuse(checker, is_taken, "spec", &format!("the header {name} depends on the endpoint"));
     }
 }
 
@@ -163,13 +163,13 @@ pub(super) fn schedule(spec: &DestinationSpec, relay: &RelaySpec, of_relay: Retr
 }
 
 /// Applies the settings of the Relay.
-pub(super) fn finish(case: &Case<'_>, from: &mut EndpointsFrom, spec: &DestinationSpec, relay: &RelaySpec) {
+pub(super) fn finish(checker: &Checker<'_>, from: &mut EndpointsFrom, spec: &DestinationSpec, relay: &RelaySpec) {
     let own = spec.connector.http.as_ref().and_then(|http| http.endpoints_from.as_ref()?.max_attempts);
     from.max_attempts = own.or_else(|| relay.outbox.as_ref()?.max_attempts).unwrap_or(MAX_ATTEMPTS);
     if from.allow_private_addresses
         && relay.http.as_ref().is_some_and(|http| http.block_private_addresses == Some(true))
     {
-        case.error(
+        checker.error(
             &format!("{AT}.allowPrivateAddresses"),
             "must not be set while the Relay sets http.blockPrivateAddresses",
         );
@@ -177,7 +177,7 @@ pub(super) fn finish(case: &Case<'_>, from: &mut EndpointsFrom, spec: &Destinati
 }
 
 /// Warns if a notice about an endpoint would not reach the application.
-pub(super) fn check_routes(case: &Case<'_>, routes: &[Route], destinations: &[Destination]) {
+pub(super) fn check_routes(checker: &Checker<'_>, routes: &[Route], destinations: &[Destination]) {
     let with_endpoints = destinations.iter().filter_map(|it| Some((it, it.endpoints()?)));
     for (destination, (field, topic)) in
         with_endpoints.flat_map(|(it, from)| notice_topics(from).map(move |topic| (it, topic)))
@@ -185,7 +185,7 @@ pub(super) fn check_routes(case: &Case<'_>, routes: &[Route], destinations: &[De
         let route = routes.iter().find(|route| route.topics.iter().any(|pattern| pattern.matches(topic)));
         if route.is_none_or(|route| route.when.is_none() && route.destinations == [destination.name.as_str()]) {
             let name = &destination.name;
-            case.warning(
+            checker.warning(
                 "spec.routes",
                 format!("no route sends {topic:?}, the {field} of Destination {name}, to your application"),
             );

@@ -5,7 +5,7 @@ use queuebox_core::{
     settings::{HttpMethod, RetryAfterScope},
 };
 
-use super::{Case, omitted_headers};
+use super::{Checker, omitted_headers};
 use crate::{
     checked::{self, DestinationConnector, OutboundAuth},
     connectors::http::HttpDestination,
@@ -14,45 +14,46 @@ use crate::{
 
 const OWN: &str = "QueueBox sets this header, unless omitHeaders lists it";
 
-pub(super) fn destination(case: &Case<'_>, spec: &DestinationSpec, connector: &DestinationConnector) {
-    headers(case, spec, connector);
-    retry_after(case, spec, connector);
+pub(super) fn destination(checker: &Checker<'_>, spec: &DestinationSpec, connector: &DestinationConnector) {
+    headers(checker, spec, connector);
+    retry_after(checker, spec, connector);
     if let Some(breaker) = spec.breaker.filter(|breaker| breaker.mode == Some(BreakerMode::Disabled)) {
         for (field, is_set) in [("failures", breaker.failures.is_some()), ("openFor", breaker.open_for.is_some())] {
             if is_set {
-                case.warning(&format!("spec.breaker.{field}"), "has no effect with mode Disabled");
+                checker.warning(&format!("spec.breaker.{field}"), "has no effect with mode Disabled");
             }
         }
     }
     let Some(http) = &spec.connector.http else { return };
     if http.auth.as_ref().is_some_and(|auth| *auth == Default::default()) {
-        case.warning("spec.http.auth", "is empty, so requests have no credentials");
+        checker.warning("spec.http.auth", "is empty, so requests have no credentials");
     }
     if http.endpoints_from.is_none() && http.signing.as_ref().is_some_and(|signing| *signing == Default::default()) {
-        case.warning("spec.http.signing", "is empty, so requests are not signed");
+        checker.warning("spec.http.signing", "is empty, so requests are not signed");
     }
 }
 
-fn headers(case: &Case<'_>, spec: &DestinationSpec, connector: &DestinationConnector) {
+fn headers(checker: &Checker<'_>, spec: &DestinationSpec, connector: &DestinationConnector) {
     let headers: Vec<(&String, &String)> = spec.headers.iter().flatten().collect();
     if headers.is_empty() && spec.header_precedence.is_some() {
-        case.warning("spec.headerPrecedence", "has no effect without headers");
+        checker.warning("spec.headerPrecedence", "has no effect without headers");
     }
     for (index, (name, value)) in headers.iter().enumerate() {
         let at = format!("spec.headers.{name}");
         if let Some(reason) = why_not_sent(name, spec, connector) {
-            case.warning(&at, format!("has no effect: {reason}"));
+            checker.warning(&at, format!("has no effect: {reason}"));
         } else if let Some((later, _)) = headers[index + 1..].iter().find(|(it, _)| it.eq_ignore_ascii_case(name)) {
-            case.warning(&at, format!("has no effect: {later} is the same header"));
+            checker.warning(&at, format!("has no effect: {later} is the same header"));
         } else if misses_content_type_property(name, value, spec) {
-            case.warning(&at, "does not change the property content_type of JSON: set rabbitmq.properties.contentType");
+            checker
+                .warning(&at, "does not change the property content_type of JSON: set rabbitmq.properties.contentType");
         } else if value.contains("{{") {
-            case.warning(&at, "is sent as written: only headerTemplates have placeholders");
+            checker.warning(&at, "is sent as written: only headerTemplates have placeholders");
         }
     }
     for name in spec.header_templates.iter().flat_map(|templates| templates.keys()) {
         if let Some(reason) = why_not_sent(name, spec, connector) {
-            case.warning(&format!("spec.headerTemplates.{name}"), format!("has no effect: {reason}"));
+            checker.warning(&format!("spec.headerTemplates.{name}"), format!("has no effect: {reason}"));
         }
     }
 }
@@ -104,7 +105,7 @@ pub(super) fn signature_headers(http: &HttpDestination) -> Vec<&str> {
     http.signing.as_ref().map(|signing| signing.signatures.headers()).unwrap_or_default()
 }
 
-fn retry_after(case: &Case<'_>, spec: &DestinationSpec, connector: &DestinationConnector) {
+fn retry_after(checker: &Checker<'_>, spec: &DestinationSpec, connector: &DestinationConnector) {
     let reason = match connector {
         DestinationConnector::Http(http) => {
             let is_permanent = |status: u16| http.settings.permanent_statuses.iter().any(|rule| rule.covers(status));
@@ -114,29 +115,34 @@ fn retry_after(case: &Case<'_>, spec: &DestinationSpec, connector: &DestinationC
     };
     let is_off = spec.retry_after_max.is_some_and(|max| max.0.is_zero());
     if let Some(reason) = reason.filter(|_| spec.retry_after_max.is_some() && !is_off) {
-        case.warning("spec.retryAfterMax", format!("has no effect: {reason}"));
+        checker.warning("spec.retryAfterMax", format!("has no effect: {reason}"));
     }
     let reason = reason.or(is_off.then_some("retryAfterMax is 0s"));
     if let Some(reason) = reason.filter(|_| spec.retry_after_scope == Some(RetryAfterScope::Destination)) {
-        case.warning("spec.retryAfterScope", format!("has no effect: {reason}"));
+        checker.warning("spec.retryAfterScope", format!("has no effect: {reason}"));
     }
 }
 
-/// The `routingKey` of a route whose destinations have none. `case` is the Relay.
-pub(super) fn routing_keys(case: &Case<'_>, routes: &[checked::Route], destinations: &[checked::Destination]) {
+/// The `routingKey` of a route whose destinations have none. `checker` is the Relay.
+pub(super) fn routing_keys(checker: &Checker<'_>, routes: &[checked::Route], destinations: &[checked::Destination]) {
     let has_none = |name: &String| {
         let connector = destinations.iter().find(|it| it.name == *name).map(|it| &it.connector);
         connector.is_some_and(|it| !it.uses_routing_key())
     };
     for (index, route) in routes.iter().enumerate() {
         if route.routing_key.is_some() && route.destinations.iter().all(has_none) {
-            case.warning(&format!("spec.routes[{index}].routingKey"), "has no effect: only RabbitMQ and Kafka use it");
+            checker
+                .warning(&format!("spec.routes[{index}].routingKey"), "has no effect: only RabbitMQ and Kafka use it");
         }
     }
 }
 
-/// `http.forwardQuery` of a Destination whose Relay stores no query. `case` is the Relay.
-pub(super) fn forwarded_queries(case: &Case<'_>, sources: &[checked::Source], destinations: &[checked::Destination]) {
+/// `http.forwardQuery` of a Destination whose Relay stores no query. `checker` is the Relay.
+pub(super) fn forwarded_queries(
+    checker: &Checker<'_>,
+    sources: &[checked::Source],
+    destinations: &[checked::Destination],
+) {
     if sources
         .iter()
         .any(|it| matches!(&it.connector, checked::SourceConnector::Http(http) if http.settings.stores_query))
@@ -147,20 +153,20 @@ pub(super) fn forwarded_queries(case: &Case<'_>, sources: &[checked::Source], de
         if matches!(connector, DestinationConnector::Http(http) if http.settings.forwards_query) {
             let message =
                 format!("http.forwardQuery of Destination {name} has no effect: no Source has http.storeQuery");
-            case.warning("spec.routes", message);
+            checker.warning("spec.routes", message);
         }
     }
 }
 
-/// A proxy in `pod.env` of a Relay that a Destination would bypass. `case` is the Relay.
-pub(super) fn proxy_variables(case: &Case<'_>, variables: &[String], destinations: &[checked::Destination]) {
+/// A proxy in `pod.env` of a Relay that a Destination would bypass. `checker` is the Relay.
+pub(super) fn proxy_variables(checker: &Checker<'_>, variables: &[String], destinations: &[checked::Destination]) {
     let is_direct =
         |it: &&checked::Destination| matches!(&it.connector, DestinationConnector::Http(http) if http.proxy.is_none());
     let Some(direct) = destinations.iter().find(is_direct) else { return };
     for (index, name) in variables.iter().enumerate() {
         if ["http_proxy", "https_proxy", "all_proxy"].iter().any(|it| it.eq_ignore_ascii_case(name)) {
             let message = format!("{name} has no effect on Destination {}: set its http.proxy", direct.name);
-            case.warning(&format!("spec.pod.env[{index}]"), message);
+            checker.warning(&format!("spec.pod.env[{index}]"), message);
         }
     }
 }

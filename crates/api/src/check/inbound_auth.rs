@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuebox_core::senders::{self, DefaultKey, Proof, Sender, Success};
 
-use super::{Case, hmac, http};
+use super::{Checker, hmac, http};
 use crate::{
     checked::{Accepted, Handshake, InboundAuth},
     spec::{
@@ -24,13 +24,13 @@ pub(crate) struct SourceAuth {
     pub key: Option<DefaultKey>,
 }
 
-pub(crate) fn admin_auth(case: &Case<'_>, at: &str, spec: Option<&InboundAuthSpec>) -> Option<InboundAuth> {
+pub(crate) fn admin_auth(checker: &Checker<'_>, at: &str, spec: Option<&InboundAuthSpec>) -> Option<InboundAuth> {
     let spec = spec?;
-    case.exactly_one(at, &common_members(spec));
-    common(case, at, spec).auth
+    checker.exactly_one(at, &common_members(spec));
+    common(checker, at, spec).auth
 }
 
-pub(crate) fn source_auth(case: &Case<'_>, at: &str, spec: Option<&SourceAuthSpec>) -> SourceAuth {
+pub(crate) fn source_auth(checker: &Checker<'_>, at: &str, spec: Option<&SourceAuthSpec>) -> SourceAuth {
     let Some(spec) = spec else { return SourceAuth::default() };
     let members = [
         ("shopify", spec.shopify.is_some()),
@@ -43,69 +43,69 @@ pub(crate) fn source_auth(case: &Case<'_>, at: &str, spec: Option<&SourceAuthSpe
         ("basic", spec.basic.is_some()),
         ("queryToken", spec.query_token.is_some()),
     ];
-    case.exactly_one(at, &[&common_members(&spec.common)[..], &members].concat());
-    let mut found = common(case, at, &spec.common);
+    checker.exactly_one(at, &[&common_members(&spec.common)[..], &members].concat());
+    let mut found = common(checker, at, &spec.common);
     if let Some(it) = &spec.shopify {
         let at = format!("{at}.shopify");
-        let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
+        let secret = checker.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
         found = signed_by((secret, senders::shopify()), None);
     }
     if let Some(it) = &spec.slack {
-        found = signed_by(timed(case, &format!("{at}.slack"), it, senders::slack), None);
+        found = signed_by(timed(checker, &format!("{at}.slack"), it, senders::slack), None);
     }
     if let Some(it) = &spec.svix {
-        found = signed_by(timed(case, &format!("{at}.svix"), it, senders::svix), None);
+        found = signed_by(timed(checker, &format!("{at}.svix"), it, senders::svix), None);
     }
     if let Some(it) = &spec.paddle {
-        found = signed_by(timed(case, &format!("{at}.paddle"), it, senders::paddle), None);
+        found = signed_by(timed(checker, &format!("{at}.paddle"), it, senders::paddle), None);
     }
     if let Some(it) = &spec.twilio {
         let at = format!("{at}.twilio");
-        let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
-        found = signed_by((secret, senders::twilio(&signed_urls(case, &format!("{at}.url"), &it.url))), None);
+        let secret = checker.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
+        found = signed_by((secret, senders::twilio(&signed_urls(checker, &format!("{at}.url"), &it.url))), None);
     }
     if let Some(it) = &spec.meta {
         let at = format!("{at}.meta");
-        let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
-        let verify_token = case.reference(&format!("{at}.verifyTokenFrom"), &it.verify_token_from);
+        let secret = checker.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
+        let verify_token = checker.reference(&format!("{at}.verifyTokenFrom"), &it.verify_token_from);
         found = signed_by((secret, senders::meta()), Some(&Accepted { current: verify_token, previous: None }));
     }
     if let Some(it) = &spec.sendgrid {
         let at = format!("{at}.sendgrid");
-        let key = case.accepted(&at, "publicKey", &it.public_key_from, it.previous_public_key_from.as_ref());
+        let key = checker.accepted(&at, "publicKey", &it.public_key_from, it.previous_public_key_from.as_ref());
         found = signed_by((key, senders::sendgrid(it.tolerance.map(|it| it.0))), None);
     }
     if let Some(it) = &spec.basic {
         let at = format!("{at}.basic");
         if it.username.contains(':') {
-            case.error(&format!("{at}.username"), "must not contain a colon");
+            checker.error(&format!("{at}.username"), "must not contain a colon");
         }
-        let password = case.accepted(&at, "password", &it.password_from, it.previous_password_from.as_ref());
+        let password = checker.accepted(&at, "password", &it.password_from, it.previous_password_from.as_ref());
         found.auth = Some(InboundAuth::Basic { username: it.username.clone(), password });
     }
     if let Some(it) = &spec.query_token {
-        found.auth = Some(query_token(case, &format!("{at}.queryToken"), it));
+        found.auth = Some(query_token(checker, &format!("{at}.queryToken"), it));
     }
     found
 }
 
-pub(super) fn query_token(case: &Case<'_>, at: &str, spec: &QueryTokenSpec) -> InboundAuth {
+pub(super) fn query_token(checker: &Checker<'_>, at: &str, spec: &QueryTokenSpec) -> InboundAuth {
     let parameter = spec.parameter.clone().unwrap_or_else(|| "token".to_owned());
     if !parameter.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte)) {
-        case.error(&format!("{at}.parameter"), "must contain only letters, digits, \"-\", \".\" and \"_\"");
+        checker.error(&format!("{at}.parameter"), "must contain only letters, digits, \"-\", \".\" and \"_\"");
     }
-    let token = case.accepted(at, "token", &spec.token_from, spec.previous_token_from.as_ref());
+    let token = checker.accepted(at, "token", &spec.token_from, spec.previous_token_from.as_ref());
     InboundAuth::QueryToken { token, parameter }
 }
 
 impl SourceAuth {
     /// The response to an accepted webhook, given `successStatus`.
-    pub(crate) fn success(&self, case: &Case<'_>, at: &str, status: Option<u16>) -> Success {
+    pub(crate) fn success(&self, checker: &Checker<'_>, at: &str, status: Option<u16>) -> Success {
         match (status, self.success) {
             (Some(200), Success::Accepted) => return Success::Ok,
             (None | Some(200), _) | (Some(202), Success::Accepted) => {}
-            (Some(202), _) => case.error_with_hint(at, "the sender of spec.http.auth requires 200", "remove it"),
-            (Some(other), _) => case.error(at, format!("unsupported value {other}: must be one of 200, 202")),
+            (Some(202), _) => checker.error_with_hint(at, "the sender of spec.http.auth requires 200", "remove it"),
+            (Some(other), _) => checker.error(at, format!("unsupported value {other}: must be one of 200, 202")),
         }
         self.success
     }
@@ -122,35 +122,35 @@ fn common_members(spec: &InboundAuthSpec) -> [(&'static str, bool); 6] {
     ]
 }
 
-fn common(case: &Case<'_>, at: &str, spec: &InboundAuthSpec) -> SourceAuth {
+fn common(checker: &Checker<'_>, at: &str, spec: &InboundAuthSpec) -> SourceAuth {
     let mut found = SourceAuth::default();
     if let Some(it) = &spec.bearer {
         let at = format!("{at}.bearer");
         found.auth =
-            Some(InboundAuth::Bearer(case.accepted(&at, "token", &it.token_from, it.previous_token_from.as_ref())));
+            Some(InboundAuth::Bearer(checker.accepted(&at, "token", &it.token_from, it.previous_token_from.as_ref())));
     }
     if let Some(it) = &spec.api_key {
         let at = format!("{at}.apiKey");
         let header = it.header_name.clone().unwrap_or_else(|| "X-API-Key".to_owned());
-        case.header_name(&format!("{at}.headerName"), &header);
-        let key = case.accepted(&at, "key", &it.key_from, it.previous_key_from.as_ref());
+        checker.header_name(&format!("{at}.headerName"), &header);
+        let key = checker.accepted(&at, "key", &it.key_from, it.previous_key_from.as_ref());
         found.auth = Some(InboundAuth::ApiKey { key, header });
     }
     if let Some(it) = &spec.hmac {
         let at = format!("{at}.hmac");
-        let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
+        let secret = checker.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
         found.auth =
-            Some(InboundAuth::Signature { secret, schemes: vec![hmac::incoming(case, &at, it, FIVE_MINUTES)] });
+            Some(InboundAuth::Signature { secret, schemes: vec![hmac::incoming(checker, &at, it, FIVE_MINUTES)] });
     }
     if let Some(it) = &spec.standard_webhooks {
-        found = signed_by(timed(case, &format!("{at}.standardWebhooks"), it, senders::standard_webhooks), None);
+        found = signed_by(timed(checker, &format!("{at}.standardWebhooks"), it, senders::standard_webhooks), None);
     }
     if let Some(it) = &spec.stripe {
-        found = signed_by(timed(case, &format!("{at}.stripe"), it, senders::stripe), None);
+        found = signed_by(timed(checker, &format!("{at}.stripe"), it, senders::stripe), None);
     }
     if let Some(it) = &spec.github {
         let at = format!("{at}.github");
-        let secret = case.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
+        let secret = checker.accepted(&at, "secret", &it.secret_from, it.previous_secret_from.as_ref());
         found = signed_by((secret, senders::github()), None);
     }
     found
@@ -172,17 +172,22 @@ fn signed_by((secret, sender): (Accepted, Sender), token: Option<&Accepted>) -> 
 }
 
 /// A sender that signs the time of its requests.
-fn timed(case: &Case<'_>, at: &str, spec: &WebhookSecretSpec, sender: fn(Duration) -> Sender) -> (Accepted, Sender) {
-    let secret = case.accepted(at, "secret", &spec.secret_from, spec.previous_secret_from.as_ref());
+fn timed(
+    checker: &Checker<'_>,
+    at: &str,
+    spec: &WebhookSecretSpec,
+    sender: fn(Duration) -> Sender,
+) -> (Accepted, Sender) {
+    let secret = checker.accepted(at, "secret", &spec.secret_from, spec.previous_secret_from.as_ref());
     (secret, sender(spec.tolerance.map_or(FIVE_MINUTES, |it| it.0)))
 }
 
 /// The URL without its port, and with it.
-fn signed_urls(case: &Case<'_>, at: &str, text: &str) -> Vec<String> {
-    let Some(url) = http::url(case, at, text) else { return Vec::new() };
+fn signed_urls(checker: &Checker<'_>, at: &str, text: &str) -> Vec<String> {
+    let Some(url) = http::url(checker, at, text) else { return Vec::new() };
     // A fragment has settings for Twilio, which neither sends nor signs it.
     if url.query().is_some() {
-        case.error_with_hint(at, "must not contain \"?\"", "remove that part: each request brings its query");
+        checker.error_with_hint(at, "must not contain \"?\"", "remove that part: each request brings its query");
     }
     let (scheme, host, path) = (url.scheme(), url.host_str().unwrap_or_default(), url.path());
     let port = url.port_or_known_default().unwrap_or_default();

@@ -9,7 +9,7 @@
 
 mod batch;
 pub(crate) mod body;
-mod case;
+mod checker;
 mod cloud_events;
 mod destination;
 pub(crate) mod endpoints;
@@ -33,7 +33,7 @@ pub(crate) mod variables;
 
 use serde_json::Value;
 
-pub(crate) use self::case::Case;
+pub(crate) use self::checker::Checker;
 use self::relations::All;
 use crate::{
     checked::{self, UsedReference},
@@ -109,27 +109,27 @@ impl Report {
 
 /// Checks all manifests together.
 pub fn check(manifests: &Manifests, target: Target) -> Report {
-    let cases: Vec<Case<'_>> = manifests.objects.iter().map(|object| Case::new(object, target)).collect();
+    let cases: Vec<Checker<'_>> = manifests.objects.iter().map(|object| Checker::new(object, target)).collect();
     let mut report =
         Report { problems: manifests.problems.clone(), warnings: manifests.warnings.clone(), ..Report::default() };
     let mut all = All::default();
-    for case in &cases {
-        match case.kind {
-            Kind::Relay => all.relays.push((case, relay::check(case))),
-            Kind::Destination => all.destinations.push((case, destination::check(case))),
-            Kind::Source => all.sources.push((case, source::check(case))),
+    for checker in &cases {
+        match checker.kind {
+            Kind::Relay => all.relays.push((checker, relay::check(checker))),
+            Kind::Destination => all.destinations.push((checker, destination::check(checker))),
+            Kind::Source => all.sources.push((checker, source::check(checker))),
         }
     }
     all.join(&mut report);
-    for case in &cases {
-        report.references.extend(case.references.borrow().iter().map(|(path, reference)| UsedReference {
-            kind: case.kind,
-            name: case.object.name.clone(),
-            path: case.translation.path_as_written(path),
+    for checker in &cases {
+        report.references.extend(checker.references.borrow().iter().map(|(path, reference)| UsedReference {
+            kind: checker.kind,
+            name: checker.object.name.clone(),
+            path: checker.translation.path_as_written(path),
             reference: reference.clone(),
         }));
-        report.problems.append(&mut case.problems.borrow_mut());
-        report.warnings.append(&mut case.warnings.borrow_mut());
+        report.problems.append(&mut checker.problems.borrow_mut());
+        report.warnings.append(&mut checker.warnings.borrow_mut());
     }
     report
 }
@@ -145,9 +145,9 @@ pub fn schema_problems(kind: Kind, spec: &Value) -> Vec<String> {
         spec: spec.clone(),
         single_file: false,
     };
-    let case = Case::new(&object, Target::Cluster);
-    structure::conform(&case, &case.spec);
-    let problems = case.problems.into_inner().into_iter();
+    let checker = Checker::new(&object, Target::Cluster);
+    structure::conform(&checker, &checker.spec);
+    let problems = checker.problems.into_inner().into_iter();
     problems
         .filter(|problem| problem.message != structure::UNKNOWN_FIELD)
         .map(|problem| format!("{}: {}", problem.path, problem.message))

@@ -9,7 +9,7 @@ use queuebox_core::{
     signature::Part,
 };
 
-use super::{Case, http::is_token, ignored};
+use super::{Checker, http::is_token, ignored};
 use crate::{
     connectors::{
         DestinationConnector,
@@ -23,16 +23,16 @@ pub(super) fn of(spec: &DestinationSpec) -> OmittedHeaders {
     OmittedHeaders::new(names, |name| has(spec.header_templates.as_ref(), name))
 }
 
-pub(super) fn check(case: &Case<'_>, spec: &DestinationSpec, connector: &DestinationConnector) {
+pub(super) fn check(checker: &Checker<'_>, spec: &DestinationSpec, connector: &DestinationConnector) {
     for (index, name) in spec.omit_headers.iter().flatten().enumerate() {
         let at = format!("spec.omitHeaders[{index}]");
         let name = name.to_ascii_lowercase();
         if !is_token(&name) || name.contains('*') {
-            case.error(&at, "must be the whole name of a header");
+            checker.error(&at, "must be the whole name of a header");
         } else if let Some(reason) = why_needed(&name, spec, connector) {
-            case.error(&at, format!("{name} cannot be left out: {reason}"));
+            checker.error(&at, format!("{name} cannot be left out: {reason}"));
         } else if let Some(warning) = warning(&name, spec, connector) {
-            case.warning(&at, warning);
+            checker.warning(&at, warning);
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Rules of references to secrets and certificates.
 
-use super::{Case, Target};
+use super::{Checker, Target};
 use crate::{
     checked,
     secret::Reference,
     spec::common::{CaRef, KeyRef, SecretRef, TlsSpec},
 };
 
-impl Case<'_> {
+impl Checker<'_> {
     fn key_ref(&self, path: &str, key_ref: &KeyRef) -> (String, String) {
         for (field, value) in [("name", &key_ref.name), ("key", &key_ref.key)] {
             let is_file_name = !value.contains(['/', '\\', '\0']) && !matches!(value.as_str(), "." | "..");

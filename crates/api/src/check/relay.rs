@@ -22,7 +22,7 @@ use self::{
     routes::routes,
     tables::{inbox, outbox, retention},
 };
-use super::Case;
+use super::Checker;
 use crate::{
     checked::{self, Admin, Autoscaling, Database, Http, Inbox, OutboxSettings, Retention, Route, WakeUp},
     secret::Reference,
@@ -55,29 +55,31 @@ struct Parts {
     drain_timeout: Duration,
 }
 
-pub(super) fn check(case: &Case<'_>) -> Draft {
-    let Some(spec) = case.spec::<RelaySpec>() else { return Draft::default() };
+pub(super) fn check(checker: &Checker<'_>) -> Draft {
+    let Some(spec) = checker.spec::<RelaySpec>() else { return Draft::default() };
     let drain_timeout = duration(spec.drain_timeout, SECOND * 30);
     if drain_timeout > SECOND * 900 {
-        case.error("spec.drainTimeout", "must be at most 15m");
+        checker.error("spec.drainTimeout", "must be at most 15m");
     }
-    check_scaling(case, &spec);
-    spec.strategy.iter().for_each(|it| workload::check_strategy(case, it));
-    spec.service.iter().for_each(|it| workload::check_service(case, it));
-    check_pod(case, spec.pod.as_ref());
-    if case.target == super::Target::Cluster && spec.database.as_ref().is_some_and(|it| it.startup_timeout.is_some()) {
-        case.warning("spec.database.startupTimeout", "has no effect in a cluster, where workers wait without a limit");
+    check_scaling(checker, &spec);
+    spec.strategy.iter().for_each(|it| workload::check_strategy(checker, it));
+    spec.service.iter().for_each(|it| workload::check_service(checker, it));
+    check_pod(checker, spec.pod.as_ref());
+    if checker.target == super::Target::Cluster && spec.database.as_ref().is_some_and(|it| it.startup_timeout.is_some())
+    {
+        checker
+            .warning("spec.database.startupTimeout", "has no effect in a cluster, where workers wait without a limit");
     }
-    let outbox = outbox(case, spec.outbox.as_ref());
-    let inbox = inbox(case, spec.inbox.as_ref());
-    let database = database(case, spec.database.as_ref());
+    let outbox = outbox(checker, spec.outbox.as_ref());
+    let inbox = inbox(checker, spec.inbox.as_ref());
+    let database = database(checker, spec.database.as_ref());
     let is_sqlserver = spec.database.as_ref().is_some_and(|it| it.sqlserver.is_some());
     let parts = Parts {
-        routes: routes(case, spec.routes.as_deref().unwrap_or_default()),
-        retention: retention(case, spec.retention.as_ref(), is_sqlserver),
-        wake_up: wake_up(case, spec.wake_up.as_ref(), database.as_ref()),
-        http: http(case, spec.http.as_ref(), drain_timeout),
-        admin: admin(case, spec.admin.as_ref()),
+        routes: routes(checker, spec.routes.as_deref().unwrap_or_default()),
+        retention: retention(checker, spec.retention.as_ref(), is_sqlserver),
+        wake_up: wake_up(checker, spec.wake_up.as_ref(), database.as_ref()),
+        http: http(checker, spec.http.as_ref(), drain_timeout),
+        admin: admin(checker, spec.admin.as_ref()),
         outbox,
         inbox,
         database,
@@ -134,20 +136,20 @@ impl Draft {
     }
 
     /// Warnings that need the sources and destinations.
-    pub fn warn(&self, case: &Case<'_>, sources: &[checked::Source], destinations: &[checked::Destination]) {
+    pub fn warn(&self, checker: &Checker<'_>, sources: &[checked::Source], destinations: &[checked::Destination]) {
         let Some(parts) = &self.parts else { return };
-        super::ignored::routing_keys(case, &parts.routes, destinations);
-        super::ignored::forwarded_queries(case, sources, destinations);
-        super::endpoints::check_routes(case, &parts.routes, destinations);
+        super::ignored::routing_keys(checker, &parts.routes, destinations);
+        super::ignored::forwarded_queries(checker, sources, destinations);
+        super::endpoints::check_routes(checker, &parts.routes, destinations);
         let env = self.spec.pod.as_ref().and_then(|pod| pod.env.as_ref()).map(|it| &it.0);
         let variables: Vec<String> = list::<EnvVar>(env).unwrap_or_default().into_iter().map(|it| it.name).collect();
-        super::ignored::proxy_variables(case, &variables, destinations);
+        super::ignored::proxy_variables(checker, &variables, destinations);
         if self.spec.service.is_some() && sources.iter().all(|source| source.connector.kind() != "http") {
-            case.warning("spec.service", "has no effect: the Relay has no http Source");
+            checker.warning("spec.service", "has no effect: the Relay has no http Source");
         }
         let pushing = sources.iter().find(|source| source.settings.consumption == Consumption::Push);
         if let Some(source) = pushing.filter(|_| parts.routes.is_empty()) {
-            case.warning(
+            checker.warning(
                 "spec.routes",
                 format!("no routes, so messages of Source {} cannot be delivered", source.name),
             );
@@ -162,7 +164,7 @@ impl Draft {
                     "no route matches {topic:?}, the topic of Source {}: its messages would become dead letters (no_route)",
                     source.name
                 );
-                case.warning("spec.routes", what);
+                checker.warning("spec.routes", what);
             }
         }
         let (body_max, payload_max) = (parts.inbox.max_body_bytes, parts.outbox.max_payload_bytes);
@@ -176,10 +178,10 @@ impl Draft {
                 format_size(payload_max),
                 source.name
             );
-            case.warning("spec.inbox.maxBodySize", what);
+            checker.warning("spec.inbox.maxBodySize", what);
         }
         if let Some(source) = pushing.filter(|_| parts.inbox.forwarding.is_none()) {
-            case.warning(
+            checker.warning(
                 "spec.inbox.forwarding.enabled",
                 format!("is false, so messages of Source {} stay in the inbox", source.name),
             );
@@ -187,7 +189,7 @@ impl Draft {
     }
 
     /// The checked value, without sources and destinations.
-    pub fn finish(&self, case: &Case<'_>) -> Option<checked::Relay> {
+    pub fn finish(&self, checker: &Checker<'_>) -> Option<checked::Relay> {
         let parts = self.parts.as_ref()?;
         let autoscaling = self.spec.autoscaling.map(|it| Autoscaling {
             min_replicas: it.min_replicas.unwrap_or(1),
@@ -198,9 +200,9 @@ impl Draft {
         });
         let disruption = self.spec.disruption.unwrap_or_default();
         Some(checked::Relay {
-            namespace: case.object.namespace.clone(),
-            name: case.object.name.clone(),
-            uid: case.object.uid.clone(),
+            namespace: checker.object.namespace.clone(),
+            name: checker.object.name.clone(),
+            uid: checker.object.uid.clone(),
             replicas: self.spec.replicas.unwrap_or(1),
             autoscaling,
             paused: self.spec.paused.unwrap_or(false),
@@ -221,10 +223,10 @@ impl Draft {
     }
 }
 
-fn check_scaling(case: &Case<'_>, spec: &RelaySpec) {
+fn check_scaling(checker: &Checker<'_>, spec: &RelaySpec) {
     if let Some(scaling) = spec.autoscaling
         && scaling.min_replicas.is_some_and(|min| min > scaling.max_replicas)
     {
-        case.error("spec.autoscaling", "minReplicas must not be greater than maxReplicas");
+        checker.error("spec.autoscaling", "minReplicas must not be greater than maxReplicas");
     }
 }

@@ -2,7 +2,7 @@
 
 use queuebox_core::settings::RepeatRule;
 
-use super::{Case, source::Attributes};
+use super::{Checker, source::Attributes};
 use crate::{
     checked::Origins,
     spec::{SourceSpec, source::IdempotencyKeyFrom},
@@ -11,11 +11,11 @@ use crate::{
 const IGNORE_HEADER: &str = "spec.ignoreIdempotencyKeyHeader";
 
 /// Returns the rule of a Source, and removes the origins of the key that it does not use.
-pub(super) fn rule(case: &Case<'_>, source: &mut Attributes<'_>) -> RepeatRule {
+pub(super) fn rule(checker: &Checker<'_>, source: &mut Attributes<'_>) -> RepeatRule {
     let spec = source.spec;
     if let Some(from) = spec.idempotency_key_from {
         for path in key_settings(spec).chain(source.key_header_field.as_deref()) {
-            case.error_with_hint(path, "must not be set with idempotencyKeyFrom", "remove one of them");
+            checker.error_with_hint(path, "must not be set with idempotencyKeyFrom", "remove one of them");
         }
         source.idempotency_key = Origins::default();
         return match from {
@@ -25,10 +25,10 @@ pub(super) fn rule(case: &Case<'_>, source: &mut Attributes<'_>) -> RepeatRule {
     }
     if spec.ignore_idempotency_key_header == Some(true) {
         if spec.connector.http.is_some() {
-            case.error_with_hint(IGNORE_HEADER, "applies only to brokers", "remove it");
+            checker.error_with_hint(IGNORE_HEADER, "applies only to brokers", "remove it");
         }
         if let Some(path) = &source.key_header_field {
-            case.error_with_hint(path, "must not be set with ignoreIdempotencyKeyHeader", "remove one of them");
+            checker.error_with_hint(path, "must not be set with ignoreIdempotencyKeyHeader", "remove one of them");
         }
         source.idempotency_key.header = None;
     }

@@ -9,7 +9,7 @@ use queuebox_core::{
 };
 use url::Position;
 
-use super::{Case, hmac};
+use super::{Checker, hmac};
 use crate::{
     checked::{Accepted, Signing},
     connectors::http::HttpUrl,
@@ -20,7 +20,7 @@ const AT: &str = "spec.http.signing";
 
 /// Endpoints bring their own secrets, and get the standard signature unless the manifest names a method.
 pub(crate) fn check(
-    case: &Case<'_>,
+    checker: &Checker<'_>,
     spec: Option<&SigningSpec>,
     url: Option<&HttpUrl>,
     has_endpoints: bool,
@@ -28,42 +28,44 @@ pub(crate) fn check(
     let Some(spec) = spec.filter(|spec| **spec != SigningSpec::default()) else {
         return has_endpoints.then_some(Signing { signatures: Signatures::STANDARD, secrets: None });
     };
-    check_methods(case, spec, has_endpoints);
-    let secrets = secrets(case, spec, has_endpoints);
+    check_methods(checker, spec, has_endpoints);
+    let secrets = secrets(checker, spec, has_endpoints);
     let standard = spec.standard_webhooks.as_ref().map(|it| it.header_prefix.unwrap_or_default());
-    let hmac = spec.hmac.iter().map(|it| hmac::scheme(case, &format!("{AT}.hmac"), it, None)).collect();
+    let hmac = spec.hmac.iter().map(|it| hmac::scheme(checker, &format!("{AT}.hmac"), it, None)).collect();
     let mut signatures = Signatures { standard, hmac };
     if let Some(sender) = spec.like {
         add_those_of(sender, url, &mut signatures);
         if signatures.hmac.iter().any(Scheme::signs_query) && !matches!(url, Some(HttpUrl::Fixed(_))) {
-            case.error(&format!("{AT}.like"), "this sender signs the URL, so it needs http.url without placeholders");
+            checker
+                .error(&format!("{AT}.like"), "this sender signs the URL, so it needs http.url without placeholders");
         }
         if spec.previous_secret_from.is_some() && signatures.hmac.iter().any(|scheme| scheme.separator.is_none()) {
             let message = "the header of this sender has room for only one signature";
-            case.error_with_hint(&format!("{AT}.previousSecretFrom"), message, "remove it");
+            checker.error_with_hint(&format!("{AT}.previousSecretFrom"), message, "remove it");
         }
     }
     for name in signatures.standard.into_iter().flat_map(HeaderPrefix::headers) {
         if signatures.headers().iter().filter(|it| it.eq_ignore_ascii_case(name)).count() > 1 {
-            case.error(&format!("{AT}.hmac"), format!("must not use the header {name}, which standardWebhooks sets"));
+            checker
+                .error(&format!("{AT}.hmac"), format!("must not use the header {name}, which standardWebhooks sets"));
         }
     }
     Some(Signing { signatures, secrets })
 }
 
-fn check_methods(case: &Case<'_>, spec: &SigningSpec, has_endpoints: bool) {
+fn check_methods(checker: &Checker<'_>, spec: &SigningSpec, has_endpoints: bool) {
     let mut exclusive = vec![("hmac", spec.hmac.is_some()), ("like", spec.like.is_some())];
     if !has_endpoints || spec.like == Some(KnownSender::Svix) {
         exclusive.insert(0, ("standardWebhooks", spec.standard_webhooks.is_some()));
     }
-    case.at_most_one(AT, &exclusive);
+    checker.at_most_one(AT, &exclusive);
     if spec.like.is_none() && (spec.secret_from.is_some() || spec.previous_secret_from.is_some()) {
         let hint = "standardWebhooks and hmac have their own";
-        case.error_with_hint(AT, "secretFrom and previousSecretFrom require like", hint);
+        checker.error_with_hint(AT, "secretFrom and previousSecretFrom require like", hint);
     }
 }
 
-fn secrets(case: &Case<'_>, spec: &SigningSpec, has_endpoints: bool) -> Option<Accepted> {
+fn secrets(checker: &Checker<'_>, spec: &SigningSpec, has_endpoints: bool) -> Option<Accepted> {
     let methods = [
         spec.standard_webhooks
             .as_ref()
@@ -75,10 +77,10 @@ fn secrets(case: &Case<'_>, spec: &SigningSpec, has_endpoints: bool) -> Option<A
     for (method, secret, previous) in methods.into_iter().flatten() {
         let at = if method == "like" { AT.to_owned() } else { format!("{AT}.{method}") };
         match (secret, has_endpoints) {
-            (Some(secret), false) => secrets = Some(case.accepted(&at, "secret", secret, previous)),
-            (None, false) => case.error(&format!("{at}.secretFrom"), "required"),
+            (Some(secret), false) => secrets = Some(checker.accepted(&at, "secret", secret, previous)),
+            (None, false) => checker.error(&format!("{at}.secretFrom"), "required"),
             (None, true) if previous.is_none() => {}
-            (_, true) => case.error_with_hint(
+            (_, true) => checker.error_with_hint(
                 AT,
                 "with endpointsFrom, each request is signed with the secret of its endpoint",
                 &format!("remove the secrets of {method}"),

@@ -10,7 +10,7 @@ use queuebox_core::{
     template::{Placeholder, Template, Vocabulary},
 };
 
-use super::{Case, body, repeats};
+use super::{Checker, body, repeats};
 use crate::{
     checked::{self, Origins},
     spec::{
@@ -31,41 +31,41 @@ pub(super) struct Draft {
     pub checked: Option<checked::Source>,
 }
 
-pub(super) fn check(case: &Case<'_>) -> Draft {
-    let Some(spec) = case.spec::<SourceSpec>() else { return Draft::default() };
-    spec.connector.check_exactly_one(case);
+pub(super) fn check(checker: &Checker<'_>) -> Draft {
+    let Some(spec) = checker.spec::<SourceSpec>() else { return Draft::default() };
+    spec.connector.check_exactly_one(checker);
     let consumption = spec.consumption.unwrap_or_default();
-    let mut attributes = Attributes::new(case, &spec);
-    let connector = spec.connector.check(case, &mut attributes);
-    let repeat_rule = repeats::rule(case, &mut attributes);
+    let mut attributes = Attributes::new(checker, &spec);
+    let connector = spec.connector.check(checker, &mut attributes);
+    let repeat_rule = repeats::rule(checker, &mut attributes);
     if spec.payload_format == Some(PayloadFormat::Bytes) {
-        body::bytes(case, &mut attributes);
+        body::bytes(checker, &mut attributes);
     }
-    let topic = topic(case, &spec, consumption, attributes.has_event_type);
+    let topic = topic(checker, &spec, consumption, attributes.has_event_type);
     let initial_delay = spec.initial_delay.map_or(Duration::ZERO, |delay| delay.0);
-    check_publish_time(case, &spec, initial_delay);
-    let scheduled_at_paths = case.paths("spec.scheduledAtPath", spec.scheduled_at_path.as_ref());
-    let transform = case.transform("spec.transform", spec.transform.as_ref());
-    let filter = filter(case, spec.filter.as_ref());
-    body::stored_headers(case, spec.stored_headers.as_deref().unwrap_or_default());
+    check_publish_time(checker, &spec, initial_delay);
+    let scheduled_at_paths = checker.paths("spec.scheduledAtPath", spec.scheduled_at_path.as_ref());
+    let transform = checker.transform("spec.transform", spec.transform.as_ref());
+    let filter = filter(checker, spec.filter.as_ref());
+    body::stored_headers(checker, spec.stored_headers.as_deref().unwrap_or_default());
     if let Some(prefix) = &spec.aggregate_id_prefix {
         let Origins { header, expression, paths } = &attributes.aggregate_id;
         if prefix.contains(char::is_control) {
-            case.error("spec.aggregateIdPrefix", "must not contain control characters");
+            checker.error("spec.aggregateIdPrefix", "must not contain control characters");
         } else if header.is_none() && expression.is_none() && paths.is_empty() {
-            case.warning("spec.aggregateIdPrefix", "has no effect without an aggregate ID; set aggregateIdPath");
+            checker.warning("spec.aggregateIdPrefix", "has no effect without an aggregate ID; set aggregateIdPath");
         }
     }
     let max_silence = spec.max_silence.map(|silence| silence.0);
     // Workers learn of each other's messages only after some seconds.
     if max_silence.is_some_and(|silence| silence < Duration::from_secs(60)) {
-        case.error("spec.maxSilence", "must be at least 1m");
+        checker.error("spec.maxSilence", "must be at least 1m");
     }
     Draft {
         relay: spec.relay_ref.name.clone(),
         http_path: spec.connector.http.as_ref().map(|it| it.path.clone()).filter(|path| !path.is_empty()),
         checked: connector.map(|connector| checked::Source {
-            name: case.object.name.clone(),
+            name: checker.object.name.clone(),
             paused: spec.paused.unwrap_or(false),
             settings: IntakeSettings {
                 consumption,
@@ -112,14 +112,14 @@ pub(crate) struct Attributes<'s> {
 }
 
 impl<'s> Attributes<'s> {
-    fn new(case: &Case<'_>, spec: &'s SourceSpec) -> Self {
+    fn new(checker: &Checker<'_>, spec: &'s SourceSpec) -> Self {
         let key_paths = spec.idempotency_key_path.as_ref();
         let stores_bytes = spec.payload_format == Some(PayloadFormat::Bytes);
         let uses_broker_id = spec.connector.http.is_none() && key_paths.map_or(stores_bytes, OneOrMany::is_empty_list);
         let origins = |at: &str, paths: Option<&OneOrMany>, expression: &Option<String>| Origins {
             header: None,
             expression: expression.clone(),
-            paths: case.paths(at, paths),
+            paths: checker.paths(at, paths),
         };
         let key_paths = key_paths.filter(|_| !uses_broker_id);
         let attributes = Self {
@@ -144,7 +144,7 @@ impl<'s> Attributes<'s> {
             ("spec.eventTypeExpression", &spec.event_type_expression),
         ] {
             if let Some(expression) = expression {
-                case.expression(path, expression, &[]);
+                checker.expression(path, expression, &[]);
             }
         }
         attributes
@@ -168,7 +168,7 @@ impl<'s> Attributes<'s> {
     /// Headers under their own or new names, and `$.id` where nothing is said about the path of the key.
     pub fn use_broker_headers(
         &mut self,
-        case: &Case<'_>,
+        checker: &Checker<'_>,
         at: &str,
         headers: Option<&AttributeHeadersSpec>,
         event_type_from_header: Option<bool>,
@@ -179,7 +179,7 @@ impl<'s> Attributes<'s> {
         let headers = headers.unwrap_or(&default);
         let named = |field: &str, given: Option<&String>, default: &str| {
             let name = given.cloned().unwrap_or_else(|| default.to_owned());
-            case.header_name(&format!("{at}.attributeHeaders.{field}"), &name);
+            checker.header_name(&format!("{at}.attributeHeaders.{field}"), &name);
             Some(name)
         };
         self.idempotency_key.header = named("idempotencyKey", headers.idempotency_key.as_ref(), "x-idempotency-key");
@@ -190,7 +190,7 @@ impl<'s> Attributes<'s> {
         if spec.idempotency_key_path.is_none() && spec.idempotency_key_from.is_none() && !self.uses_broker_id {
             self.idempotency_key.paths = vec!["$.id".to_owned()];
             if spec.idempotency_key_expression.is_none() && spec.trust_idempotency_key != Some(true) {
-                case.warning(
+                checker.warning(
                     "spec.idempotencyKeyPath",
                     "defaults to $.id, so a second event with the same id becomes a dead letter (set a path that differs \
                      for every event, or [] for the id of the broker)",
@@ -200,10 +200,10 @@ impl<'s> Attributes<'s> {
     }
 }
 
-fn topic(case: &Case<'_>, spec: &SourceSpec, consumption: Consumption, has_event_type: bool) -> Option<Template> {
+fn topic(checker: &Checker<'_>, spec: &SourceSpec, consumption: Consumption, has_event_type: bool) -> Option<Template> {
     if consumption == Consumption::Pull {
         if spec.topic.is_some() {
-            case.error_with_hint(
+            checker.error_with_hint(
                 "spec.topic",
                 "a pull Source must not have a topic",
                 "remove it, or set consumption: push",
@@ -212,10 +212,10 @@ fn topic(case: &Case<'_>, spec: &SourceSpec, consumption: Consumption, has_event
         return None;
     }
     let default = if spec.connector.http.is_some() { "{{ eventType }}" } else { "{{ source }}" };
-    let template = case.template("spec.topic", spec.topic.as_deref().unwrap_or(default), Vocabulary::SourceTopic)?;
+    let template = checker.template("spec.topic", spec.topic.as_deref().unwrap_or(default), Vocabulary::SourceTopic)?;
     if template.placeholders().any(|placeholder| *placeholder == Placeholder::EventType) && !has_event_type {
         let origin = if spec.connector.http.is_some() { "http.eventTypeHeader" } else { "eventTypeFromHeader: true" };
-        case.error_with_hint(
+        checker.error_with_hint(
             "spec.topic",
             if spec.topic.is_some() {
                 "uses {{ eventType }}, but this Source does not set an event type"
@@ -228,35 +228,35 @@ fn topic(case: &Case<'_>, spec: &SourceSpec, consumption: Consumption, has_event
     Some(template)
 }
 
-fn check_publish_time(case: &Case<'_>, spec: &SourceSpec, initial_delay: Duration) {
+fn check_publish_time(checker: &Checker<'_>, spec: &SourceSpec, initial_delay: Duration) {
     let given = [
         ("spec.scheduledAtHeader", spec.scheduled_at_header.is_some()),
         ("spec.scheduledAtPath", spec.scheduled_at_path.is_some()),
     ];
     for (path, _) in given.iter().filter(|(_, given)| *given && initial_delay.is_zero()) {
-        case.error_with_hint(
+        checker.error_with_hint(
             path,
             "requires an initialDelay greater than 0",
             "within that delay, messages are sorted by their time",
         );
     }
     if let Some(name) = &spec.scheduled_at_header {
-        case.header_name("spec.scheduledAtHeader", name);
+        checker.header_name("spec.scheduledAtHeader", name);
     }
 }
 
-fn filter(case: &Case<'_>, filter: Option<&FilterSpec>) -> Filter {
+fn filter(checker: &Checker<'_>, filter: Option<&FilterSpec>) -> Filter {
     let Some(filter) = filter else { return Filter::default() };
     let rules = |field: &str, rules: Option<&Vec<FilterRuleSpec>>| {
         let rules = rules.into_iter().flatten().enumerate();
-        rules.filter_map(|(index, rule)| filter_rule(case, &format!("spec.filter.{field}[{index}]"), rule)).collect()
+        rules.filter_map(|(index, rule)| filter_rule(checker, &format!("spec.filter.{field}[{index}]"), rule)).collect()
     };
     Filter { require: rules("require", filter.require.as_ref()), exclude: rules("exclude", filter.exclude.as_ref()) }
 }
 
-fn filter_rule(case: &Case<'_>, at: &str, rule: &FilterRuleSpec) -> Option<Rule> {
-    case.header_name(&format!("{at}.header"), &rule.header);
-    case.exactly_one(
+fn filter_rule(checker: &Checker<'_>, at: &str, rule: &FilterRuleSpec) -> Option<Rule> {
+    checker.header_name(&format!("{at}.header"), &rule.header);
+    checker.exactly_one(
         at,
         &[
             ("equals", rule.equals.is_some()),
@@ -273,7 +273,7 @@ fn filter_rule(case: &Case<'_>, at: &str, rule: &FilterRuleSpec) -> Option<Rule>
         match Pattern::parse(pattern) {
             Ok(pattern) => Test::Matches(pattern),
             Err(error) => {
-                case.error(&format!("{at}.matches"), error.to_string());
+                checker.error(&format!("{at}.matches"), error.to_string());
                 return None;
             }
         }

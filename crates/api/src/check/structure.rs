@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value};
 
-use super::Case;
+use super::Checker;
 use crate::{
     crd::{Kind, QUANTITY, spec_schema},
     names::nearest,
@@ -55,31 +55,31 @@ pub(crate) fn pattern(pattern: &str) -> Option<Check> {
 pub(super) const UNKNOWN_FIELD: &str = "unknown field";
 
 /// The spec without what does not fit.
-pub(super) fn conform(case: &Case<'_>, spec: &Value) -> Map<String, Value> {
-    match node(case, "spec", spec_schema(case.kind), spec) {
+pub(super) fn conform(checker: &Checker<'_>, spec: &Value) -> Map<String, Value> {
+    match node(checker, "spec", spec_schema(checker.kind), spec) {
         Some(Value::Object(spec)) => spec,
         // A spec of another type was reported; the missing fields are reported as well.
-        _ => match node(case, "spec", spec_schema(case.kind), &Value::Object(Map::new())) {
+        _ => match node(checker, "spec", spec_schema(checker.kind), &Value::Object(Map::new())) {
             Some(Value::Object(spec)) => spec,
             _ => Map::new(),
         },
     }
 }
 
-fn node(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
+fn node(checker: &Checker<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
     let keyword = |name: &str| schema.get(name);
     if keyword("format").is_some_and(|format| format == QUANTITY) {
-        return quantity(case, path, value);
+        return quantity(checker, path, value);
     }
     if keyword("x-kubernetes-int-or-string").is_some() {
-        return int_or_string(case, path, value);
+        return int_or_string(checker, path, value);
     }
     match keyword("type").and_then(Value::as_str) {
-        Some("object") => object(case, path, schema, value),
-        Some("array") => array(case, path, schema, value),
-        Some("string") => text(case, path, schema, value),
-        Some("integer") => integer(case, path, schema, value),
-        Some("boolean") => boolean(case, path, schema, value),
+        Some("object") => object(checker, path, schema, value),
+        Some("array") => array(checker, path, schema, value),
+        Some("string") => text(checker, path, schema, value),
+        Some("integer") => integer(checker, path, schema, value),
+        Some("boolean") => boolean(checker, path, schema, value),
         _ => Some(value.clone()),
     }
 }
@@ -96,33 +96,33 @@ fn describe(value: &Value) -> String {
     }
 }
 
-fn wrong(case: &Case<'_>, path: &str, expected: &str, value: &Value) -> Option<Value> {
-    case.error(path, format!("expected {expected}, found {}", describe(value)));
+fn wrong(checker: &Checker<'_>, path: &str, expected: &str, value: &Value) -> Option<Value> {
+    checker.error(path, format!("expected {expected}, found {}", describe(value)));
     None
 }
 
-fn object(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
+fn object(checker: &Checker<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
     let Value::Object(members) = value else {
         let required = schema.get("required").and_then(Value::as_array).map(Vec::as_slice);
         // What has but one field is often written without it.
         if let (Value::String(text), Some([Value::String(only)])) = (value, required) {
-            case.error_with_hint(path, "expected an object, found a string", &format!("use {{{only}: {text}}}"));
+            checker.error_with_hint(path, "expected an object, found a string", &format!("use {{{only}: {text}}}"));
             return None;
         }
-        return wrong(case, path, "an object", value);
+        return wrong(checker, path, "an object", value);
     };
     if let Some(inner) = schema.get("additionalProperties") {
-        return Some(map(case, path, schema, inner, members));
+        return Some(map(checker, path, schema, inner, members));
     }
     let Some(properties) = schema.get("properties").and_then(Value::as_object) else { return Some(value.clone()) };
     let mut out = Map::new();
     for (name, member) in members {
         let at = format!("{path}.{name}");
         match properties.get(name) {
-            None => unknown(case, &at, path, name, properties),
+            None => unknown(checker, &at, path, name, properties),
             Some(_) if member.is_null() => {}
             Some(property) => {
-                if let Some(kept) = node(case, &at, property, member) {
+                if let Some(kept) = node(checker, &at, property, member) {
                     out.insert(name.clone(), kept);
                 }
             }
@@ -130,7 +130,7 @@ fn object(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option<
     }
     for name in schema.get("required").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str) {
         if members.get(name).is_none_or(Value::is_null) {
-            case.error(&format!("{path}.{name}"), "required".to_owned());
+            checker.error(&format!("{path}.{name}"), "required".to_owned());
         }
         if !out.contains_key(name)
             && let Some(property) = properties.get(name)
@@ -158,38 +158,37 @@ fn stand_in(schema: &Value) -> Value {
     }
 }
 
-fn map(case: &Case<'_>, path: &str, schema: &Value, inner: &Value, members: &Map<String, Value>) -> Value {
+fn map(checker: &Checker<'_>, path: &str, schema: &Value, inner: &Value, members: &Map<String, Value>) -> Value {
     if let Some(max) = schema.get("maxProperties").and_then(Value::as_u64)
         && members.len() as u64 > max
     {
-        case.error(path, format!("must have at most {max} entries, found {}", members.len()));
+        checker.error(path, format!("must have at most {max} entries, found {}", members.len()));
     }
     let kept = members
         .iter()
         .filter(|(_, member)| !member.is_null())
-        .filter_map(|(name, member)| Some((name.clone(), node(case, &format!("{path}.{name}"), inner, member)?)));
+        .filter_map(|(name, member)| Some((name.clone(), node(checker, &format!("{path}.{name}"), inner, member)?)));
     Value::Object(kept.collect())
 }
 
-fn array(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
-    let Value::Array(items) = value else { return wrong(case, path, "a list", value) };
+fn array(checker: &Checker<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
+    let Value::Array(items) = value else { return wrong(checker, path, "a list", value) };
     let bound = |name: &str| schema.get(name).and_then(Value::as_u64).and_then(|bound| usize::try_from(bound).ok());
     if bound("minItems").is_some_and(|min| items.len() < min) {
-        case.error(path, "must not be empty".to_owned());
+        checker.error(path, "must not be empty".to_owned());
     }
     if let Some(max) = bound("maxItems").filter(|max| items.len() > *max) {
-        case.error(path, format!("must have at most {max} entries, found {}", items.len()));
+        checker.error(path, format!("must have at most {max} entries, found {}", items.len()));
     }
     let inner = schema.get("items").unwrap_or(&Value::Null);
     // An entry that does not fit keeps its place, so that the paths of the others stay true.
-    let kept = items
-        .iter()
-        .enumerate()
-        .map(|(index, item)| node(case, &format!("{path}[{index}]"), inner, item).unwrap_or_else(|| stand_in(inner)));
+    let kept = items.iter().enumerate().map(|(index, item)| {
+        node(checker, &format!("{path}[{index}]"), inner, item).unwrap_or_else(|| stand_in(inner))
+    });
     Some(Value::Array(kept.collect()))
 }
 
-fn text(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
+fn text(checker: &Checker<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
     let pattern_text = schema.get("pattern").and_then(Value::as_str).unwrap_or_default();
     let choices: Vec<&str> =
         schema.get("enum").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
@@ -197,14 +196,14 @@ fn text(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option<Va
         let expected = match pattern_text {
             DURATION_PATTERN | POSITIVE_DURATION_PATTERN => "a duration such as \"30s\"",
             SIZE_PATTERN | POSITIVE_SIZE_PATTERN => "a size such as \"16MiB\"",
-            _ if !choices.is_empty() => return wrong(case, path, &format!("one of {}", choices.join(", ")), value),
+            _ if !choices.is_empty() => return wrong(checker, path, &format!("one of {}", choices.join(", ")), value),
             _ => "a string",
         };
         if matches!(value, Value::Bool(_) | Value::Number(_)) && expected == "a string" {
-            case.error_with_hint(path, "expected a string, found a number or boolean", "put it in quotes");
+            checker.error_with_hint(path, "expected a string, found a number or boolean", "put it in quotes");
             return None;
         }
-        return wrong(case, path, expected, value);
+        return wrong(checker, path, expected, value);
     };
     if !choices.is_empty() {
         if choices.contains(&text.as_str()) {
@@ -214,35 +213,35 @@ fn text(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option<Va
         let lower = text.to_lowercase();
         let same = choices.iter().find(|choice| choice.to_lowercase() == lower).copied();
         match same.or_else(|| nearest(text, choices.iter().copied())) {
-            Some(near) => case.error_with_hint(path, &message, &format!("did you mean {near}?")),
-            None => case.error(path, message),
+            Some(near) => checker.error_with_hint(path, &message, &format!("did you mean {near}?")),
+            None => checker.error(path, message),
         }
         return None;
     }
     let length = text.chars().count() as u64;
     if schema.get("minLength").and_then(Value::as_u64).is_some_and(|min| length < min) {
-        case.error(path, "must not be empty".to_owned());
+        checker.error(path, "must not be empty".to_owned());
         return None;
     }
     if let Some(Err(message)) = pattern(pattern_text).map(|check| check(text)) {
-        case.error(path, message);
+        checker.error(path, message);
         return None;
     }
     if let Some(max) = schema.get("maxLength").and_then(Value::as_u64).filter(|max| length > *max) {
-        case.error(path, format!("must have at most {max} characters, found {length}"));
+        checker.error(path, format!("must have at most {max} characters, found {length}"));
         return None;
     }
     Some(value.clone())
 }
 
-fn integer(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
-    let Some(number) = value.as_i64() else { return wrong(case, path, "a whole number", value) };
+fn integer(checker: &Checker<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
+    let Some(number) = value.as_i64() else { return wrong(checker, path, "a whole number", value) };
     let bound = |name: &str| schema.get(name).and_then(Value::as_i64);
     let (min, max) = (bound("minimum").unwrap_or(i64::MIN), bound("maximum").unwrap_or(i64::MAX));
     if (min..=max).contains(&number) {
         return Some(number.into());
     }
-    case.error(
+    checker.error(
         path,
         if max >= i64::from(i32::MAX) {
             format!("invalid value {number}: must be at least {min}")
@@ -253,52 +252,52 @@ fn integer(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option
     None
 }
 
-fn boolean(case: &Case<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
+fn boolean(checker: &Checker<'_>, path: &str, schema: &Value, value: &Value) -> Option<Value> {
     if !value.is_boolean() {
-        return wrong(case, path, "true or false", value);
+        return wrong(checker, path, "true or false", value);
     }
     if schema.get("enum").and_then(Value::as_array).is_some_and(|choices| !choices.contains(value)) {
-        case.error(path, format!("unsupported value {value}"));
+        checker.error(path, format!("unsupported value {value}"));
         return None;
     }
     Some(value.clone())
 }
 
-fn int_or_string(case: &Case<'_>, path: &str, value: &Value) -> Option<Value> {
+fn int_or_string(checker: &Checker<'_>, path: &str, value: &Value) -> Option<Value> {
     match value {
         Value::String(_) => Some(value.clone()),
         Value::Number(number) if number.as_i64().is_some_and(|it| i32::try_from(it).is_ok()) => Some(value.clone()),
-        _ => wrong(case, path, "a whole number or a string", value),
+        _ => wrong(checker, path, "a whole number or a string", value),
     }
 }
 
 /// Kubernetes takes any number for a quantity, but its Rust types take only small whole numbers and strings.
-fn quantity(case: &Case<'_>, path: &str, value: &Value) -> Option<Value> {
+fn quantity(checker: &Checker<'_>, path: &str, value: &Value) -> Option<Value> {
     match value {
         Value::Number(number) if number.as_i64().is_none_or(|it| i32::try_from(it).is_err()) => {
             Some(number.to_string().into())
         }
         Value::Number(_) | Value::String(_) => Some(value.clone()),
-        _ => wrong(case, path, "a quantity such as 0.5 or \"256Mi\"", value),
+        _ => wrong(checker, path, "a quantity such as 0.5 or \"256Mi\"", value),
     }
 }
 
 // ---- Unknown fields -------------------------------------------------------------------------------------------------
 
-fn unknown(case: &Case<'_>, at: &str, parent: &str, name: &str, known: &Map<String, Value>) {
+fn unknown(checker: &Checker<'_>, at: &str, parent: &str, name: &str, known: &Map<String, Value>) {
     let mut names: Vec<&str> = known.keys().map(String::as_str).collect();
     names.sort_unstable();
     let message = UNKNOWN_FIELD;
     let lower = name.to_lowercase();
     let same = names.iter().copied().find(|known| known.to_lowercase() == lower);
     if let Some(near) = same.or_else(|| nearest(name, names.iter().copied())) {
-        case.error_with_hint(at, message, &format!("did you mean {near}?"));
+        checker.error_with_hint(at, message, &format!("did you mean {near}?"));
     } else if let Some(owner) = reference_of(name, known) {
-        case.error_with_hint(at, message, &owner);
-    } else if let Some(owner) = owner(case.kind, parent, name) {
-        case.error_with_hint(at, message, &format!("it belongs to {owner}"));
+        checker.error_with_hint(at, message, &owner);
+    } else if let Some(owner) = owner(checker.kind, parent, name) {
+        checker.error_with_hint(at, message, &format!("it belongs to {owner}"));
     } else {
-        case.error_with_hint(at, message, &format!("known here: {}", names.join(", ")));
+        checker.error_with_hint(at, message, &format!("known here: {}", names.join(", ")));
     }
 }
 

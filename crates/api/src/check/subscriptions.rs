@@ -1,18 +1,19 @@
 //! Warns of two Sources on one subscription. The broker gives each message to only one of them.
 
-use super::{Case, source::Draft};
+use super::{Checker, source::Draft};
 use crate::connectors::SourceConnector;
 
-pub(super) fn warn_of_shared(sources: &[(&Case<'_>, Draft)]) {
-    let checked = sources.iter().filter_map(|(case, draft)| Some((*case, draft.checked.as_ref()?)));
+pub(super) fn warn_of_shared(sources: &[(&Checker<'_>, Draft)]) {
+    let checked = sources.iter().filter_map(|(checker, draft)| Some((*checker, draft.checked.as_ref()?)));
     let receiving: Vec<_> = checked.filter(|(_, source)| !source.paused).collect();
-    for (index, (case, source)) in receiving.iter().enumerate() {
+    for (index, (checker, source)) in receiving.iter().enumerate() {
         // In another namespace, the same host name or Secret may mean another broker.
         let mut earlier =
-            receiving[..index].iter().filter(|(other, _)| other.object.namespace == case.object.namespace);
+            receiving[..index].iter().filter(|(other, _)| other.object.namespace == checker.object.namespace);
         let twin = earlier.find_map(|(_, other)| Some((&other.name, shared(&source.connector, &other.connector)?)));
         if let Some((name, (path, advice))) = twin {
-            case.warning(path, format!("Source {name} has it too, so each gets only a part of the messages; {advice}"));
+            checker
+                .warning(path, format!("Source {name} has it too, so each gets only a part of the messages; {advice}"));
         }
     }
 }

@@ -2,14 +2,14 @@
 
 use queuebox_core::template::{Template, Vocabulary};
 
-use super::{Case, http, text_payload, variables};
+use super::{Checker, http, text_payload, variables};
 use crate::{
     checked,
     spec::common::{PayloadAs, TransformSpec},
     value::OneOrMany,
 };
 
-impl Case<'_> {
+impl Checker<'_> {
     pub(crate) fn expression(&self, path: &str, expression: &str, known: &[&str]) {
         if expression.is_empty() {
             return;

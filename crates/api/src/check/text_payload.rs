@@ -2,7 +2,7 @@
 
 use jsonata_core::{ast::AstNode, parser::parse};
 
-use super::Case;
+use super::Checker;
 use crate::spec::common::{PayloadAs, TransformSpec};
 
 /// What the names in a part of an expression refer to.
@@ -14,12 +14,12 @@ pub(super) enum Input {
     Elements,
 }
 
-pub(super) fn check(case: &Case<'_>, path: &str, transform: &TransformSpec, input: Input) {
+pub(super) fn check(checker: &Checker<'_>, path: &str, transform: &TransformSpec, input: Input) {
     if transform.payload_as == Some(PayloadAs::Text)
         && let Ok(ast) = parse(&transform.expression)
         && let Some(field) = field_of_text(&ast, input)
     {
-        case.error_with_hint(
+        checker.error_with_hint(
             &format!("{path}.expression"),
             &format!("reads the field {field}, but with payloadAs Text the payload has no fields"),
             "use the whole text, or remove payloadAs",

@@ -17,7 +17,7 @@ pub use self::identity::{AwsIamSpec, AwsIdentity};
 use super::definition::{DestinationDefinition, PUBLISH_TIMEOUT, SourceDefinition};
 use crate::{
     check::{
-        Case,
+        Checker,
         http::{endpoint, plain_url},
         source::Attributes,
     },
@@ -159,10 +159,10 @@ pub struct SqsSource {
 impl DestinationDefinition for SqsDestination {
     type Spec = SqsDestinationSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec) -> Option<Self> {
         let iam = AwsIamSpec { region: spec.region.clone(), role_arn: spec.role_arn.clone() };
-        let service = queue_service(case, &spec.queue_url, spec.endpoint.as_deref(), &iam);
-        let sending = sending(case, "spec.sqs", service, spec.message_attributes.as_ref(), spec.timeout)?;
+        let service = queue_service(checker, &spec.queue_url, spec.endpoint.as_deref(), &iam);
+        let sending = sending(checker, "spec.sqs", service, spec.message_attributes.as_ref(), spec.timeout)?;
         Some(Self { queue_url: spec.queue_url.clone(), sending })
     }
 
@@ -178,20 +178,20 @@ impl DestinationDefinition for SqsDestination {
 impl DestinationDefinition for SnsDestination {
     type Spec = SnsDestinationSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec) -> Option<Self> {
         let at = "spec.sns";
-        let endpoint = spec.endpoint.as_deref().and_then(|text| endpoint(case, at, text));
+        let endpoint = spec.endpoint.as_deref().and_then(|text| endpoint(checker, at, text));
         let iam = AwsIamSpec { region: spec.region.clone(), role_arn: spec.role_arn.clone() };
         let service = match spec.topic_arn.split(':').collect::<Vec<_>>()[..] {
             ["arn", _, "sns", region, account, name] if !region.is_empty() && !account.is_empty() && is_name(name) => {
-                iam.check(case, at, "topicArn", Some(region)).map(|identity| AwsService { identity, endpoint })
+                iam.check(checker, at, "topicArn", Some(region)).map(|identity| AwsService { identity, endpoint })
             }
             _ => {
-                case.error("spec.sns.topicArn", "must be like arn:aws:sns:eu-west-1:123456789012:orders");
+                checker.error("spec.sns.topicArn", "must be like arn:aws:sns:eu-west-1:123456789012:orders");
                 None
             }
         };
-        let sending = sending(case, at, service, spec.message_attributes.as_ref(), spec.timeout)?;
+        let sending = sending(checker, at, service, spec.message_attributes.as_ref(), spec.timeout)?;
         Some(Self { topic_arn: spec.topic_arn.clone(), sending })
     }
 
@@ -207,12 +207,13 @@ impl DestinationDefinition for SnsDestination {
 impl SourceDefinition for SqsSource {
     type Spec = SqsSourceSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
-        source.use_broker_headers(case, "spec.sqs", spec.attribute_headers.as_ref(), spec.event_type_from_header);
+    fn check(checker: &Checker<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
+        source.use_broker_headers(checker, "spec.sqs", spec.attribute_headers.as_ref(), spec.event_type_from_header);
         let seconds = |field: &str, given: Option<DurationText>, default: u64, max: u64| {
             let time = given.map_or(Duration::from_secs(default), |time| time.0);
             if time.subsec_nanos() != 0 || time.as_secs() > max {
-                case.error(&format!("spec.sqs.{field}"), format!("must be a whole number of seconds, at most {max}s"));
+                checker
+                    .error(&format!("spec.sqs.{field}"), format!("must be a whole number of seconds, at most {max}s"));
             }
             time
         };
@@ -225,22 +226,22 @@ impl SourceDefinition for SqsSource {
                 wait_time: seconds("waitTime", spec.wait_time, 20, 20),
                 concurrency: spec.concurrency.unwrap_or(4) as usize,
             },
-            service: queue_service(case, &spec.queue_url, spec.endpoint.as_deref(), &iam)?,
+            service: queue_service(checker, &spec.queue_url, spec.endpoint.as_deref(), &iam)?,
         })
     }
 }
 
 /// The SDK would send to AWS whatever the host of the queue's URL is. So any other host becomes the endpoint.
-fn queue_service(case: &Case<'_>, queue_url: &str, given: Option<&str>, iam: &AwsIamSpec) -> Option<AwsService> {
+fn queue_service(checker: &Checker<'_>, queue_url: &str, given: Option<&str>, iam: &AwsIamSpec) -> Option<AwsService> {
     let at = "spec.sqs";
-    let given = given.and_then(|text| endpoint(case, at, text));
-    let url = plain_url(case, "spec.sqs.queueUrl", queue_url)?;
+    let given = given.and_then(|text| endpoint(checker, at, text));
+    let url = plain_url(checker, "spec.sqs.queueUrl", queue_url)?;
     if !url.path().rsplit_once('/').is_some_and(|(account, name)| !account.is_empty() && is_name(name)) {
-        case.error("spec.sqs.queueUrl", "must be like https://sqs.eu-west-1.amazonaws.com/123456789012/orders");
+        checker.error("spec.sqs.queueUrl", "must be like https://sqs.eu-west-1.amazonaws.com/123456789012/orders");
         return None;
     }
     let host = url.host_str()?;
-    let identity = iam.check(case, at, "queueUrl", AwsIamSpec::region_of_host(host))?;
+    let identity = iam.check(checker, at, "queueUrl", AwsIamSpec::region_of_host(host))?;
     let is_usual = host == format!("sqs.{}.amazonaws.com", identity.region);
     Some(AwsService { identity, endpoint: given.or_else(|| (!is_usual).then(|| url.origin().ascii_serialization())) })
 }
@@ -252,14 +253,14 @@ fn is_name(name: &str) -> bool {
 }
 
 fn sending(
-    case: &Case<'_>,
+    checker: &Checker<'_>,
     at: &str,
     service: Option<AwsService>,
     message_attributes: Option<&Vec<String>>,
     timeout: Option<DurationText>,
 ) -> Option<AwsSending> {
     for (index, name) in message_attributes.into_iter().flatten().enumerate() {
-        check_attribute_name(case, &format!("{at}.messageAttributes[{index}]"), name);
+        check_attribute_name(checker, &format!("{at}.messageAttributes[{index}]"), name);
     }
     let timeout = timeout.map_or(PUBLISH_TIMEOUT, |timeout| timeout.0);
     Some(AwsSending {
@@ -268,13 +269,13 @@ fn sending(
     })
 }
 
-fn check_attribute_name(case: &Case<'_>, at: &str, name: &str) {
+fn check_attribute_name(checker: &Checker<'_>, at: &str, name: &str) {
     let is_part =
         |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
     let is_reserved = ["aws.", "amazon."].iter().any(|prefix| queuebox_core::headers::has_prefix(name, prefix));
     if !name.split('.').all(is_part) || is_reserved {
         let hint = "use letters, digits, \"_\", \"-\" and single dots, and don't begin with AWS. or Amazon.";
-        case.error_with_hint(at, &format!("invalid name of a message attribute {name:?}"), hint);
+        checker.error_with_hint(at, &format!("invalid name of a message attribute {name:?}"), hint);
     }
 }
 
@@ -288,18 +289,18 @@ impl AwsSending {
     }
 
     /// The fields of a Destination with which no message could be sent.
-    pub(crate) fn check_destination(&self, case: &Case<'_>, spec: &DestinationSpec) {
+    pub(crate) fn check_destination(&self, checker: &Checker<'_>, spec: &DestinationSpec) {
         let sent: Vec<&String> = spec.headers.iter().flatten().map(|it| it.0).filter(|name| self.sends(name)).collect();
         for name in &sent {
-            check_attribute_name(case, &format!("spec.headers.{name}"), name);
+            check_attribute_name(checker, &format!("spec.headers.{name}"), name);
         }
         if self.settings.message_attributes.is_none() && sent.len() > 6 {
             let message = "AWS allows 10 message attributes, and QueueBox sets up to 4; choose with messageAttributes";
-            case.warning("spec.headers", message);
+            checker.warning("spec.headers", message);
         }
         if spec.cloud_events.as_ref().is_some_and(|it| it.mode.unwrap_or_default() == CloudEventsMode::Binary) {
             let message = "Binary needs more than the 10 message attributes that AWS allows";
-            case.error_with_hint("spec.cloudEvents.mode", message, "set mode: Structured");
+            checker.error_with_hint("spec.cloudEvents.mode", message, "set mode: Structured");
         }
     }
 }

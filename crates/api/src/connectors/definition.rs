@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::check::{Case, source::Attributes};
+use crate::check::{Checker, source::Attributes};
 
 /// Default of `timeout`. It may exceed `outbox.claimTimeout`: the lease is renewed while a publish runs.
 pub(super) const PUBLISH_TIMEOUT: Duration = Duration::from_secs(30);
@@ -17,8 +17,8 @@ pub(super) trait DestinationDefinition: Sized {
     /// Default of `limits.maxInFlight`, if it is not that of the Relay.
     const MAX_IN_FLIGHT: Option<u32> = None;
 
-    /// Reports all problems to `case`. After a problem, the result is not used and may be `None`.
-    fn check(case: &Case<'_>, spec: &Self::Spec) -> Option<Self>;
+    /// Reports all problems to `checker`. After a problem, the result is not used and may be `None`.
+    fn check(checker: &Checker<'_>, spec: &Self::Spec) -> Option<Self>;
 
     /// Where it sends, without credentials.
     fn endpoint(&self) -> String;
@@ -33,7 +33,7 @@ pub(super) trait SourceDefinition: Sized {
     type Spec;
 
     /// Like [`DestinationDefinition::check`]. Also tells `source` which headers contain the attributes of a message.
-    fn check(case: &Case<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self>;
+    fn check(checker: &Checker<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self>;
 }
 
 /// What both lists define: a struct with a field for each connector, and an enum of the checked values.
@@ -71,8 +71,8 @@ macro_rules! connectors {
         }
 
         impl $specs {
-            pub(crate) fn check_exactly_one(&self, case: &crate::check::Case<'_>) {
-                case.exactly_one("spec", &[$((stringify!($field), self.$field.is_some())),+]);
+            pub(crate) fn check_exactly_one(&self, checker: &crate::check::Checker<'_>) {
+                checker.exactly_one("spec", &[$((stringify!($field), self.$field.is_some())),+]);
             }
         }
     };
@@ -89,9 +89,9 @@ macro_rules! destinations {
 
         impl DestinationConnectorSpec {
             /// Checks each connector that is set.
-            pub(crate) fn check(&self, case: &crate::check::Case<'_>) -> Option<DestinationConnector> {
+            pub(crate) fn check(&self, checker: &crate::check::Checker<'_>) -> Option<DestinationConnector> {
                 let set = [$(
-                    self.$field.as_ref().and_then(|it| <$checked>::check(case, it)).map(DestinationConnector::$variant)
+                    self.$field.as_ref().and_then(|it| <$checked>::check(checker, it)).map(DestinationConnector::$variant)
                 ),+];
                 set.into_iter().flatten().next_back()
             }
@@ -142,11 +142,11 @@ macro_rules! sources {
             /// Checks each connector that is set.
             pub(crate) fn check(
                 &self,
-                case: &crate::check::Case<'_>,
+                checker: &crate::check::Checker<'_>,
                 source: &mut crate::check::source::Attributes<'_>,
             ) -> Option<SourceConnector> {
                 let set = [$(
-                    self.$field.as_ref().and_then(|it| <$checked>::check(case, it, source)).map(SourceConnector::$variant)
+                    self.$field.as_ref().and_then(|it| <$checked>::check(checker, it, source)).map(SourceConnector::$variant)
                 ),+];
                 set.into_iter().flatten().next_back()
             }

@@ -14,7 +14,7 @@ use serde_with::skip_serializing_none;
 pub use self::destination::{EndpointsFromSpec, HttpDestination, HttpDestinationSpec, HttpUrl, ProxySpec};
 use super::definition::SourceDefinition;
 use crate::{
-    check::{Case, body, handshake, http, inbound_auth::source_auth, source::Attributes},
+    check::{Checker, body, handshake, http, inbound_auth::source_auth, source::Attributes},
     checked::{Handshake, InboundAuth, Origins},
     spec::{handshake::HandshakeSpec, senders::SourceAuthSpec},
 };
@@ -116,23 +116,23 @@ pub struct HttpSource {
     pub handshakes: Vec<Handshake>,
 }
 
-fn with_body(case: &Case<'_>, success: Success, body: Option<ResponseBody>) -> Success {
+fn with_body(checker: &Checker<'_>, success: Success, body: Option<ResponseBody>) -> Success {
     match (body, success) {
         (Some(ResponseBody::None | ResponseBody::Never), Success::Accepted) => Success::AcceptedEmpty,
         (Some(ResponseBody::None | ResponseBody::Never), Success::Ok) => Success::Empty,
         (Some(ResponseBody::Json), Success::Empty) | (Some(_), Success::Twiml) => {
             let message = "the sender of spec.http.auth requires another response";
-            case.error_with_hint("spec.http.responseBody", message, "remove it");
+            checker.error_with_hint("spec.http.responseBody", message, "remove it");
             success
         }
         _ => success,
     }
 }
 
-fn keeps_invalid_elements(case: &Case<'_>, spec: &HttpSourceSpec) -> bool {
+fn keeps_invalid_elements(checker: &Checker<'_>, spec: &HttpSourceSpec) -> bool {
     let has_batches = spec.splits() || spec.cloud_events == Some(true);
     if !has_batches && spec.invalid_elements.is_some() {
-        case.error_with_hint(
+        checker.error_with_hint(
             "spec.http.invalidElements",
             "needs split or cloudEvents",
             "set one of them, or remove it",
@@ -143,16 +143,16 @@ fn keeps_invalid_elements(case: &Case<'_>, spec: &HttpSourceSpec) -> bool {
     has_batches && spec.invalid_elements.map_or(is_sendgrid, |it| it == InvalidElements::DeadLetter)
 }
 
-fn keeps_refused(case: &Case<'_>, spec: &HttpSourceSpec, has_transform: bool) -> bool {
+fn keeps_refused(checker: &Checker<'_>, spec: &HttpSourceSpec, has_transform: bool) -> bool {
     if spec.keep_refused == Some(true) && spec.auth.is_none() {
-        case.error_with_hint(
+        checker.error_with_hint(
             "spec.http.keepRefused",
             "needs auth: only verified webhooks are kept",
             "set auth, or remove it",
         );
     }
     if spec.keep_refused.is_none() && spec.auth.is_some() && has_transform {
-        case.warning(
+        checker.warning(
             "spec.http.keepRefused",
             "refused webhooks are not kept, because the Source has a transform: set true to keep their whole bodies \
              for a replay, or false if the transform removes data that must not reach the database",
@@ -171,22 +171,22 @@ fn is_guaranteed(origins: &Origins, key: DefaultKey) -> bool {
 impl SourceDefinition for HttpSource {
     type Spec = HttpSourceSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
         source.has_event_type |= spec.event_type_header.is_some();
-        http::check_route_path(case, "spec.http.path", &spec.path);
-        let sender = source_auth(case, "spec.http.auth", spec.auth.as_ref());
-        let success = sender.success(case, "spec.http.successStatus", spec.success_status);
+        http::check_route_path(checker, "spec.http.path", &spec.path);
+        let sender = source_auth(checker, "spec.http.auth", spec.auth.as_ref());
+        let success = sender.success(checker, "spec.http.successStatus", spec.success_status);
         let auth = sender.auth;
-        let mut handshakes = handshake::all(case, spec.handshakes.as_deref().unwrap_or_default(), auth.as_ref());
+        let mut handshakes = handshake::all(checker, spec.handshakes.as_deref().unwrap_or_default(), auth.as_ref());
         handshakes.extend(sender.handshakes);
         let secret: Vec<&str> =
             SECRET_HEADERS.into_iter().chain(auth.as_ref().map(InboundAuth::headers).unwrap_or_default()).collect();
         let named = |field: &str, name: Option<&String>| {
             let name = name?;
             let at = format!("spec.http.{field}");
-            case.header_name(&at, name);
+            checker.header_name(&at, name);
             if secret.iter().any(|header| header.eq_ignore_ascii_case(name)) {
-                case.error(&at, format!("{name} is a secret header: it is not stored and cannot be used here"));
+                checker.error(&at, format!("{name} is a secret header: it is not stored and cannot be used here"));
             }
             Some(name.clone())
         };
@@ -203,7 +203,7 @@ impl SourceDefinition for HttpSource {
             source.idempotency_key.header = key.header.map(str::to_owned);
             source.idempotency_key.paths = key.paths.iter().map(|path| (*path).to_owned()).collect();
         } else if !has_key {
-            case.error_with_hint(
+            checker.error_with_hint(
                 "spec",
                 "no idempotency key",
                 "set idempotencyKeyPath, idempotencyKeyExpression or http.idempotencyKeyHeader to the id of the event, \
@@ -212,21 +212,21 @@ impl SourceDefinition for HttpSource {
         }
         source.has_guaranteed_key = spec.cloud_events != Some(true)
             && sender.key.is_some_and(|key| is_guaranteed(&source.idempotency_key, key));
-        body::mode(case, spec, source);
+        body::mode(checker, spec, source);
         let stored_headers = source.spec.stored_headers.as_deref().unwrap_or_default();
-        body::no_secret_is_stored(case, stored_headers, &secret[SECRET_HEADERS.len()..]);
+        body::no_secret_is_stored(checker, stored_headers, &secret[SECRET_HEADERS.len()..]);
         if let Some(name) = source
             .spec
             .scheduled_at_header
             .as_ref()
             .filter(|name| secret.iter().any(|it| it.eq_ignore_ascii_case(name)))
         {
-            case.error("spec.scheduledAtHeader", format!("{name} is a secret header: it cannot be used here"));
+            checker.error("spec.scheduledAtHeader", format!("{name} is a secret header: it cannot be used here"));
         }
-        let success = with_body(case, success, spec.response_body);
+        let success = with_body(checker, success, spec.response_body);
         source.split_path.clone_from(&spec.split_path);
-        source.settings.keeps_invalid_elements = keeps_invalid_elements(case, spec);
-        source.settings.keeps_refused = keeps_refused(case, spec, source.spec.transform.is_some());
+        source.settings.keeps_invalid_elements = keeps_invalid_elements(checker, spec);
+        source.settings.keeps_refused = keeps_refused(checker, spec, source.spec.transform.is_some());
         source.settings.key_from_digest = default_key.is_some_and(|key| key.or_digest);
         Some(Self {
             settings: SourceSettings {

@@ -23,7 +23,7 @@ use super::{
     definition::{DestinationDefinition, PUBLISH_TIMEOUT, SourceDefinition},
 };
 use crate::{
-    check::{Case, source::Attributes},
+    check::{Checker, source::Attributes},
     checked::Tls,
     crd::at_least_one,
     spec::{common::TlsSpec, source::AttributeHeadersSpec},
@@ -74,26 +74,26 @@ pub struct KafkaDestination {
 impl DestinationDefinition for KafkaDestination {
     type Spec = KafkaDestinationSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec) -> Option<Self> {
         let at = "spec.kafka";
         let cluster = check_cluster(
-            case,
+            checker,
             at,
             &KafkaFields { servers: &spec.bootstrap_servers, tls: spec.tls.as_ref(), sasl: spec.sasl.as_ref() },
         );
-        let topic = address(case, at, "topic", spec.topic.as_ref(), spec.topic_from);
-        let key = case.template(
+        let topic = address(checker, at, "topic", spec.topic.as_ref(), spec.topic_from);
+        let key = checker.template(
             &format!("{at}.keyTemplate"),
             spec.key_template.as_deref().unwrap_or("{{ key }}"),
             Vocabulary::Address,
         );
         let key_format = spec.key_format.unwrap_or_default();
         if let Some(key) = &key {
-            check_key(case, key, key_format);
+            check_key(checker, key, key_format);
         }
         let timeout = spec.timeout.map_or(PUBLISH_TIMEOUT, |timeout| timeout.0);
         if timeout < Duration::from_secs(2) {
-            case.error(&format!("{at}.timeout"), "must be at least 2s");
+            checker.error(&format!("{at}.timeout"), "must be at least 2s");
         }
         let allow_auto_create_topics = spec.allow_auto_create_topics.unwrap_or(true);
         let compression = spec.compression.unwrap_or_default();
@@ -120,12 +120,12 @@ impl DestinationDefinition for KafkaDestination {
 }
 
 /// Refuses a template that gives no key of its format, such as `order-{{ key }}` for a number.
-fn check_key(case: &Case<'_>, template: &Template, format: KeyFormat) {
+fn check_key(checker: &Checker<'_>, template: &Template, format: KeyFormat) {
     // Each placeholder gets the shortest valid value.
     let value = if format == KeyFormat::Bytes { "AAAA" } else { "0" };
     let context = TemplateContext { topic: value, ..TemplateContext::default() };
     if let Err(form) = format.encode(template.clone().with_default(value).render(&context)) {
-        case.error("spec.kafka.keyTemplate", format!("must give {form}, because keyFormat is {format:?}"));
+        checker.error("spec.kafka.keyTemplate", format!("must give {form}, because keyFormat is {format:?}"));
     }
 }
 
@@ -175,26 +175,26 @@ pub struct KafkaSource {
 impl SourceDefinition for KafkaSource {
     type Spec = KafkaSourceSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
         let at = "spec.kafka";
-        source.use_broker_headers(case, at, spec.attribute_headers.as_ref(), spec.event_type_from_header);
+        source.use_broker_headers(checker, at, spec.attribute_headers.as_ref(), spec.event_type_from_header);
         for (index, topic) in spec.topics.iter().enumerate() {
             let is_name = topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
             if !topic.is_empty() && !is_name {
-                case.error(
+                checker.error(
                     &format!("{at}.topics[{index}]"),
                     format!("invalid Kafka topic {topic:?}: use letters, digits, \".\", \"_\" and \"-\""),
                 );
             }
             if !topic.is_empty() && spec.topics[..index].contains(topic) {
-                case.error(&format!("{at}.topics[{index}]"), format!("duplicate value {topic:?}"));
+                checker.error(&format!("{at}.topics[{index}]"), format!("duplicate value {topic:?}"));
             }
         }
         source.settings.key_fallback = spec.idempotency_key_fallback.unwrap_or(source.default_key_fallback());
         source.settings.idempotency_from_record_key = spec.idempotency_from_record_key.unwrap_or(false);
         Some(Self {
             cluster: check_cluster(
-                case,
+                checker,
                 at,
                 &KafkaFields { servers: &spec.bootstrap_servers, tls: spec.tls.as_ref(), sasl: spec.sasl.as_ref() },
             ),
@@ -226,14 +226,14 @@ struct KafkaFields<'s> {
     sasl: Option<&'s SaslSpec>,
 }
 
-fn check_cluster(case: &Case<'_>, at: &str, fields: &KafkaFields<'_>) -> KafkaCluster {
-    servers(case, &format!("{at}.bootstrapServers"), fields.servers, |server| {
+fn check_cluster(checker: &Checker<'_>, at: &str, fields: &KafkaFields<'_>) -> KafkaCluster {
+    servers(checker, &format!("{at}.bootstrapServers"), fields.servers, |server| {
         let (host, port) = server.rsplit_once(':').unwrap_or((server, ""));
         (host.is_empty() || port.parse::<u16>().is_err()).then_some("must be a comma-separated list of host:port")
     });
     KafkaCluster {
         bootstrap_servers: fields.servers.to_owned(),
-        tls: case.tls(&format!("{at}.tls"), fields.tls),
-        sasl: fields.sasl.and_then(|spec| sasl::check(case, &format!("{at}.sasl"), spec, fields)),
+        tls: checker.tls(&format!("{at}.tls"), fields.tls),
+        sasl: fields.sasl.and_then(|spec| sasl::check(checker, &format!("{at}.sasl"), spec, fields)),
     }
 }

@@ -19,7 +19,7 @@ use super::{
     definition::{DestinationDefinition, PUBLISH_TIMEOUT, SourceDefinition},
 };
 use crate::{
-    check::{Case, source::Attributes},
+    check::{Checker, source::Attributes},
     crd::at_least_one,
     secret::Reference,
     spec::{
@@ -78,10 +78,10 @@ pub struct NatsDestination {
 impl DestinationDefinition for NatsDestination {
     type Spec = NatsDestinationSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec) -> Option<Self> {
         let at = "spec.nats";
         let connection = check_servers(
-            case,
+            checker,
             at,
             &NatsFields {
                 servers: &spec.servers,
@@ -95,12 +95,12 @@ impl DestinationDefinition for NatsDestination {
                 tls_first: spec.tls_first,
             },
         );
-        let subject = address(case, at, "subject", spec.subject.as_ref(), spec.subject_from);
+        let subject = address(checker, at, "subject", spec.subject.as_ref(), spec.subject_from);
         if spec.jet_stream == Some(false) && spec.domain.is_some() {
-            case.error(&format!("{at}.domain"), "has no effect with jetStream: false");
+            checker.error(&format!("{at}.domain"), "has no effect with jetStream: false");
         }
         if spec.jet_stream == Some(false) {
-            case.warning(
+            checker.warning(
                 &format!("{at}.jetStream"),
                 "without JetStream the server acknowledges nothing, so messages can be lost",
             );
@@ -187,15 +187,15 @@ pub struct NatsSource {
 impl SourceDefinition for NatsSource {
     type Spec = NatsSourceSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
         let at = "spec.nats";
-        source.use_broker_headers(case, at, spec.attribute_headers.as_ref(), spec.event_type_from_header);
+        source.use_broker_headers(checker, at, spec.attribute_headers.as_ref(), spec.event_type_from_header);
         for (field, name) in [("stream", &spec.stream), ("durable", &spec.durable)] {
             if name
                 .chars()
                 .any(|character| character.is_whitespace() || matches!(character, '.' | '*' | '>' | '/' | '\\'))
             {
-                case.error(
+                checker.error(
                     &format!("{at}.{field}"),
                     format!("{name:?} must not contain spaces, \".\", \"*\", \">\" or slashes"),
                 );
@@ -204,7 +204,7 @@ impl SourceDefinition for NatsSource {
         source.settings.key_fallback = spec.idempotency_key_fallback.unwrap_or(source.default_key_fallback());
         Some(Self {
             connection: check_servers(
-                case,
+                checker,
                 at,
                 &NatsFields {
                     servers: &spec.servers,
@@ -243,8 +243,8 @@ struct NatsFields<'s> {
     tls_first: Option<bool>,
 }
 
-fn check_servers(case: &Case<'_>, at: &str, fields: &NatsFields<'_>) -> ConnectionSettings<Reference> {
-    servers(case, &format!("{at}.servers"), fields.servers, |server| {
+fn check_servers(checker: &Checker<'_>, at: &str, fields: &NatsFields<'_>) -> ConnectionSettings<Reference> {
+    servers(checker, &format!("{at}.servers"), fields.servers, |server| {
         let (scheme, rest) = server.split_once("://").unwrap_or(("nats", server));
         if !matches!(scheme, "nats" | "tls") {
             return Some("must be host:port, or a URL that begins with nats:// or tls://");
@@ -254,33 +254,33 @@ fn check_servers(case: &Case<'_>, at: &str, fields: &NatsFields<'_>) -> Connecti
         }
         (rest.is_empty() || rest.contains(char::is_whitespace)).then_some("must contain a host")
     });
-    let login = check_login(case, at, fields);
+    let login = check_login(checker, at, fields);
     let is_invalid = |c: char| c.is_whitespace() || c.is_control() || ".*>".contains(c);
     if fields.domain.is_some_and(|domain| domain.contains(is_invalid)) {
-        case.error(&format!("{at}.domain"), "must not contain whitespace, dots, * or >");
+        checker.error(&format!("{at}.domain"), "must not contain whitespace, dots, * or >");
     }
     ConnectionSettings {
         servers: fields.servers.to_owned(),
         domain: fields.domain.cloned(),
         login,
-        tls: case.tls(&format!("{at}.tls"), fields.tls),
+        tls: checker.tls(&format!("{at}.tls"), fields.tls),
         tls_first: fields.tls_first.unwrap_or(false),
     }
 }
 
-fn check_login(case: &Case<'_>, at: &str, fields: &NatsFields<'_>) -> Login<Reference> {
-    let password = case.optional_reference(&format!("{at}.passwordFrom"), fields.password_from);
-    let token = case.optional_reference(&format!("{at}.tokenFrom"), fields.token_from);
+fn check_login(checker: &Checker<'_>, at: &str, fields: &NatsFields<'_>) -> Login<Reference> {
+    let password = checker.optional_reference(&format!("{at}.passwordFrom"), fields.password_from);
+    let token = checker.optional_reference(&format!("{at}.tokenFrom"), fields.token_from);
     if fields.username.is_some() != fields.password_from.is_some() {
-        case.error(at, "username and passwordFrom must be set together");
+        checker.error(at, "username and passwordFrom must be set together");
     }
     if fields.token_from.is_some() && (fields.username.is_some() || fields.password_from.is_some()) {
-        case.error(at, "set username and passwordFrom, or tokenFrom, not both");
+        checker.error(at, "set username and passwordFrom, or tokenFrom, not both");
     }
-    let credentials = case.optional_reference(&format!("{at}.credentialsFrom"), fields.credentials_from);
-    let nkey = case.optional_reference(&format!("{at}.nkeyFrom"), fields.nkey_from);
+    let credentials = checker.optional_reference(&format!("{at}.credentialsFrom"), fields.credentials_from);
+    let nkey = checker.optional_reference(&format!("{at}.nkeyFrom"), fields.nkey_from);
     let other = if token.is_some() { ("tokenFrom", true) } else { ("passwordFrom", password.is_some()) };
-    case.at_most_one(at, &[other, ("credentialsFrom", credentials.is_some()), ("nkeyFrom", nkey.is_some())]);
+    checker.at_most_one(at, &[other, ("credentialsFrom", credentials.is_some()), ("nkeyFrom", nkey.is_some())]);
     let user =
         fields.username.cloned().zip(password).map(|(username, password)| Login::Password { username, password });
     let logins = [token.map(Login::Token), user, credentials.map(Login::Credentials), nkey.map(Login::NKey)];

@@ -14,7 +14,7 @@ use serde_with::skip_serializing_none;
 
 use super::definition::{DestinationDefinition, PUBLISH_TIMEOUT, SourceDefinition};
 use crate::{
-    check::{Case, http, source::Attributes},
+    check::{Checker, http, source::Attributes},
     crd::rule,
     spec::{DestinationSpec, source::AttributeHeadersSpec},
     value::{DurationText, POSITIVE_DURATION_PATTERN},
@@ -87,15 +87,15 @@ impl PubSubDestinationSpec {
 impl DestinationDefinition for DestinationSettings {
     type Spec = PubSubDestinationSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec) -> Option<Self> {
         if spec.is_ordered() && spec.region.is_none() && spec.endpoint.is_none() {
-            case.error(AT, NEEDS_REGION);
+            checker.error(AT, NEEDS_REGION);
         }
         for (index, name) in spec.message_attributes.iter().flatten().enumerate() {
-            check_attribute(case, &format!("{AT}.messageAttributes[{index}]"), name, "");
+            check_attribute(checker, &format!("{AT}.messageAttributes[{index}]"), name, "");
         }
         Some(Self {
-            topic: resource(case, "topic", &spec.topic, spec.region.as_deref(), spec.endpoint.as_deref()),
+            topic: resource(checker, "topic", &spec.topic, spec.region.as_deref(), spec.endpoint.as_deref()),
             is_ordered: spec.is_ordered(),
             message_attributes: spec.message_attributes.clone(),
             timeout: spec.timeout.map_or(PUBLISH_TIMEOUT, |timeout| timeout.0),
@@ -114,15 +114,15 @@ impl DestinationDefinition for DestinationSettings {
 impl SourceDefinition for SourceSettings {
     type Spec = PubSubSourceSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
-        source.use_broker_headers(case, AT, spec.attribute_headers.as_ref(), spec.event_type_from_header);
+    fn check(checker: &Checker<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
+        source.use_broker_headers(checker, AT, spec.attribute_headers.as_ref(), spec.event_type_from_header);
         let ack_deadline = spec.ack_deadline.map_or(Duration::from_secs(30), |time| time.0);
         if ack_deadline.subsec_nanos() != 0 || !(10..=600).contains(&ack_deadline.as_secs()) {
-            case.error(&format!("{AT}.ackDeadline"), "must be a whole number of seconds from 10s to 10m");
+            checker.error(&format!("{AT}.ackDeadline"), "must be a whole number of seconds from 10s to 10m");
         }
         Some(Self {
             subscription: resource(
-                case,
+                checker,
                 "subscription",
                 &spec.subscription,
                 spec.region.as_deref(),
@@ -135,23 +135,23 @@ impl SourceDefinition for SourceSettings {
     }
 }
 
-fn resource(case: &Case<'_>, field: &str, name: &str, region: Option<&str>, endpoint: Option<&str>) -> Resource {
+fn resource(checker: &Checker<'_>, field: &str, name: &str, region: Option<&str>, endpoint: Option<&str>) -> Resource {
     let at = format!("{AT}.{field}");
     match name.split('/').collect::<Vec<_>>()[..] {
         ["projects", project, kind, id] if is_project(project) && kind.strip_suffix('s') == Some(field) => {
             if !is_id(id) {
                 let hint = "use 3 to 255 letters, digits and -_.~+%, and begin with a letter but not with goog";
-                case.error_with_hint(&at, &format!("invalid name {id:?}"), hint);
+                checker.error_with_hint(&at, &format!("invalid name {id:?}"), hint);
             }
         }
-        _ => case.error(&at, format!("must be like projects/my-project/{field}s/orders")),
+        _ => checker.error(&at, format!("must be like projects/my-project/{field}s/orders")),
     }
     if region.is_some_and(|region| !is_region(region)) {
-        case.error(&format!("{AT}.region"), "must be a region such as europe-west1");
+        checker.error(&format!("{AT}.region"), "must be a region such as europe-west1");
     } else if region.is_some() && endpoint.is_some() {
-        case.warning(&format!("{AT}.region"), "has no effect with endpoint");
+        checker.warning(&format!("{AT}.region"), "has no effect with endpoint");
     }
-    let endpoint = endpoint.and_then(|text| http::endpoint(case, AT, text));
+    let endpoint = endpoint.and_then(|text| http::endpoint(checker, AT, text));
     Resource { name: name.to_owned(), region: region.map(str::to_owned), endpoint }
 }
 
@@ -174,19 +174,19 @@ fn is_region(text: &str) -> bool {
     text.starts_with(char::is_alphabetic) && text.ends_with(char::is_numeric) && consists_of(text, "-")
 }
 
-fn check_attribute(case: &Case<'_>, at: &str, name: &str, value: &str) {
+fn check_attribute(checker: &Checker<'_>, at: &str, name: &str, value: &str) {
     if let Some(problem) = attribute_problem(name, value) {
-        case.error(at, format!("invalid attribute: {problem}"));
+        checker.error(at, format!("invalid attribute: {problem}"));
     }
 }
 
 /// Refuses the other fields of a Destination with which no valid message could be sent.
-pub(crate) fn check_destination(case: &Case<'_>, spec: &DestinationSpec, settings: &DestinationSettings) {
+pub(crate) fn check_destination(checker: &Checker<'_>, spec: &DestinationSpec, settings: &DestinationSettings) {
     for (name, value) in spec.headers.iter().flatten().filter(|(name, _)| settings.sends(name)) {
-        check_attribute(case, &format!("spec.headers.{name}"), name, value);
+        check_attribute(checker, &format!("spec.headers.{name}"), name, value);
     }
     for (name, _) in spec.header_templates.iter().flatten().filter(|(name, _)| settings.sends(name)) {
-        check_attribute(case, &format!("spec.headerTemplates.{name}"), name, "");
+        check_attribute(checker, &format!("spec.headerTemplates.{name}"), name, "");
     }
     let needed: &[&str] = match spec.cloud_events.as_ref().map(|events| events.mode.unwrap_or_default()) {
         Some(CloudEventsMode::Binary) => &["content-type", "ce-specversion", "ce-id", "ce-source", "ce-type"],
@@ -194,6 +194,6 @@ pub(crate) fn check_destination(case: &Case<'_>, spec: &DestinationSpec, setting
         None => &[],
     };
     if !needed.iter().all(|name| settings.sends(name)) {
-        case.error(&format!("{AT}.messageAttributes"), format!("must list {} with cloudEvents", needed.join(", ")));
+        checker.error(&format!("{AT}.messageAttributes"), format!("must list {} with cloudEvents", needed.join(", ")));
     }
 }

@@ -21,7 +21,7 @@ use super::{
     definition::{DestinationDefinition, PUBLISH_TIMEOUT, SourceDefinition},
 };
 use crate::{
-    check::{Case, source::Attributes},
+    check::{Checker, source::Attributes},
     crd::{at_least_one, exactly_one},
     secret::Reference,
     spec::{
@@ -86,10 +86,10 @@ pub struct RabbitMqDestination {
 impl DestinationDefinition for RabbitMqDestination {
     type Spec = RabbitMqDestinationSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec) -> Option<Self> {
         let at = "spec.rabbitmq";
         let login = check_login(
-            case,
+            checker,
             at,
             &RabbitMqFields {
                 url: spec.url.as_ref(),
@@ -99,18 +99,18 @@ impl DestinationDefinition for RabbitMqDestination {
                 tls: spec.tls.as_ref(),
             },
         );
-        let tls = case.tls(&format!("{at}.tls"), spec.tls.as_ref());
-        let exchange = address(case, at, "exchange", spec.exchange.as_ref(), spec.exchange_from);
-        let routing_key = case.template(
+        let tls = checker.tls(&format!("{at}.tls"), spec.tls.as_ref());
+        let exchange = address(checker, at, "exchange", spec.exchange.as_ref(), spec.exchange_from);
+        let routing_key = checker.template(
             &format!("{at}.routingKey"),
             spec.routing_key.as_deref().unwrap_or("{{ topic }}"),
             Vocabulary::RoutingKey,
         );
-        let properties = spec.properties.as_ref().map(|it| it.check(case)).unwrap_or_default();
+        let properties = spec.properties.as_ref().map(|it| it.check(checker)).unwrap_or_default();
         let is_fixed = matches!(&exchange, Some(Address::Template(it)) if it.placeholders().next().is_none());
         let is_default = exchange.as_ref().and_then(Address::fixed) == Some("");
         if is_default && (spec.declare_exchange == Some(true) || spec.exchange_type.is_some()) {
-            case.error(
+            checker.error(
                 &format!("{at}.exchange"),
                 "the default exchange cannot be declared: remove declareExchange and exchangeType",
             );
@@ -190,14 +190,14 @@ pub struct RabbitMqSource {
 impl SourceDefinition for RabbitMqSource {
     type Spec = RabbitMqSourceSpec;
 
-    fn check(case: &Case<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
         let at = "spec.rabbitmq";
-        source.use_broker_headers(case, at, spec.attribute_headers.as_ref(), spec.event_type_from_header);
+        source.use_broker_headers(checker, at, spec.attribute_headers.as_ref(), spec.event_type_from_header);
         if spec.idempotency_key_fallback == Some(KeyFallback::Position) {
-            case.error(&format!("{at}.idempotencyKeyFallback"), "RabbitMQ messages have no position; use Digest");
+            checker.error(&format!("{at}.idempotencyKeyFallback"), "RabbitMQ messages have no position; use Digest");
         }
         let login = check_login(
-            case,
+            checker,
             at,
             &RabbitMqFields {
                 url: spec.url.as_ref(),
@@ -207,7 +207,7 @@ impl SourceDefinition for RabbitMqSource {
                 tls: spec.tls.as_ref(),
             },
         );
-        let tls = case.tls(&format!("{at}.tls"), spec.tls.as_ref());
+        let tls = checker.tls(&format!("{at}.tls"), spec.tls.as_ref());
         Some(Self {
             connection: ConnectionSettings { tls, ..login? },
             settings: SourceSettings {
@@ -230,13 +230,13 @@ struct RabbitMqFields<'s> {
 }
 
 /// Returns the connection without its TLS files.
-fn check_login(case: &Case<'_>, at: &str, fields: &RabbitMqFields<'_>) -> Option<ConnectionSettings<Reference>> {
-    case.exactly_one(at, &[("url", fields.url.is_some()), ("urlFrom", fields.url_from.is_some())]);
-    let reference = case.optional_reference(&format!("{at}.urlFrom"), fields.url_from);
-    let password = case.optional_reference(&format!("{at}.passwordFrom"), fields.password_from);
+fn check_login(checker: &Checker<'_>, at: &str, fields: &RabbitMqFields<'_>) -> Option<ConnectionSettings<Reference>> {
+    checker.exactly_one(at, &[("url", fields.url.is_some()), ("urlFrom", fields.url_from.is_some())]);
+    let reference = checker.optional_reference(&format!("{at}.urlFrom"), fields.url_from);
+    let password = checker.optional_reference(&format!("{at}.passwordFrom"), fields.password_from);
     if fields.url_from.is_some() {
         if fields.username.is_some() || fields.password_from.is_some() {
-            case.error(at, "urlFrom already contains credentials; remove username and passwordFrom");
+            checker.error(at, "urlFrom already contains credentials; remove username and passwordFrom");
         }
         return Some(ConnectionSettings {
             url: BrokerUrl::Secret(reference?),
@@ -246,37 +246,37 @@ fn check_login(case: &Case<'_>, at: &str, fields: &RabbitMqFields<'_>) -> Option
         });
     }
     if fields.username.is_some() != fields.password_from.is_some() {
-        case.error(at, "username and passwordFrom must be set together");
+        checker.error(at, "username and passwordFrom must be set together");
     }
     let (root, at) = (at, format!("{at}.url"));
     let text = fields.url?;
-    let urls = queuebox_core::host_list::url_per_host(text).inspect_err(|reason| case.error(&at, *reason)).ok()?;
+    let urls = queuebox_core::host_list::url_per_host(text).inspect_err(|reason| checker.error(&at, *reason)).ok()?;
     if urls.len() > 1
         && let Some(index) = urls.iter().position(|url| Url::parse(url).is_err())
     {
-        case.error(&at, format!("invalid host or port in entry {} of its hosts", index + 1));
+        checker.error(&at, format!("invalid host or port in entry {} of its hosts", index + 1));
         return None;
     }
     let url = match Url::parse(urls.first()?) {
         Ok(url) if matches!(url.scheme(), "amqp" | "amqps") => url,
         _ => {
-            case.error(&at, "must begin with amqp:// or amqps://");
+            checker.error(&at, "must begin with amqp:// or amqps://");
             return None;
         }
     };
     if url.host_str().is_none_or(str::is_empty) {
-        case.error(&at, "must contain a host");
+        checker.error(&at, "must contain a host");
         return None;
     }
     if url.path() == "/" {
-        case.warning(
+        checker.warning(
             &at,
             "the / at the end selects the virtual host with the empty name; remove it for the virtual host /",
         );
     }
-    case.unused_tls(root, fields.tls, &url, "amqps");
+    checker.unused_tls(root, fields.tls, &url, "amqps");
     if !url.username().is_empty() || url.password().is_some() {
-        case.error_with_hint(
+        checker.error_with_hint(
             &at,
             "must not contain credentials",
             "use username and passwordFrom, or urlFrom for everything",

@@ -104,7 +104,7 @@ pub(super) async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolve
         }
         checked::DatabaseServer::SqlServer(server) => {
             let mut config = sqlserver(relay, server, secrets)?;
-            config.has_access_token = server.oauth2.is_some();
+            config.has_access_token = server.token_source.is_some();
             set_token(&mut config.target, server, secrets).await?;
             move_to_tables!(config, config.schema.as_deref(), &mut warnings);
             let store = Arc::new(SqlServerStore::open(config)?);
@@ -122,7 +122,7 @@ async fn set_token(
     if server.has_google_login() && !cfg!(feature = "gcp") {
         return Err(Fault::misconfigured("gcp_support", format!("googleIam: {}", without_gcp::MISSING)));
     }
-    if let Some(auth) = &server.oauth2 {
+    if let Some(auth) = &server.token_source {
         let field = if server.has_google_login() { "googleIam" } else { "oauth2" };
         let token = Box::pin(access_token(auth, secrets)).await;
         target.password = Some(token.map_err(|reason| Fault::not_connected("token", format!("{field}: {reason}")))?);

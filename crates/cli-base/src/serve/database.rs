@@ -285,7 +285,7 @@ pub fn token_login_fix(relay: &Relay, fault: &Fault) -> Option<&'static str> {
     if fault.code == FaultCode::Login && server.has_google_login() {
         return Some("with googleIam, set no password; add the IAM user, and grant it roles/cloudsql.instanceUser");
     }
-    if fault.code == FaultCode::Login && server.oauth2.is_some() {
+    if fault.code == FaultCode::Login && server.token_source.is_some() {
         return Some("with oauth2, set no password; check oauth2.scope, and create a database user for the identity");
     }
     (fault.code == FaultCode::Login && matches!(server.login, DatabaseLogin::AwsIam { .. }))

@@ -67,7 +67,7 @@ fn refused_login(relay: Option<&Relay>) -> Option<String> {
         DatabaseLogin::Parts { .. } if server.has_google_login() => {
             "database refuses the token; check that the IAM user exists and has roles/cloudsql.instanceUser".to_owned()
         }
-        DatabaseLogin::Parts { .. } if server.oauth2.is_some() => {
+        DatabaseLogin::Parts { .. } if server.token_source.is_some() => {
             format!("database refuses the token; check spec.database.{kind}.oauth2.scope, and that its user exists")
         }
         DatabaseLogin::Parts { username, .. } => {

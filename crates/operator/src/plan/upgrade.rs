@@ -82,7 +82,7 @@ enum Health {
 }
 
 /// One Relay with a Deployment.
-struct Case<'a> {
+struct RelayUpgrade<'a> {
     view: &'a RelayView<'a>,
     live: &'a DeploymentView<'a>,
     turn: &'a Turn,
@@ -125,7 +125,7 @@ pub fn choose(
     let unsettled_for =
         timers.lasting(Problem::Unsettled, !has_wanted && (is_changed || health != Health::Healthy), now);
     let has_own_image = own.image.as_ref().is_some_and(|image| *image != release.image);
-    let case = Case {
+    let subject = RelayUpgrade {
         view,
         live,
         turn,
@@ -140,11 +140,11 @@ pub fn choose(
     };
     if has_wanted {
         // Earlier operators never removed this annotation.
-        let is_awaited = current.is_some() && live.annotation(names::UPGRADE_ANNOTATION) == Some(&case.wanted.1);
-        return case.follow(is_awaited, case.health == Health::Healthy && healthy_for >= trial);
+        let is_awaited = current.is_some() && live.annotation(names::UPGRADE_ANNOTATION) == Some(&subject.wanted.1);
+        return subject.follow(is_awaited, subject.health == Health::Healthy && healthy_for >= trial);
     }
-    let current = current.unwrap_or_else(|| Release::guess(live, own, &case.wanted.0));
-    case.replace(&current, is_changed)
+    let current = current.unwrap_or_else(|| Release::guess(live, own, &subject.wanted.0));
+    subject.replace(&current, is_changed)
 }
 
 /// What holds the upgrade of a Relay.
@@ -212,7 +212,7 @@ fn has_only_current_workers(live: &DeploymentView<'_>) -> bool {
     live.replicas() > 0 && live.is_rolled_out()
 }
 
-impl Case<'_> {
+impl RelayUpgrade<'_> {
     /// The Deployment has the wanted pods. `has_passed`: they have been healthy for the time of a trial.
     fn follow(&self, is_awaited: bool, has_passed: bool) -> Choice {
         let (wanted, digest) = &self.wanted;

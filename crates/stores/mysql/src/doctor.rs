@@ -74,17 +74,17 @@ impl MysqlStore {
         self.prepare().await.ok();
         let is_read_only = !self.db.conn().await?.writable().await?;
         let mut findings = self.examine_server(is_read_only).await?;
-        let look = self.look().await?;
-        let version = match self.verify(&look).await {
+        let actual = self.read_schema().await?;
+        let version = match self.verify(&actual).await {
             Ok(version) => version,
             Err(error) => {
                 findings.push(findings::unusable_tables(&error));
                 return Ok(findings);
             }
         };
-        findings.extend(findings::tables(self.notes(&look, version).await));
+        findings.extend(findings::tables(self.notes(&actual, version).await));
         findings
-            .extend(self.local_times(&self.local_columns(&look)).await?.as_ref().map(queuebox_sql::hazards::finding));
+            .extend(self.local_times(&self.local_columns(&actual)).await?.as_ref().map(queuebox_sql::hazards::finding));
         let partitions = self.db.rows_once(PARTITIONS, Args::new().bind(self.names.outbox())).await?;
         findings.extend(findings::partitions(partitions.len()));
         // It would refuse the statements that show the rights.

@@ -6,7 +6,7 @@
 
 use queuebox_core::ports::schema::{Hazard, HazardKind};
 use queuebox_sql::{
-    Word,
+    Condition,
     hazards::{hazard, unserved_outbox},
     names::is_schema_name,
 };
@@ -56,7 +56,7 @@ impl MysqlStore {
                 continue;
             }
             let names = self.names.in_schema(&database);
-            let waiting = match self.rows_if_allowed(&names.render(IS_UNSERVED, &[Word::Workers])).await? {
+            let waiting = match self.rows_if_allowed(&names.render(IS_UNSERVED, &[Condition::Workers])).await? {
                 Some(rows) => rows,
                 None => self.rows_if_allowed(&names.render(IS_UNSERVED, &[])).await?.unwrap_or_default(),
             };

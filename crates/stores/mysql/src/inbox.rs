@@ -153,7 +153,7 @@ impl PlainInsert<Mysql> for MysqlStore {
         let mut stored = HashSet::new();
         for rows in rows.chunks(KEYS) {
             let keys = vec!["(?, ?)"; rows.len()].join(", ");
-            let sql = self.names.render(&fill(STORED, &[("keys", &keys)]), &self.words());
+            let sql = self.names.render(&fill(STORED, &[("keys", &keys)]), &self.conditions());
             let args = rows
                 .iter()
                 .fold(Args::new(), |args, (_, row)| args.bind(row.source.as_str()).bind(row.idempotency_key.as_str()));
@@ -353,7 +353,8 @@ impl Inbox for MysqlStore {
     }
 
     async fn set_aside(&self, fence: &Fence, id: Uuid, error: Option<&str>) -> Result<bool, Fault> {
-        let error = error.map(|error| self.tables.get().fit.cut_error(queuebox_core::ports::Scope::Inbox, error));
+        let error =
+            error.map(|error| self.tables.get().adaptations.cut_error(queuebox_core::ports::Scope::Inbox, error));
         Ok(self.set_row_aside(fence, id, error).await?)
     }
 

@@ -16,7 +16,7 @@ use queuebox_core::{
         lanes::{LaneOwnership, LaneRow, Registration, Take, WorkerRow},
     },
 };
-use queuebox_sql::Word;
+use queuebox_sql::Condition;
 
 use crate::{
     MysqlStore,
@@ -145,8 +145,8 @@ impl MysqlStore {
 
     /// Renders a template whose lines depend on the column `health`.
     fn health_sql(&self, template: &'static str, has_health: bool) -> Arc<str> {
-        let words: &[Word] = if has_health { &[Word::Health] } else { &[] };
-        self.tables.get().statement(&[template], has_health.into(), |tables| tables.render(template, words))
+        let conditions: &[Condition] = if has_health { &[Condition::Health] } else { &[] };
+        self.tables.get().statement(&[template], has_health.into(), |tables| tables.render(template, conditions))
     }
 
     async fn register_worker(&self, new: &Registration) -> Result<(), Error> {

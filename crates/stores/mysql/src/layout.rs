@@ -2,7 +2,7 @@
 
 use queuebox_core::Fault;
 use queuebox_sql::{
-    Word,
+    Condition,
     header_columns::HeaderColumn,
     refresh::Refresh,
     snapshot::{CurrentTables, TableLayout},
@@ -52,14 +52,14 @@ impl TableLayout for Layout {
         expand(template, &|name, argument| self.fragment(name, argument))
     }
 
-    fn words(&self) -> Vec<(bool, Word)> {
+    fn conditions(&self) -> Vec<(bool, Condition)> {
         vec![
-            (self.has_loose_key, Word::LooseKey),
-            (!self.header_columns.is_empty(), Word::HeaderColumns),
-            (self.deletes_sent, Word::Delete),
-            (self.has_indexes, Word::Indexes),
-            (self.forwarded_attempts.is_some(), Word::Attempts),
-            (self.is_mariadb, Word::Mariadb),
+            (self.has_loose_key, Condition::LooseKey),
+            (!self.header_columns.is_empty(), Condition::HeaderColumns),
+            (self.deletes_sent, Condition::Delete),
+            (self.has_indexes, Condition::Indexes),
+            (self.forwarded_attempts.is_some(), Condition::Attempts),
+            (self.is_mariadb, Condition::Mariadb),
         ]
     }
 }

@@ -37,7 +37,7 @@ use std::sync::Arc;
 
 use queuebox_core::{Fault, ports::Fence};
 use queuebox_sql::{
-    Names, Quote, Word,
+    Condition, Names, Quote,
     snapshot::{CurrentTables, Snapshot},
 };
 use sqlx::{Row as _, mysql::MySqlRow};
@@ -88,8 +88,8 @@ impl MysqlStore {
     }
 
     /// Words of the conditional lines in templates.
-    fn words(&self) -> Vec<Word> {
-        self.tables.get().words()
+    fn conditions(&self) -> Vec<Condition> {
+        self.tables.get().conditions()
     }
 
     /// Fails unless the worker's row has this token and an unexpired lease. Also says when the server is read-only.

@@ -3,13 +3,13 @@
 use queuebox_core::ports::schema::Hazard;
 use queuebox_sql::hazards;
 
-use crate::{MysqlStore, doctor::ZONE_OFFSET, error::Error, schema::Look};
+use crate::{MysqlStore, doctor::ZONE_OFFSET, error::Error, schema::ActualSchema};
 
 impl MysqlStore {
     /// The quoted names of the columns whose default is the time of the session.
-    pub(crate) fn local_columns(&self, look: &Look) -> Vec<String> {
+    pub(crate) fn local_columns(&self, actual: &ActualSchema) -> Vec<String> {
         let is_local = |name: &&str| {
-            let column = look.column(&self.names, "outbox", name).filter(|column| column.base_type() == "datetime");
+            let column = actual.column(&self.names, "outbox", name).filter(|column| column.base_type() == "datetime");
             let default = column.and_then(|column| column.default.as_deref()).unwrap_or_default().to_lowercase();
             ["current_timestamp", "now(", "sysdate("].iter().any(|now| default.trim_start_matches('(').starts_with(now))
         };

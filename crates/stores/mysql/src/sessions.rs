@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use queuebox_core::ports::blocker::{Blocker, Waiter};
 use queuebox_sql::{
-    Word,
+    Condition,
     hanging::{Sessions, TextRows},
     statement,
     template::fill,
@@ -63,8 +63,8 @@ async fn ask(conn: &mut MySqlConnection, sql: Arc<str>) -> Result<TextRows, sqlx
 impl MysqlStore {
     pub(crate) async fn find_blocker(&self, waiter: Waiter) -> Option<Blocker> {
         let tables = format!("'{}', '{}'", self.names.outbox(), self.names.inbox());
-        let words: &[Word] = if waiter == Waiter::Migration { &[Word::Migration] } else { &[] };
-        let render = |template| self.names.render(&fill(template, &[("tables", &tables)]), words).into();
+        let conditions: &[Condition] = if waiter == Waiter::Migration { &[Condition::Migration] } else { &[] };
+        let render = |template| self.names.render(&fill(template, &[("tables", &tables)]), conditions).into();
         self.db.hanging().find_blocker(&[STANDBY, TABLE_LOCKS, ROW_LOCKS, OWN_WAITS].map(render)).await
     }
 }

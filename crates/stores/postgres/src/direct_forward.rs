@@ -6,7 +6,7 @@ use queuebox_core::{
     message::{Forward, NewInboxRow},
     ports::inbox::AdmittedAndForwarded,
 };
-use queuebox_sql::Word;
+use queuebox_sql::Condition;
 
 use crate::{PostgresStore, error::Error, inbox::received, row_reader::RowReader};
 
@@ -47,8 +47,9 @@ impl PostgresStore {
             .bind(forwards.iter().map(|row| row.outbox_id).collect::<Vec<_>>())
             .bind(forwards.iter().map(|row| row.headers.as_str()).collect::<Vec<_>>())
             .bind(attempts);
-        let words = [Word::Direct].into_iter().chain(attempts.map(|_| Word::Attempts)).collect();
-        let sql = self.variant(ADMIT_AND_FORWARD, attempts.is_some().into(), || (ADMIT_AND_FORWARD.to_owned(), words));
+        let conditions = [Condition::Direct].into_iter().chain(attempts.map(|_| Condition::Attempts)).collect();
+        let sql =
+            self.variant(ADMIT_AND_FORWARD, attempts.is_some().into(), || (ADMIT_AND_FORWARD.to_owned(), conditions));
         let returned = match self.db.rows_at_once(&sql, args).await {
             // The inbox must take messages whatever is wrong with the outbox.
             Err(error) if error.code().is_some() => {

@@ -13,7 +13,7 @@ use crate::{
     db::{Args, Mode},
     error::Error,
     row_reader::RowReader,
-    schema::Look,
+    schema::ActualSchema,
 };
 
 const SERVER: &str = "
@@ -75,8 +75,8 @@ impl PostgresStore {
             findings.push(failure(&code.name(), what, &advice));
             return Ok(findings);
         }
-        let look = self.look(&self.names).await?;
-        let version = match self.verify(&look).await {
+        let actual = self.read_schema(&self.names).await?;
+        let version = match self.verify(&actual).await {
             Ok(version) => version,
             Err(error) => {
                 findings.push(findings::unusable_tables(&error));
@@ -86,9 +86,9 @@ impl PostgresStore {
         };
         self.tables.amend(|layout| {
             let (objects, has_inbox_trigger) = (layout.objects.clone(), layout.has_inbox_trigger);
-            *layout = crate::layout::Layout { objects, has_inbox_trigger, ..self.layout_of(&look) };
+            *layout = crate::layout::Layout { objects, has_inbox_trigger, ..self.layout_of(&actual) };
         });
-        findings.extend(findings::tables(self.notes(&look, version, Mode::Direct)));
+        findings.extend(findings::tables(self.notes(&actual, version, Mode::Direct)));
         let rights = self.examine_rights().await?;
         if rights.level == "ok" {
             findings.push(self.examine_states().await?);
@@ -98,8 +98,8 @@ impl PostgresStore {
         findings.extend(self.local_times().await?.as_ref().map(queuebox_sql::hazards::finding));
         findings.extend(self.partitions(&self.names).await?.and_then(|all| findings::partitions(all.len())));
         findings.extend(self.examine_applications().await?);
-        findings.push(self.examine_indexes(&look, version).await?);
-        findings.push(self.examine_plans(&look).await?);
+        findings.push(self.examine_indexes(&actual, version).await?);
+        findings.push(self.examine_plans(&actual).await?);
         Ok(findings)
     }
 
@@ -218,13 +218,13 @@ impl PostgresStore {
         Ok(())
     }
 
-    async fn examine_indexes(&self, look: &Look, version: u32) -> Result<Finding, Error> {
+    async fn examine_indexes(&self, actual: &ActualSchema, version: u32) -> Result<Finding, Error> {
         let mut broken = Vec::new();
         for row in &self.db.rows(&self.sql(BROKEN_INDEXES), Args::new()).await? {
             broken.push(RowReader::of(row).next::<String>()?);
         }
         Ok(if broken.is_empty() {
-            findings::indexes(&self.all_missing_indexes(look, version))
+            findings::indexes(&self.all_missing_indexes(actual, version))
         } else {
             let detail = format!("invalid, because their creation was interrupted: {}", broken.join(", "));
             warning("indexes", &detail, "drop them, then run \"queuebox migrate\"")

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use queuebox_core::ports::schema::{Finding, Hazard, HazardKind};
 use queuebox_sql::{
-    Word,
+    Condition,
     findings::{ok, warning},
     hazards::{self, SEQUENCE_MARGIN, SEQUENCE_RAISED},
 };
@@ -267,7 +267,8 @@ impl PostgresStore {
 
     /// `None` if the server refuses: the table is not this Relay's, so it may be locked, or have other types.
     async fn is_unserved(&self, schema: &str, has_workers: bool) -> Result<Option<bool>, Error> {
-        let sql = self.names.in_schema(schema).render(IS_UNSERVED, if has_workers { &[Word::Workers] } else { &[] });
+        let sql =
+            self.names.in_schema(schema).render(IS_UNSERVED, if has_workers { &[Condition::Workers] } else { &[] });
         match self.glance(&sql.into(), Args::new()).await {
             Ok(rows) => rows.first().map(|row| RowReader::of(row).next()).transpose(),
             Err(error) if error.code().is_some() && !error.ends_connection() => Ok(None),

@@ -59,7 +59,7 @@ impl HistoryStore for PostgresStore {
 )
 UPDATE {name} {alias} SET {assignments} FROM locked l WHERE {id} = l.id RETURNING {id}"
         );
-        let sql = self.tables.get().render(&template, &self.words());
+        let sql = self.tables.get().render(&template, &self.conditions());
         Ok(self.ids(&sql.into(), Args::new().bind(ids)).await?)
     }
 

@@ -18,7 +18,7 @@ use queuebox_core::{
     },
 };
 use queuebox_sql::{
-    Admission, Word, payload,
+    Admission, Condition, payload,
     rows::{Cells, consumption, push_row, stored_message},
 };
 
@@ -314,7 +314,7 @@ impl PostgresStore {
         let (sql, args) = match self.forwarded_attempts() {
             None => (self.fenced(FORWARD), args),
             Some(attempts) => {
-                let make = || (FORWARD.to_owned(), vec![Word::Locks, Word::Attempts]);
+                let make = || (FORWARD.to_owned(), vec![Condition::Locks, Condition::Attempts]);
                 (self.variant(FORWARD, 1, make), args.bind(attempts))
             }
         };
@@ -423,7 +423,8 @@ impl Inbox for PostgresStore {
     }
 
     async fn set_aside(&self, fence: &Fence, id: Uuid, error: Option<&str>) -> Result<bool, Fault> {
-        let error = error.map(|error| self.tables.get().fit.cut_error(queuebox_core::ports::Scope::Inbox, error));
+        let error =
+            error.map(|error| self.tables.get().adaptations.cut_error(queuebox_core::ports::Scope::Inbox, error));
         let args = Args::new().bind(fence.worker.as_str()).bind(fence.token).bind(id).bind(error);
         let rows = self.db.rows(&self.fenced(SET_ASIDE), args).await?;
         Ok(!crate::outbox::fenced_ids(&rows)?.is_empty())

@@ -5,7 +5,7 @@ use queuebox_core::{
     Fault,
     ports::insert::{Insert, NewMessage},
 };
-use queuebox_sql::Word;
+use queuebox_sql::Condition;
 
 use crate::{PostgresStore, db::Args};
 
@@ -22,7 +22,7 @@ impl Insert for PostgresStore {
     async fn insert(&self, message: NewMessage<'_>) -> Result<(), Fault> {
         let NewMessage { id, topic, key, payload, headers, binary } = message;
         let args = Args::new().bind(id).bind(topic).bind(key);
-        let is_binary = self.tables.get().optional.has(Word::BinaryPayload);
+        let is_binary = self.tables.get().optional.has(Condition::BinaryPayload);
         let args = if is_binary { args.bind(payload.as_bytes()) } else { args.bind(payload) }.bind(headers);
         let (sql, args) = match binary {
             None => (INSERT, args),

@@ -2,7 +2,7 @@
 
 use queuebox_core::Fault;
 use queuebox_sql::{
-    Word,
+    Condition,
     header_columns::HeaderColumn,
     refresh::Refresh,
     snapshot::{CurrentTables, TableLayout},
@@ -53,8 +53,8 @@ impl TableLayout for Layout {
         expand(template, &|name, argument| self.fragment(name, argument))
     }
 
-    fn words(&self) -> Vec<(bool, Word)> {
-        vec![(self.is_partitioned, Word::Partitioned), (!self.header_columns.is_empty(), Word::HeaderColumns)]
+    fn conditions(&self) -> Vec<(bool, Condition)> {
+        vec![(self.is_partitioned, Condition::Partitioned), (!self.header_columns.is_empty(), Condition::HeaderColumns)]
     }
 }
 

@@ -39,7 +39,7 @@ mod wake;
 use std::sync::Arc;
 
 use queuebox_core::Fault;
-use queuebox_sql::{Names, Quote, Word, snapshot::CurrentTables};
+use queuebox_sql::{Condition, Names, Quote, snapshot::CurrentTables};
 
 pub use config::{Pooler, PostgresConfig, Target, Tls, TlsMode, UrlError, WakeUp};
 pub use error::{Error, classify};
@@ -94,24 +94,24 @@ impl PostgresStore {
 
     /// The statement of a template, see [`template`]. A `{fence}` in it takes no lock.
     fn sql(&self, template: &'static str) -> Arc<str> {
-        self.variant(template, 0, || (template.to_owned(), self.words()))
+        self.variant(template, 0, || (template.to_owned(), self.conditions()))
     }
 
     /// A statement that is put together once per variant; `name` tells it from others.
-    fn variant(&self, name: &'static str, bits: u32, make: impl FnOnce() -> (String, Vec<Word>)) -> Arc<str> {
+    fn variant(&self, name: &'static str, bits: u32, make: impl FnOnce() -> (String, Vec<Condition>)) -> Arc<str> {
         self.tables.get().statement(&[name], bits, |tables| {
-            let (template, words) = make();
-            tables.render(&template, &words)
+            let (template, conditions) = make();
+            tables.render(&template, &conditions)
         })
     }
 
     /// Words of the conditional lines in templates.
-    fn words(&self) -> Vec<Word> {
-        if self.config.on_sent_delete { vec![Word::Delete] } else { Vec::new() }
+    fn conditions(&self) -> Vec<Condition> {
+        if self.config.on_sent_delete { vec![Condition::Delete] } else { Vec::new() }
     }
 
     /// A statement behind the fence that writes.
     fn fenced(&self, template: &'static str) -> Arc<str> {
-        self.variant(template, 0, || (template.to_owned(), [self.words(), vec![Word::Locks]].concat()))
+        self.variant(template, 0, || (template.to_owned(), [self.conditions(), vec![Condition::Locks]].concat()))
     }
 }

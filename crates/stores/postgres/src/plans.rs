@@ -22,7 +22,7 @@ use crate::{
     db::Args,
     error::Error,
     row_reader::RowReader,
-    schema::{Look, indexes},
+    schema::{ActualSchema, indexes},
 };
 
 /// Below this a wrong plan costs nothing, and the server is right to read the whole table.
@@ -57,7 +57,7 @@ impl PostgresStore {
         ]
     }
 
-    pub(crate) async fn examine_plans(&self, look: &Look) -> Result<Finding, Error> {
+    pub(crate) async fn examine_plans(&self, actual: &ActualSchema) -> Result<Finding, Error> {
         let large = self.db.rows(&self.sql(LARGE), Args::new().bind(ROWS_WORTH_A_PLAN)).await?;
         let large = large.iter().map(|row| RowReader::of(row).next()).collect::<Result<Vec<String>, _>>()?;
         let (mut slow, mut statements) = (Vec::new(), Vec::new());
@@ -78,10 +78,10 @@ impl PostgresStore {
             // An index that has the column further back is searched too, but from end to end, and its rows are then sorted.
             let sorts = |node: &Value| node["Node Type"] == "Sort";
             // With few rows the server may prefer another index, so the plan alone proves nothing.
-            match self.missing_index(look, table, index, true) {
+            match self.missing_index(actual, table, index, true) {
                 Some(statement) if !any_node(&plan, &searches) || any_node(&plan, &sorts) => {
                     slow.push(format!("{purpose} (no index on {}.{column})", table.key));
-                    statements.push(self.qualified(look).render(&statement, &[]).trim().to_owned());
+                    statements.push(self.qualified(actual).render(&statement, &[]).trim().to_owned());
                 }
                 _ if any_node(&plan, &walks) => slow.push(format!("{purpose} (reads a whole table)")),
                 _ => {}

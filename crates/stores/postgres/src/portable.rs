@@ -22,7 +22,7 @@ fn bind(values: Vec<Value>) -> Args {
 
 impl PostgresStore {
     pub(crate) async fn run_portable(&self, statement: Statement) -> Result<Vec<PgRow>, Error> {
-        let sql = self.tables.get().render(&statement.template, &self.words());
+        let sql = self.tables.get().render(&statement.template, &self.conditions());
         let args = bind(statement.values);
         match statement.execution {
             Execution::AdHoc => self.db.rows_planned(&sql.into(), args).await,
@@ -84,7 +84,7 @@ impl Portable for PostgresStore {
     }
 
     async fn count_changed(&self, statement: Statement) -> Result<u64, Fault> {
-        let sql = self.tables.get().render(&statement.template, &self.words()) + " RETURNING 1";
+        let sql = self.tables.get().render(&statement.template, &self.conditions()) + " RETURNING 1";
         Ok(self.db.rows_or_rollback(&sql.into(), bind(statement.values)).await?.len() as u64)
     }
 

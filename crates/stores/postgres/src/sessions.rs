@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use queuebox_core::ports::blocker::{Blocker, Waiter};
 use queuebox_sql::{
-    Word,
+    Condition,
     hanging::{Sessions, TextRows},
     statement,
 };
@@ -53,7 +53,8 @@ async fn ask(conn: &mut PgConnection, sql: Arc<str>) -> Result<TextRows, sqlx::E
 
 impl PostgresStore {
     pub(crate) async fn find_blocker(&self, waiter: Waiter) -> Option<Blocker> {
-        let holders = self.names.render(HOLDERS, if waiter == Waiter::Migration { &[Word::Migration] } else { &[] });
+        let holders =
+            self.names.render(HOLDERS, if waiter == Waiter::Migration { &[Condition::Migration] } else { &[] });
         self.db.hanging().find_blocker(&[STANDBY.into(), holders.into()]).await
     }
 }

@@ -1,7 +1,7 @@
 //! The columns of the two tables, and the lists of them that statements share.
 
 use crate::{
-    Word,
+    Condition,
     optional::{OUTBOX_BYTES, OUTBOX_CONTENT_TYPE, columns_of},
     tables::{INBOX, OUTBOX},
 };
@@ -61,14 +61,14 @@ pub const INTRODUCED: [(u32, &str, &str); 26] = [
 ];
 
 /// Fills the placeholders `{attributes PATTERN}` and `{content PATTERN}`: the pattern once for each column, with its name for `*`.
-/// `words` name the [optional columns](crate::optional) that are there.
-pub fn list(words: &[Word], name: &str, pattern: &str) -> Option<String> {
+/// `conditions` name the [optional columns](crate::optional) that are there.
+pub fn list(conditions: &[Condition], name: &str, pattern: &str) -> Option<String> {
     let items: Vec<String> = match name {
-        "attributes" => ATTRIBUTES.into_iter().map(|column| attribute(words, column, pattern)).collect(),
+        "attributes" => ATTRIBUTES.into_iter().map(|column| attribute(conditions, column, pattern)).collect(),
         "content" => {
-            let columns = CONTENT.concat().into_iter().filter(|column| !is_missing(words, column));
-            let bytes = words.contains(&OUTBOX_BYTES).then_some("payload_bytes");
-            let has_type = words.contains(&OUTBOX_CONTENT_TYPE) || words.contains(&Word::TypedText);
+            let columns = CONTENT.concat().into_iter().filter(|column| !is_missing(conditions, column));
+            let bytes = conditions.contains(&OUTBOX_BYTES).then_some("payload_bytes");
+            let has_type = conditions.contains(&OUTBOX_CONTENT_TYPE) || conditions.contains(&Condition::TypedText);
             let columns = columns.chain(bytes).chain(has_type.then_some("content_type"));
             columns.map(|column| pattern.replace('*', column)).collect()
         }
@@ -78,15 +78,16 @@ pub fn list(words: &[Word], name: &str, pattern: &str) -> Option<String> {
 }
 
 /// Fills the pattern for one attribute. An optional column that is missing keeps its place in the row, and is read as NULL.
-fn attribute(words: &[Word], column: &'static str, pattern: &str) -> String {
+fn attribute(conditions: &[Condition], column: &'static str, pattern: &str) -> String {
     // Every database takes this NULL for a text.
-    let value = if is_missing(words, column) { "NULLIF('', '')" } else { "o.{o.*}" };
+    let value = if is_missing(conditions, column) { "NULLIF('', '')" } else { "o.{o.*}" };
     pattern.replace("o.{o.*}", value).replace('*', column)
 }
 
 /// Whether `name` is an optional column of the outbox that statements cannot use.
-fn is_missing(words: &[Word], name: &'static str) -> bool {
-    columns_of("outbox").any(|optional| optional == name) && !words.contains(&Word::Column { table: "outbox", name })
+fn is_missing(conditions: &[Condition], name: &'static str) -> bool {
+    columns_of("outbox").any(|optional| optional == name)
+        && !conditions.contains(&Condition::Column { table: "outbox", name })
 }
 
 /// The placeholder for the name of a column of `outbox` or `inbox`.

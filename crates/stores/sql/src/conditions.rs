@@ -1,7 +1,7 @@
 //! The conditional lines of templates.
 //!
-//! A line that ends in `--if WORD` stays only if that [`Word`] holds. One that ends in `--unless WORD` stays only if the word
-//! does not hold. A line may have several conditions, and needs all of them. An unknown word is an error.
+//! A line that ends in `--if NAME` stays only if that [`Condition`] holds, and one that ends in `--unless NAME` only if it
+//! does not. A line may have several conditions, and needs all of them. An unknown condition is an error.
 
 use std::str::FromStr;
 
@@ -9,7 +9,7 @@ use crate::optional;
 
 /// A fact about the server, the tables or one call, on which lines of SQL depend. Templates write it in snake case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Word {
+pub enum Condition {
     /// Forwarded rows get a value for `max_attempts`.
     Attempts,
     /// The column `payload` of the outbox holds bytes.
@@ -61,15 +61,15 @@ pub enum Word {
     },
 }
 
-/// A template has a condition that is no [`Word`].
+/// A template has a condition that is no [`Condition`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("unknown word {0:?} in a condition of a statement")]
-pub struct UnknownWord(pub String);
+pub struct UnknownCondition(pub String);
 
-impl FromStr for Word {
-    type Err = UnknownWord;
+impl FromStr for Condition {
+    type Err = UnknownCondition;
 
-    fn from_str(text: &str) -> Result<Self, UnknownWord> {
+    fn from_str(text: &str) -> Result<Self, UnknownCondition> {
         Ok(match text {
             "attempts" => Self::Attempts,
             "binary_payload" => Self::BinaryPayload,
@@ -92,12 +92,12 @@ impl FromStr for Word {
             "typed_text" => Self::TypedText,
             "updated_at" => Self::UpdatedAt,
             "workers" => Self::Workers,
-            _ => Self::optional_column(text).ok_or_else(|| UnknownWord(text.to_owned()))?,
+            _ => Self::optional_column(text).ok_or_else(|| UnknownCondition(text.to_owned()))?,
         })
     }
 }
 
-impl Word {
+impl Condition {
     fn optional_column(text: &str) -> Option<Self> {
         let (table, column) = match text.split_once('.')? {
             ("o", column) => ("outbox", column),
@@ -113,19 +113,19 @@ impl Word {
 ///
 /// # Errors
 /// A line has an unknown word, whether the line would stay or not.
-pub fn select_lines<'t>(template: &'t str, words: &[Word]) -> Result<Vec<&'t str>, UnknownWord> {
-    template.lines().filter_map(|line| select_line(line, words).transpose()).collect()
+pub fn select_lines<'t>(template: &'t str, conditions: &[Condition]) -> Result<Vec<&'t str>, UnknownCondition> {
+    template.lines().filter_map(|line| select_line(line, conditions).transpose()).collect()
 }
 
-fn select_line<'t>(line: &'t str, words: &[Word]) -> Result<Option<&'t str>, UnknownWord> {
+fn select_line<'t>(line: &'t str, conditions: &[Condition]) -> Result<Option<&'t str>, UnknownCondition> {
     const IF: &str = "--if ";
     const UNLESS: &str = "--unless ";
     let last_mark = |text: &str| [IF, UNLESS].into_iter().filter_map(|mark| Some((text.rfind(mark)?, mark))).max();
     let mut text = line;
     let mut stays = true;
     while let Some((place, mark)) = last_mark(text) {
-        let word: Word = text[place + mark.len()..].trim().parse()?;
-        stays &= words.contains(&word) == (mark == IF);
+        let word: Condition = text[place + mark.len()..].trim().parse()?;
+        stays &= conditions.contains(&word) == (mark == IF);
         text = text[..place].trim_end();
     }
     Ok(stays.then_some(text))
@@ -143,11 +143,11 @@ mod tests {
     #[test]
     fn lines_follow_their_words() {
         let template = "a --if delete\nb --unless delete\nc";
-        assert_eq!(select_lines(template, &[Word::Delete]).unwrap(), ["a", "c"]);
+        assert_eq!(select_lines(template, &[Condition::Delete]).unwrap(), ["a", "c"]);
         assert_eq!(select_lines(template, &[]).unwrap(), ["b", "c"]);
         let both = "a --if sent --unless failed\nb --unless failed --unless sent";
-        assert_eq!(select_lines(both, &[Word::Sent]).unwrap(), ["a"]);
-        assert_eq!(select_lines(both, &[Word::Sent, Word::Failed]).unwrap(), [""; 0]);
+        assert_eq!(select_lines(both, &[Condition::Sent]).unwrap(), ["a"]);
+        assert_eq!(select_lines(both, &[Condition::Sent, Condition::Failed]).unwrap(), [""; 0]);
         assert_eq!(select_lines(both, &[]).unwrap(), ["b"]);
     }
 
@@ -160,7 +160,7 @@ mod tests {
             ("a --if o.topic", "o.topic"),
             ("a --if i.first_due_at", "i.first_due_at"),
         ] {
-            assert_eq!(select_lines(template, &[]), Err(UnknownWord(word.to_owned())));
+            assert_eq!(select_lines(template, &[]), Err(UnknownCondition(word.to_owned())));
         }
     }
 
@@ -190,7 +190,7 @@ mod tests {
             assert_eq!(names.try_render(template, &[]).err(), None, "{}", file.display());
             for argument in template.split("{optional ").skip(1) {
                 let word = argument.split(' ').next().unwrap();
-                assert_eq!(word.parse::<Word>().err(), None, "{}", file.display());
+                assert_eq!(word.parse::<Condition>().err(), None, "{}", file.display());
             }
         }
         let conditional = templates.iter().filter(|(_, template)| template.contains("--if ")).count();

@@ -7,7 +7,7 @@ use queuebox_core::{FaultCode, headers};
 use serde_json::{Map, Value};
 
 use crate::{
-    Names, Word,
+    Condition, Names,
     columns::OUTBOX_COLUMNS,
     errors::Misconfigured,
     optional::{self, OptionalColumns},
@@ -103,7 +103,8 @@ pub fn copied_headers(
 /// The names of all outbox columns that QueueBox reads.
 pub(crate) fn used<'n>(names: &'n Names, found: &OptionalColumns) -> impl Iterator<Item = &'n str> {
     let is_read = |&name: &&'static str| {
-        found.has(Word::Column { table: "outbox", name }) || (name == "content_type" && found.has(Word::TypedText))
+        found.has(Condition::Column { table: "outbox", name })
+            || (name == "content_type" && found.has(Condition::TypedText))
     };
     let optional = optional::columns_of("outbox").filter(is_read);
     let own = OUTBOX_COLUMNS.into_iter().chain(optional).map(|column| names.outbox_column(column));

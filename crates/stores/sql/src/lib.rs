@@ -3,7 +3,7 @@
 //! | Task | Modules |
 //! |---|---|
 //! | Write statements | [`template`], [`conditions`], [`names`], [`columns`], [`optional`] |
-//! | Know the tables | [`tables`], [`snapshot`], [`refresh`], [`fit`], [`constraints`] |
+//! | Know the tables | [`tables`], [`snapshot`], [`refresh`], [`adaptations`], [`constraints`] |
 //! | Read rows | [`rows`], [`payload`], [`header_columns`], [`unreadable`], [`loaded`], [`dead_keys`] |
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`tls_bridge`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`takeover`], [`ownership`] |
@@ -19,6 +19,7 @@
 //!   Only [`trigger`] quotes other names, which it has found in the catalog.
 //! - Code that needs `sqlx::AssertSqlSafe` calls [`statement`] instead.
 
+pub mod adaptations;
 pub mod admission;
 pub mod backdate;
 pub mod cancel;
@@ -36,7 +37,6 @@ pub mod errors;
 pub mod expiry;
 pub mod findings;
 pub mod finished;
-pub mod fit;
 mod forwarded_attempts;
 pub mod hanging;
 pub mod hazards;
@@ -74,7 +74,7 @@ pub mod waiting;
 use std::sync::Arc;
 
 pub use admission::Admission;
-pub use conditions::Word;
+pub use conditions::Condition;
 pub use dialect::Dialect;
 pub use forwarded_attempts::ForwardedAttempts;
 pub use migrations::{Applied, Catalog, Found, Migration, Plan, PlanError, Step, plan};

@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 pub use crate::columns::{INBOX_COLUMNS, OUTBOX_COLUMNS};
 use crate::{
-    conditions::{UnknownWord, Word, select_lines},
+    conditions::{Condition, UnknownCondition, select_lines},
     optional,
 };
 
@@ -310,17 +310,17 @@ impl Names {
     /// [`Snapshot::render`](crate::snapshot::Snapshot::render).
     ///
     /// A template with an unknown word is a mistake in QueueBox. Its statement is the error message, which no database runs.
-    pub fn render(&self, template: &str, words: &[Word]) -> String {
-        self.try_render(template, words).unwrap_or_else(|error| {
+    pub fn render(&self, template: &str, conditions: &[Condition]) -> String {
+        self.try_render(template, conditions).unwrap_or_else(|error| {
             tracing::error!(%error, "cannot render a statement");
             error.to_string()
         })
     }
 
-    pub(crate) fn try_render(&self, template: &str, words: &[Word]) -> Result<String, UnknownWord> {
+    pub(crate) fn try_render(&self, template: &str, conditions: &[Condition]) -> Result<String, UnknownCondition> {
         let template = &crate::template::expand(template, &crate::erasure::not_erased);
         let mut sql = String::with_capacity(template.len() + template.len() / 4);
-        for line in select_lines(template, words)? {
+        for line in select_lines(template, conditions)? {
             self.render_line(line, &mut sql);
             sql.push('\n');
         }

@@ -14,7 +14,7 @@ use queuebox_core::{
 };
 
 use crate::{
-    Dialect, Names, Word,
+    Condition, Dialect, Names,
     columns::{INBOX_COLUMNS, OUTBOX_COLUMNS, placeholder},
     errors::Misconfigured,
     names::camel_case,
@@ -38,18 +38,18 @@ pub enum Kind {
     Other,
 }
 
-pub(crate) const OUTBOX_BYTES: Word = Word::Column { table: "outbox", name: "payload_bytes" };
-pub(crate) const OUTBOX_CONTENT_TYPE: Word = Word::Column { table: "outbox", name: "content_type" };
+pub(crate) const OUTBOX_BYTES: Condition = Condition::Column { table: "outbox", name: "payload_bytes" };
+pub(crate) const OUTBOX_CONTENT_TYPE: Condition = Condition::Column { table: "outbox", name: "content_type" };
 
 /// The inbox can store a binary payload.
-pub const INBOX_BYTES: Word = Word::Column { table: "inbox", name: "payload_bytes" };
-const INBOX_CONTENT_TYPE: Word = Word::Column { table: "inbox", name: "content_type" };
+pub const INBOX_BYTES: Condition = Condition::Column { table: "inbox", name: "payload_bytes" };
+const INBOX_CONTENT_TYPE: Condition = Condition::Column { table: "inbox", name: "content_type" };
 
 /// The columns of the inbox for a binary payload.
-const RECEIVED_BYTES: [Word; 2] = [INBOX_BYTES, INBOX_CONTENT_TYPE];
+const RECEIVED_BYTES: [Condition; 2] = [INBOX_BYTES, INBOX_CONTENT_TYPE];
 
 /// A received payload is of no use unless it can be forwarded, so the inbox takes bytes only with all of these columns.
-const FOR_RECEIVED_BYTES: [Word; 4] = [OUTBOX_BYTES, OUTBOX_CONTENT_TYPE, INBOX_BYTES, INBOX_CONTENT_TYPE];
+const FOR_RECEIVED_BYTES: [Condition; 4] = [OUTBOX_BYTES, OUTBOX_CONTENT_TYPE, INBOX_BYTES, INBOX_CONTENT_TYPE];
 
 /// Lists the optional columns of the outbox and the inbox, each with its table and what it must hold.
 fn all() -> impl Iterator<Item = (&'static Table, &'static Column, Kind)> {
@@ -79,16 +79,16 @@ pub fn additions<C>(tables: &Tables<C>, names: &Names) -> Vec<Change> {
     added.map(|(table, column, _)| Change::AddColumn(table, column)).collect()
 }
 
-fn word_of(table: &Table, column: &Column) -> Word {
-    Word::Column { table: table.key, name: column.name }
+fn condition_of(table: &Table, column: &Column) -> Condition {
+    Condition::Column { table: table.key, name: column.name }
 }
 
 /// Which of them the check found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OptionalColumns {
-    words: Vec<Word>,
+    conditions: Vec<Condition>,
     /// For the word of each column that cannot be used: what to do about it.
-    advice: Vec<(Word, String)>,
+    advice: Vec<(Condition, String)>,
     /// No migration reaches these tables.
     is_renamed: bool,
 }
@@ -107,7 +107,7 @@ impl Names {
     ) -> Result<OptionalColumns, Misconfigured> {
         let mut found = OptionalColumns { is_renamed: !self.renamed().is_empty(), ..OptionalColumns::default() };
         for (listed_table, listed_column, wanted) in all() {
-            let word = word_of(listed_table, listed_column);
+            let condition = condition_of(listed_table, listed_column);
             let table = listed_table.key;
             let column = listed_column.name;
             let name = self.column(table, column);
@@ -128,7 +128,7 @@ impl Names {
                 }
                 _ if self.is_taken(table, column) => format!("{table} column {name:?} has another use; set {field}"),
                 Some(kind) if kind == wanted || (kind, wanted) == (Kind::LongText, Kind::Text) => {
-                    found.words.push(word);
+                    found.conditions.push(condition);
                     continue;
                 }
                 Some(_) => format!("{table} column {name:?} must have type {type_name}; change it, or set {field}"),
@@ -138,21 +138,21 @@ impl Names {
                     if kind_of(table, column).is_none() { FaultCode::IncompleteSchema } else { FaultCode::Schema };
                 return Err(Misconfigured { code, detail: format!("{field}: {advice}") });
             }
-            found.advice.push((word, advice));
+            found.advice.push((condition, advice));
         }
         if kind_of("outbox", "payload") == Some(Kind::Binary) {
-            found.words.push(Word::BinaryPayload);
+            found.conditions.push(Condition::BinaryPayload);
         } else {
             if self.has_typed_payload && found.has(OUTBOX_CONTENT_TYPE) {
-                found.words.push(Word::TypedText);
+                found.conditions.push(Condition::TypedText);
             }
             if !found.has(OUTBOX_BYTES) {
                 // Then it is the application's own column, which may not allow NULL.
-                found.words.retain(|word| *word != OUTBOX_CONTENT_TYPE);
+                found.conditions.retain(|condition| *condition != OUTBOX_CONTENT_TYPE);
             }
         }
-        if !FOR_RECEIVED_BYTES.iter().all(|word| found.words.contains(word)) {
-            found.words.retain(|word| !RECEIVED_BYTES.contains(word));
+        if !FOR_RECEIVED_BYTES.iter().all(|condition| found.conditions.contains(condition)) {
+            found.conditions.retain(|condition| !RECEIVED_BYTES.contains(condition));
         }
         Ok(found)
     }
@@ -168,29 +168,30 @@ impl Names {
 
 impl OptionalColumns {
     /// The words of the conditional lines that stay.
-    pub(crate) fn words(&self) -> &[Word] {
-        &self.words
+    pub(crate) fn conditions(&self) -> &[Condition] {
+        &self.conditions
     }
 
     /// Whether statements use all of them that hold content.
     pub(crate) fn is_complete(&self) -> bool {
-        all().all(|(table, column, kind)| kind == Kind::Time || self.has(word_of(table, column)))
+        all().all(|(table, column, kind)| kind == Kind::Time || self.has(condition_of(table, column)))
     }
 
     /// Whether statements use an optional column, or read the payload in one of its other forms.
-    pub fn has(&self, word: Word) -> bool {
-        self.words.contains(&word)
+    pub fn has(&self, condition: Condition) -> bool {
+        self.conditions.contains(&condition)
     }
 
     /// Why an optional column cannot be used, and what adds it.
     pub fn lack(&self, table: &str, column: &str) -> Option<String> {
         let (table, column, _) = all().find(|(of, own, _)| of.key == table && own.name == column)?;
-        let word = word_of(table, column);
-        if self.has(word) {
+        let condition = condition_of(table, column);
+        if self.has(condition) {
             return None;
         }
-        let is_needed =
-            |other: &Word| *other == word || (RECEIVED_BYTES.contains(&word) && FOR_RECEIVED_BYTES.contains(other));
+        let is_needed = |other: &Condition| {
+            *other == condition || (RECEIVED_BYTES.contains(&condition) && FOR_RECEIVED_BYTES.contains(other))
+        };
         let advice = self.advice.iter().filter(|(other, _)| is_needed(other));
         let advice: Vec<&str> = advice.map(|(_, text)| text.as_str()).collect();
         let migrate = if self.is_renamed { "" } else { "run \"queuebox migrate\", or change the tables yourself: " };
@@ -206,25 +207,27 @@ impl OptionalColumns {
 }
 
 /// The text of one of this module's placeholders.
-pub(crate) fn fragment(words: &[Word], name: &str, arguments: &str) -> Option<String> {
+pub(crate) fn fragment(conditions: &[Condition], name: &str, arguments: &str) -> Option<String> {
     let mut arguments = arguments.split(" | ");
     let (first, second) = (arguments.next()?, arguments.next());
     if name == "optional" {
         // With an unknown word, the placeholder stays in the statement, and the database refuses it.
-        let word = first.parse().ok()?;
-        return Some(if words.contains(&word) { second? } else { arguments.next().unwrap_or("NULL") }.to_owned());
+        let condition = first.parse().ok()?;
+        return Some(
+            if conditions.contains(&condition) { second? } else { arguments.next().unwrap_or("NULL") }.to_owned(),
+        );
     }
     let part = name.strip_prefix("payload_")?;
     let column = |name: &str| format!("{}.{{{first}.{name}}}", second.unwrap_or(first));
     let table = if first == "o" { "outbox" } else { "inbox" };
-    let optional = |name| words.contains(&Word::Column { table, name }).then(|| column(name));
-    let is_binary = first == "o" && words.contains(&Word::BinaryPayload);
+    let optional = |name| conditions.contains(&Condition::Column { table, name }).then(|| column(name));
+    let is_binary = first == "o" && conditions.contains(&Condition::BinaryPayload);
     let or = |otherwise: String| match optional("content_type") {
         Some(content_type) => format!("COALESCE({content_type}, {otherwise})"),
         None => otherwise,
     };
-    let text_type =
-        (first == "o" && words.contains(&Word::TypedText)).then(|| format!("NULLIF({}, '')", column("content_type")));
+    let text_type = (first == "o" && conditions.contains(&Condition::TypedText))
+        .then(|| format!("NULLIF({}, '')", column("content_type")));
     Some(match (part, optional("payload_bytes"), is_binary) {
         ("text", _, false) => column("payload"),
         ("text", _, true) | ("bytes", None, false) => "NULL".to_owned(),

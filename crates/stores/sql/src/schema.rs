@@ -10,9 +10,9 @@ use queuebox_core::{FaultCode, ports::schema::SchemaReport};
 
 use crate::{
     Applied, Catalog, Found, Names, Plan, PlanError,
+    adaptations::{Adaptations, Capacity},
     columns::{INBOX_COLUMNS, INTRODUCED, OUTBOX_COLUMNS, OWN_COLUMNS},
     errors::Misconfigured,
-    fit::{Capacity, Fit},
     header_columns::{self, HeaderColumn},
     migrations::{check_baseline, plan, verify},
     takeover,
@@ -237,11 +237,11 @@ impl<C> Tables<C> {
     }
 
     /// How workers adapt to the columns.
-    pub fn fit(&self, names: &Names) -> Fit
+    pub fn adaptations(&self, names: &Names) -> Adaptations
     where
         C: ColumnType,
     {
-        Fit::of(names, |table, column| self.column(names, table, column).map(C::capacity))
+        Adaptations::of(names, |table, column| self.column(names, table, column).map(C::capacity))
     }
 
     /// Refuses all columns of a type that workers cannot use.

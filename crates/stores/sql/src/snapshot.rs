@@ -10,8 +10,9 @@ use std::{collections::HashMap, sync::Arc};
 use parking_lot::{Mutex, RwLock};
 
 use crate::{
-    Names, Word, columns,
-    fit::Fit,
+    Condition, Names,
+    adaptations::Adaptations,
+    columns,
     health_column::HealthColumn,
     optional::{self, OptionalColumns},
     template::expand,
@@ -23,7 +24,7 @@ pub trait TableLayout: Clone + PartialEq + Send + Sync {
     fn expand(&self, template: &str) -> String;
 
     /// The words of conditional lines, each with whether it holds.
-    fn words(&self) -> Vec<(bool, Word)>;
+    fn conditions(&self) -> Vec<(bool, Condition)>;
 }
 
 /// What a check finds on every database.
@@ -48,28 +49,28 @@ pub struct Snapshot<L> {
     /// The optional columns that statements use.
     pub optional: OptionalColumns,
     /// How statements adapt to the columns of an application.
-    pub fit: Fit,
+    pub adaptations: Adaptations,
     /// `None` until the first check.
     pub checked: Option<Checked>,
     statements: Mutex<HashMap<StatementKey, Arc<str>>>,
 }
 
 impl<L: TableLayout> Snapshot<L> {
-    /// The words of the conditional lines that stay.
-    pub fn words(&self) -> Vec<Word> {
-        let own = self.layout.words().into_iter().filter_map(|(holds, word)| holds.then_some(word));
-        own.chain(self.optional.words().iter().copied()).collect()
+    /// The conditions that hold for these tables.
+    pub fn conditions(&self) -> Vec<Condition> {
+        let own = self.layout.conditions().into_iter().filter_map(|(holds, condition)| holds.then_some(condition));
+        own.chain(self.optional.conditions().iter().copied()).collect()
     }
 
-    /// The statement of a [template](crate::template). The lines with one of `more_words` stay too.
-    pub fn render(&self, template: &str, more_words: &[Word]) -> String {
-        let words = [more_words, &self.words()].concat();
+    /// The statement of a [template](crate::template). The lines with one of `more_conditions` stay too.
+    pub fn render(&self, template: &str, more_conditions: &[Condition]) -> String {
+        let conditions = [more_conditions, &self.conditions()].concat();
         let shared = |name: &str, argument: &str| {
-            columns::list(&words, name, argument)
-                .or_else(|| optional::fragment(&words, name, argument))
-                .or_else(|| self.fit.fragment(name, argument))
+            columns::list(&conditions, name, argument)
+                .or_else(|| optional::fragment(&conditions, name, argument))
+                .or_else(|| self.adaptations.fragment(name, argument))
         };
-        self.names.render(&expand(&self.layout.expand(template), &shared), &words)
+        self.names.render(&expand(&self.layout.expand(template), &shared), &conditions)
     }
 
     /// A statement that `make` renders once for each `variant` of these `templates`.
@@ -99,7 +100,7 @@ impl<L: TableLayout> CurrentTables<L> {
             names,
             layout,
             optional: OptionalColumns::default(),
-            fit: Fit::default(),
+            adaptations: Adaptations::default(),
             checked: None,
             statements: Mutex::default(),
         };
@@ -131,7 +132,7 @@ impl<L: TableLayout> CurrentTables<L> {
                 names,
                 layout,
                 optional,
-                fit: current.fit.clone(),
+                adaptations: current.adaptations.clone(),
                 checked,
                 statements: Mutex::default(),
             });
@@ -147,12 +148,18 @@ pub struct Check<'t, L> {
 
 impl<L> Check<'_, L> {
     /// Makes its findings the current snapshot.
-    pub fn finish(self, layout: L, optional: OptionalColumns, fit: Fit, checked: Checked) {
+    pub fn finish(self, layout: L, optional: OptionalColumns, adaptations: Adaptations, checked: Checked) {
         self.tables.health_column.forget();
         let mut current = self.tables.snapshot.write();
         let names = current.names.clone();
-        *current =
-            Arc::new(Snapshot { names, layout, optional, fit, checked: Some(checked), statements: Mutex::default() });
+        *current = Arc::new(Snapshot {
+            names,
+            layout,
+            optional,
+            adaptations,
+            checked: Some(checked),
+            statements: Mutex::default(),
+        });
     }
 }
 
@@ -166,8 +173,8 @@ mod tests {
             template.to_owned()
         }
 
-        fn words(&self) -> Vec<(bool, Word)> {
-            vec![(*self, Word::Indexes)]
+        fn conditions(&self) -> Vec<(bool, Condition)> {
+            vec![(*self, Condition::Indexes)]
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! A statement is a template with placeholders, `{name}` or `{name argument}`. They are filled in this order:
 //! 1. the store's own [fragments](fragment), which its `template.rs` lists,
-//! 2. [lists of columns](crate::columns::list), [optional columns](crate::optional) and those of [`crate::fit`],
+//! 2. [lists of columns](crate::columns::list), [optional columns](crate::optional) and those of [`crate::adaptations`],
 //! 3. [names of tables and columns](crate::names).
 //!
 //! A [conditional line](crate::conditions) is kept or dropped. Other braces stay as they are. Values are never part of a template:

@@ -10,7 +10,7 @@ use queuebox_core::{
         lanes::{LaneOwnership, LaneRow, Registration, Take, WorkerRow},
     },
 };
-use queuebox_sql::Word;
+use queuebox_sql::Condition;
 use sqlx::Row as _;
 
 use crate::{
@@ -103,9 +103,12 @@ impl SqliteStore {
 
     /// Renders a template whose lines depend on the column `health`.
     fn health_sql(&self, template: &'static str, has_health: bool) -> sqlx::AssertSqlSafe<Arc<str>> {
-        let words: &[Word] = if has_health { &[Word::Health] } else { &[] };
+        let conditions: &[Condition] = if has_health { &[Condition::Health] } else { &[] };
         queuebox_sql::statement(
-            self.inner.tables.get().statement(&[template], has_health.into(), |tables| tables.render(template, words)),
+            self.inner
+                .tables
+                .get()
+                .statement(&[template], has_health.into(), |tables| tables.render(template, conditions)),
         )
     }
 

@@ -2,7 +2,7 @@
 
 use queuebox_core::Fault;
 use queuebox_sql::{
-    Word,
+    Condition,
     header_columns::{HeaderColumn, copied_headers, members},
     refresh::Refresh,
     snapshot::{CurrentTables, TableLayout},
@@ -39,11 +39,11 @@ impl TableLayout for Layout {
         })
     }
 
-    fn words(&self) -> Vec<(bool, Word)> {
+    fn conditions(&self) -> Vec<(bool, Condition)> {
         vec![
-            (!self.header_columns.is_empty(), Word::HeaderColumns),
-            (self.push_index.is_some(), Word::PushIndex),
-            (self.forwarded_attempts.is_some(), Word::Attempts),
+            (!self.header_columns.is_empty(), Condition::HeaderColumns),
+            (self.push_index.is_some(), Condition::PushIndex),
+            (self.forwarded_attempts.is_some(), Condition::Attempts),
         ]
     }
 }

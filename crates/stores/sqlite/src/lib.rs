@@ -13,6 +13,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod actual;
 mod alive;
 mod chunks;
 mod classify;
@@ -24,7 +25,6 @@ mod inbox;
 mod insert;
 mod lanes;
 mod layout;
-mod look;
 mod missing;
 mod outbox;
 mod own_tables;

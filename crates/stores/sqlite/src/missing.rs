@@ -11,7 +11,7 @@ use queuebox_sql::{
     },
 };
 
-use crate::{CATALOG, SqliteStore, look::Look};
+use crate::{CATALOG, SqliteStore, actual::ActualSchema};
 
 /// The statements of the migrations that create each table with its indexes: the table, the version of the file, and the places
 /// in the file. They have checks and computed defaults, which the list lacks because SQLite cannot add those to a table.
@@ -42,9 +42,9 @@ fn place(change: &Change) -> (Option<usize>, u8) {
 
 impl SqliteStore {
     /// Lists the changes without which workers cannot run. If there are any, the table of pauses is among them too.
-    pub(crate) fn required_changes(&self, look: &Look) -> Vec<Change> {
+    pub(crate) fn required_changes(&self, actual: &ActualSchema) -> Vec<Change> {
         let is_required = |change: Change| change.is_required() || is_outdated_table(change);
-        let mut changes = compare(look, self.names());
+        let mut changes = compare(actual, self.names());
         let lacks_something = changes.iter().copied().any(is_required);
         changes.retain(|change| is_required(*change) || (lacks_something && change.creates(&PAUSE)));
         changes.dedup_by(|later, first| is_outdated_table(*later) && later.table() == first.table());
@@ -53,8 +53,8 @@ impl SqliteStore {
     }
 
     /// Names everything that is missing in one error, with the statements that add it.
-    pub(crate) fn demand_complete(&self, look: &Look) -> Result<(), Fault> {
-        let changes = self.required_changes(look);
+    pub(crate) fn demand_complete(&self, actual: &ActualSchema) -> Result<(), Fault> {
+        let changes = self.required_changes(actual);
         if changes.is_empty() {
             return Ok(());
         }

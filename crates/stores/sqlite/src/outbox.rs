@@ -324,7 +324,7 @@ impl SqliteStore {
     }
 }
 
-impl queuebox_sql::fit::PollOnce for SqliteStore {
+impl queuebox_sql::adaptations::PollOnce for SqliteStore {
     async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         self.poll_once(fence, settles, read).await
     }
@@ -333,7 +333,7 @@ impl queuebox_sql::fit::PollOnce for SqliteStore {
 #[async_trait]
 impl Outbox for SqliteStore {
     async fn poll(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
-        queuebox_sql::fit::poll(self, fence, settles, read).await
+        queuebox_sql::adaptations::poll(self, fence, settles, read).await
     }
 
     async fn claim(&self, fence: &Fence, rows: &[(Position, RowVersion)]) -> Result<Vec<Uuid>, Fault> {

@@ -12,14 +12,14 @@ use crate::{CATALOG, SqliteStore, classify};
 impl SqliteStore {
     pub(crate) async fn own_table_statements(&self, connection: &mut SqliteConnection) -> Result<Vec<String>, Fault> {
         let names = self.names();
-        let look = self.look(connection).await.map_err(|error| classify(&error))?;
+        let actual = self.read_schema(connection).await.map_err(|error| classify(&error))?;
         let render = |sql: &str| {
             let sql = accepting_shared_tables(&names.with_own_indexes(sql), "CREATE TABLE IF NOT EXISTS {1}");
             names.render(&sql, &[]).trim().to_owned()
         };
-        let templates = own_tables::creation(&CATALOG, names, |table| look.has(table))?;
+        let templates = own_tables::creation(&CATALOG, names, |table| actual.has(table))?;
         // Another Relay may have migrated the tables that all of them share.
-        Ok(templates.into_iter().filter(|sql| !look.has_addition(names, sql)).map(render).collect())
+        Ok(templates.into_iter().filter(|sql| !actual.has_addition(names, sql)).map(render).collect())
     }
 
     pub(crate) async fn create_own_tables(&self) -> Result<Migrated, Fault> {

@@ -65,7 +65,7 @@ async fn every_hot_statement_uses_its_index() {
         (inbox::STORED, "INDEX uq_inbox_source_idempotency (source=? AND idempotency_key=?)"),
     ];
     for (template, index) in statements {
-        let sql = store.render(&format!("EXPLAIN QUERY PLAN {template}"), &[queuebox_sql::Word::PushIndex]);
+        let sql = store.render(&format!("EXPLAIN QUERY PLAN {template}"), &[queuebox_sql::Condition::PushIndex]);
         let sql = queuebox_sql::statement(sql);
         let rows = sqlx::query(sql).fetch_all(session.connection()).await.unwrap();
         let plan: Vec<String> = rows.iter().map(|row| row.get(3)).collect();

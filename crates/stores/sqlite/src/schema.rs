@@ -26,9 +26,10 @@ use queuebox_sql::{
 use sqlx::{Row as _, SqliteConnection};
 
 use crate::{
-    SqliteStore, classify,
+    SqliteStore,
+    actual::ActualSchema,
+    classify,
     layout::{Layout, PUSH_INDEX},
-    look::Look,
     row_reader::RowReader,
 };
 
@@ -111,9 +112,9 @@ impl SqliteStore {
     async fn history(
         &self,
         connection: &mut SqliteConnection,
-        look: &Look,
+        actual: &ActualSchema,
     ) -> Result<Option<Vec<Applied>>, sqlx::Error> {
-        if !look.has("history") {
+        if !actual.has("history") {
             return Ok(None);
         }
         let rows = sqlx::query(self.sql(APPLIED)).fetch_all(connection).await?;
@@ -148,7 +149,7 @@ impl SqliteStore {
             notes.push(("destinations cannot be paused: the table queuebox_pause is missing".to_owned(), Some(fix)));
         }
         notes.extend(pending);
-        notes.extend(self.fit(&self.outbox_columns(&mut *connection).await?).notes());
+        notes.extend(self.adaptations(&self.outbox_columns(&mut *connection).await?).notes());
         if let Some(default) = self.attempts_default(connection).await? {
             notes.push((
                 format!("the column default {default} for max_attempts overrides outbox.maxAttempts"),
@@ -158,20 +159,20 @@ impl SqliteStore {
         Ok(notes)
     }
 
-    fn refuse_foreign(&self, look: &Look) -> Result<(), Fault> {
-        Ok(look.refuse_foreign(self.names(), "", "file", "sqlite.path")?)
+    fn refuse_foreign(&self, actual: &ActualSchema) -> Result<(), Fault> {
+        Ok(actual.refuse_foreign(self.names(), "", "file", "sqlite.path")?)
     }
 
     async fn plan(
         &self,
         connection: &mut SqliteConnection,
-        look: &Look,
+        actual: &ActualSchema,
         options: &MigrateOptions,
     ) -> Result<Plan, Fault> {
-        let history = self.history(connection, look).await.map_err(|error| classify(&error))?;
-        self.refuse_foreign(look)?;
-        let is_complete = history.as_ref().is_none_or(Vec::is_empty) && self.required_changes(look).is_empty();
-        let found = Found { history, tables: look.has("outbox") || look.has("inbox"), classic: None, is_complete };
+        let history = self.history(connection, actual).await.map_err(|error| classify(&error))?;
+        self.refuse_foreign(actual)?;
+        let is_complete = history.as_ref().is_none_or(Vec::is_empty) && self.required_changes(actual).is_empty();
+        let found = Found { history, tables: actual.has("outbox") || actual.has("inbox"), classic: None, is_complete };
         plan(&CATALOG, &found, options.baseline)
             .map_err(|error| Fault::misconfigured(FaultCode::Migrations, error.to_string()))
     }
@@ -204,10 +205,10 @@ impl Schema for SqliteStore {
         }
         // An immediate transaction: another process that migrates at the same time waits here, then finds nothing to do.
         let mut session = self.write(None).await?;
-        let look = self.look(session.connection()).await.map_err(|error| classify(&error))?;
-        let plan = self.plan(session.connection(), &look, &options).await?;
+        let actual = self.read_schema(session.connection()).await.map_err(|error| classify(&error))?;
+        let plan = self.plan(session.connection(), &actual, &options).await?;
         if options.baseline.is_some()
-            && let Err(fault) = self.demand_complete(&look)
+            && let Err(fault) = self.demand_complete(&actual)
         {
             let detail = format!("--baseline is not possible: {}", fault.detail);
             return Err(Fault::misconfigured(FaultCode::Migrations, detail));
@@ -231,8 +232,8 @@ impl Schema for SqliteStore {
             let statements = self.own_table_statements(session.connection()).await?;
             return session.commit().await.map(|()| statements);
         }
-        let look = self.look(session.connection()).await.map_err(|error| classify(&error))?;
-        let plan = self.plan(session.connection(), &look, &options).await?;
+        let actual = self.read_schema(session.connection()).await.map_err(|error| classify(&error))?;
+        let plan = self.plan(session.connection(), &actual, &options).await?;
         session.commit().await?;
         Ok(statements_of(&plan).iter().map(|sql| self.names().render(sql, &[]).trim().to_owned()).collect())
     }
@@ -241,9 +242,9 @@ impl Schema for SqliteStore {
         let check = self.tables().begin_check().await;
         let fingerprint = self.fingerprint().await?;
         let mut session = self.read(None).await?;
-        let look = self.look(session.connection()).await.map_err(|error| classify(&error))?;
-        let history = self.history(session.connection(), &look).await.map_err(|error| classify(&error))?;
-        self.refuse_foreign(&look)?;
+        let actual = self.read_schema(session.connection()).await.map_err(|error| classify(&error))?;
+        let history = self.history(session.connection(), &actual).await.map_err(|error| classify(&error))?;
+        self.refuse_foreign(&actual)?;
         let recorded = queuebox_sql::migrations::verify(&CATALOG, &history.unwrap_or_default())
             .map_err(|error| Fault::misconfigured(FaultCode::Migrations, error.to_string()))?;
         let outbox = self.outbox_columns(session.connection()).await.map_err(|error| classify(&error))?;
@@ -254,7 +255,7 @@ impl Schema for SqliteStore {
         let more = self.notes(session.connection(), version).await.map_err(|error| classify(&error))?;
         session.commit().await?;
         self.demand_types(&outbox)?;
-        self.demand_complete(&look).map_err(|fault| self.with_hint(&outbox, fault))?;
+        self.demand_complete(&actual).map_err(|fault| self.with_hint(&outbox, fault))?;
         let layout = Layout {
             header_columns: queuebox_sql::header_columns::find(self.names(), |name| {
                 crate::takeover::type_of(&outbox, name)
@@ -265,10 +266,10 @@ impl Schema for SqliteStore {
         check.finish(
             layout,
             self.find_optional(&outbox, &inbox)?,
-            self.fit(&outbox),
+            self.adaptations(&outbox),
             CATALOG.checked(version, self.names(), fingerprint),
         );
-        let mut notes = look.notes_on_collations(self.names());
+        let mut notes = actual.notes_on_collations(self.names());
         notes.extend(report(version, more).notes);
         if version > CATALOG.newest() {
             notes.push(format!(
@@ -284,7 +285,7 @@ impl Schema for SqliteStore {
     }
 
     fn forwarding_problems(&self) -> Vec<String> {
-        self.tables().get().fit.forwarding_problems.clone()
+        self.tables().get().adaptations.forwarding_problems.clone()
     }
 
     fn version(&self) -> Option<u32> {
@@ -354,8 +355,8 @@ impl Schema for SqliteStore {
             }
             findings.push(self.examine_plans(session.connection()).await.map_err(|error| classify(&error))?);
             if CATALOG.pending_note(version, self.names()).is_none() {
-                let look = self.look(session.connection()).await.map_err(|error| classify(&error))?;
-                findings.push(findings::indexes(&self.index_statements(compare(&look, self.names()))));
+                let actual = self.read_schema(session.connection()).await.map_err(|error| classify(&error))?;
+                findings.push(findings::indexes(&self.index_statements(compare(&actual, self.names()))));
             }
             findings.push(self.unknown_states(session.connection()).await.map_err(|error| classify(&error))?);
         }

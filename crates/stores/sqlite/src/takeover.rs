@@ -7,8 +7,9 @@ use queuebox_core::{
     ports::schema::{Finding, Takeover},
 };
 use queuebox_sql::{
-    Dialect, Quote, constraints, findings,
-    fit::{Capacity, Fit},
+    Dialect, Quote,
+    adaptations::{Adaptations, Capacity},
+    constraints, findings,
     optional::{self, Kind, OptionalColumns},
     tables::{
         self, Index, OUTBOX, Role,
@@ -117,8 +118,8 @@ impl SqliteStore {
     }
 
     /// SQLite enforces no length and no range.
-    pub(crate) fn fit(&self, outbox: &[Column]) -> Fit {
-        Fit::of(self.names(), |table, column| {
+    pub(crate) fn adaptations(&self, outbox: &[Column]) -> Adaptations {
+        Adaptations::of(self.names(), |table, column| {
             let column = self.column(outbox, column).filter(|_| table == "outbox")?;
             Some(Capacity { is_nullable: column.is_nullable, ..Capacity::default() })
         })
@@ -192,10 +193,10 @@ impl SqliteStore {
         let outbox = self.outbox_columns(session.connection()).await.map_err(failed)?;
         let has = |column: &str| self.column(&outbox, column).is_some();
         takeover::demand_message(takeover, self.names(), !outbox.is_empty(), has).map_err(refuse)?;
-        let look = self.look(session.connection()).await.map_err(failed)?;
-        look.refuse_foreign_inbox(self.names())?;
+        let actual = self.read_schema(session.connection()).await.map_err(failed)?;
+        actual.refuse_foreign_inbox(self.names())?;
         self.demand_types(&outbox)?;
-        let changes = self.required_changes(&look);
+        let changes = self.required_changes(&actual);
         let statements = |change: &Change| self.statements(*change);
         let mut script = Script::default();
         if self.is_in_use(&outbox) {
@@ -247,7 +248,7 @@ impl SqliteStore {
             self.index_statements(OUTBOX.indexes.iter().map(|index| Change::AddIndex(&OUTBOX, index))),
         );
         script.section("The other tables of QueueBox.", others.flat_map(statements));
-        let additions = optional::additions(&look, self.names());
+        let additions = optional::additions(&actual, self.names());
         script.section("The columns that some features need.", additions.iter().flat_map(statements));
         script.section("", ["COMMIT".to_owned()]);
         let required =
@@ -310,7 +311,7 @@ impl SqliteStore {
                 sqlx::query_scalar("SELECT sql FROM sqlite_schema WHERE name = ?1 COLLATE NOCASE").bind(name);
             definitions.push((*table, definition.fetch_one(&mut *connection).await?));
         }
-        wrong.extend(self.fit(outbox).demand_room(takeover, names, &definitions).err());
+        wrong.extend(self.adaptations(outbox).demand_room(takeover, names, &definitions).err());
         let without_rowid =
             sqlx::query_scalar("SELECT EXISTS (SELECT 1 FROM pragma_table_list(?1) WHERE wr OR type = 'view')");
         if without_rowid.bind(names.outbox()).fetch_one(connection).await? {

@@ -1,6 +1,6 @@
 //! The placeholders of this store, see [`queuebox_sql::template`].
 
-use queuebox_sql::Word;
+use queuebox_sql::Condition;
 
 use crate::{SqliteStore, outbox, read};
 
@@ -15,8 +15,8 @@ pub(crate) const FRAGMENTS: &[(&str, &str)] = &[
 ];
 
 impl SqliteStore {
-    /// The text of a template. The conditional lines with one of `words` stay too.
-    pub(crate) fn render(&self, template: &str, words: &[Word]) -> String {
-        self.inner.tables.get().render(template, words)
+    /// The text of a template. The conditional lines with one of `conditions` stay too.
+    pub(crate) fn render(&self, template: &str, conditions: &[Condition]) -> String {
+        self.inner.tables.get().render(template, conditions)
     }
 }

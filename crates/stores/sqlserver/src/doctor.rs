@@ -62,15 +62,15 @@ impl SqlServerStore {
             }
             Err(error) => return Err(error),
         }
-        let look = self.look().await?;
-        let version = match self.verify(&look).await {
+        let actual = self.read_schema().await?;
+        let version = match self.verify(&actual).await {
             Ok(version) => version,
             Err(error) => {
                 findings.push(findings::unusable_tables(&error));
                 return Ok(findings);
             }
         };
-        findings.extend(findings::tables(self.notes(&look, version, &server)));
+        findings.extend(findings::tables(self.notes(&actual, version, &server)));
         findings.push(ok("plans", "not checked: on SQL Server, only the names of the indexes are compared"));
         let rights = self.examine_rights(&user).await?;
         if rights.level == "ok" {

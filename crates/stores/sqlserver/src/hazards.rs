@@ -3,7 +3,7 @@
 
 use queuebox_core::ports::schema::{Finding, Hazard, HazardKind};
 use queuebox_sql::{
-    Word,
+    Condition,
     hazards::{self, SEQUENCE_MARGIN, SEQUENCE_RAISED},
     names::is_schema_name,
 };
@@ -94,7 +94,7 @@ impl SqlServerStore {
                 continue;
             }
             let names = self.names.in_schema(&schema);
-            let sql = names.render(IS_UNSERVED, if worker_tables > 0 { &[Word::Workers] } else { &[] });
+            let sql = names.render(IS_UNSERVED, if worker_tables > 0 { &[Condition::Workers] } else { &[] });
             let answer = self.rows_if_allowed(&sql, Args::new()).await?.pop();
             if answer.map(|mut cells| cells.next::<i64>()).transpose()? == Some(1) {
                 let (other, own) = (names.render("{outbox}", &[]), self.templates.render("{outbox}"));

@@ -413,8 +413,8 @@ impl Inbox for SqlServerStore {
     }
 
     async fn set_aside(&self, fence: &Fence, id: Uuid, error: Option<&str>) -> Result<bool, Fault> {
-        let error =
-            error.map(|error| self.templates.tables.get().fit.cut_error(queuebox_core::ports::Scope::Inbox, error));
+        let error = error
+            .map(|error| self.templates.tables.get().adaptations.cut_error(queuebox_core::ports::Scope::Inbox, error));
         let args = fence_args(fence).uuid(id).text(error.unwrap_or_default());
         Ok(self.db.row(&self.sql(SET_ASIDE), args).await?.next::<i64>()? == 1)
     }

@@ -5,7 +5,7 @@ use queuebox_core::{
     Fault,
     ports::insert::{Insert, NewMessage},
 };
-use queuebox_sql::Word;
+use queuebox_sql::Condition;
 
 use crate::{SqlServerStore, values::Args};
 
@@ -18,7 +18,7 @@ impl Insert for SqlServerStore {
     async fn insert(&self, message: NewMessage<'_>) -> Result<(), Fault> {
         let NewMessage { id, topic, key, payload, headers, binary } = message;
         let args = Args::new().uuid(id).text(topic).text(key);
-        let is_binary = self.templates.tables.get().optional.has(Word::BinaryPayload);
+        let is_binary = self.templates.tables.get().optional.has(Condition::BinaryPayload);
         let args = if is_binary { args.binary(payload.as_bytes()) } else { args.text(payload) }.text(headers);
         let (sql, args) = match binary {
             None => (INSERT, args),

@@ -4,7 +4,7 @@
 
 use queuebox_core::ports::blocker::{Blocker, Waiter};
 use queuebox_sql::{
-    Word,
+    Condition,
     hanging::{ANSWER_MAX, LASTING, TextRows, lasting_blocker},
 };
 use tiberius::Row;
@@ -47,12 +47,12 @@ impl SqlServerStore {
         let mut connection = timeout(ANSWER_MAX, connect((*self.config).clone())).await.ok()?.ok()?;
         ask(&mut connection, "SET LOCK_TIMEOUT 500").await?;
         // A migration would find its own lock with the probe.
-        let (templates, words): (&[&str], &[Word]) = match waiter {
+        let (templates, conditions): (&[&str], &[Condition]) = match waiter {
             Waiter::Worker => (&[STANDBY, HOLDERS, PROBE], &[]),
-            Waiter::Migration => (&[STANDBY, HOLDERS], &[Word::Migration]),
+            Waiter::Migration => (&[STANDBY, HOLDERS], &[Condition::Migration]),
         };
         for template in templates {
-            let sql = self.names.render(template, words);
+            let sql = self.names.render(template, conditions);
             let before = ask(&mut connection, &sql).await?;
             if before.is_empty() {
                 continue;

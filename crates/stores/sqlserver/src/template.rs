@@ -14,7 +14,7 @@
 use std::{fmt::Write as _, sync::Arc};
 
 use queuebox_sql::{
-    Names, Word,
+    Condition, Names,
     header_columns::{HeaderColumn, copied_headers},
     snapshot::{CurrentTables, TableLayout},
     template::{expand, fragment},
@@ -23,7 +23,7 @@ use queuebox_sql::{
 use crate::{
     inbox, lanes,
     outbox::{read, settle},
-    schema::look,
+    schema::actual,
 };
 
 /// The lane of a row, from 0 to 63; `o` and `i` are the aliases of the two tables. A key of blanks is a key: only its length tells it from an
@@ -51,7 +51,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("planned", settle::PLANNED),
     ("queues", read::QUEUES),
     ("scan", read::SCAN_ROWS),
-    ("tables", look::TABLES),
+    ("tables", actual::TABLES),
     ("unchanged", settle::UNCHANGED),
     ("waiting", inbox::WAITING_ROWS),
     ("whole", read::WHOLE),
@@ -210,13 +210,13 @@ impl TableLayout for Features {
         if self.key_type.is_some() { sql.replace("o.{o.key}", "LOWER(CONVERT(NVARCHAR(255), o.{o.key}))") } else { sql }
     }
 
-    fn words(&self) -> Vec<(bool, Word)> {
+    fn conditions(&self) -> Vec<(bool, Condition)> {
         vec![
-            (self.builds_online, Word::Online),
-            (self.has_identity, Word::Identity),
-            (!self.header_columns.is_empty(), Word::HeaderColumns),
-            (self.has_inbox_updated_at, Word::UpdatedAt),
-            (self.forwarded_attempts.is_some(), Word::Attempts),
+            (self.builds_online, Condition::Online),
+            (self.has_identity, Condition::Identity),
+            (!self.header_columns.is_empty(), Condition::HeaderColumns),
+            (self.has_inbox_updated_at, Condition::UpdatedAt),
+            (self.forwarded_attempts.is_some(), Condition::Attempts),
         ]
     }
 }
@@ -225,14 +225,14 @@ impl TableLayout for Features {
 pub struct Templates {
     pub tables: CurrentTables<Features>,
     /// The words of conditional lines that follow from the settings.
-    words: &'static [Word],
+    conditions: &'static [Condition],
 }
 
 impl Templates {
     pub fn new(names: Names, on_sent_delete: bool) -> Self {
         Self {
             tables: CurrentTables::new(names, Features::default()),
-            words: if on_sent_delete { &[Word::Delete] } else { &[] },
+            conditions: if on_sent_delete { &[Condition::Delete] } else { &[] },
         }
     }
 
@@ -246,7 +246,7 @@ impl Templates {
         self.tables.get().statement(templates, 0, |tables| {
             let (mut text, mut parameters) = (String::new(), 0);
             for template in templates {
-                let (numbered, count) = number(&tables.render(template, self.words), parameters);
+                let (numbered, count) = number(&tables.render(template, self.conditions), parameters);
                 let _ = writeln!(text, "{};", numbered.trim().trim_end_matches(';'));
                 parameters += count;
             }
@@ -256,7 +256,7 @@ impl Templates {
 
     /// A statement that is not run again.
     pub fn render(&self, template: &str) -> String {
-        number(&self.tables.get().render(template, self.words), 0).0.trim().to_owned()
+        number(&self.tables.get().render(template, self.conditions), 0).0.trim().to_owned()
     }
 }
 

@@ -8,7 +8,7 @@ use queuebox_core::settings::auth::{GoogleToken, OutboundAuth};
 
 use super::{SECOND, duration};
 use crate::{
-    check::{Case, Target, http},
+    check::{Checker, Target, http},
     checked::{self, Database, DatabaseLogin, DatabaseServer, DatabaseTls, Server, Setting, WakeUp},
     connectors::aws::AwsIamSpec,
     crd::DATABASES,
@@ -22,42 +22,42 @@ use crate::{
     },
 };
 
-pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<Database> {
+pub(super) fn database(checker: &Checker<'_>, spec: Option<&DatabaseSpec>) -> Option<Database> {
     let Some(spec) = spec else {
-        if case.target == Target::Local {
+        if checker.target == Target::Local {
             return Some(with_defaults(local_sqlite(), &DatabaseSpec::default()));
         }
-        case.error_with_hint("spec.database", "required", &format!("set exactly one of {}", DATABASES.join(", ")));
+        checker.error_with_hint("spec.database", "required", &format!("set exactly one of {}", DATABASES.join(", ")));
         return None;
     };
     let at = "spec.database";
     let given = [spec.postgres.is_some(), spec.sqlserver.is_some(), spec.mysql.is_some(), spec.sqlite.is_some()];
     let members: Vec<(&str, bool)> = DATABASES.into_iter().zip(given).collect();
     if spec.pooler.is_some() && spec.postgres.is_none() {
-        case.error("spec.database.pooler", "supported only on PostgreSQL");
+        checker.error("spec.database.pooler", "supported only on PostgreSQL");
     }
     let inbox_columns = spec.column_mapping.as_ref().and_then(|mapping| mapping.inbox.as_ref());
     if inbox_columns.is_some_and(|it| it.updated_at.is_some()) && spec.postgres.is_none() && spec.sqlserver.is_none() {
-        case.error("spec.database.columnMapping.inbox.updatedAt", "supported only on PostgreSQL and SQL Server");
+        checker.error("spec.database.columnMapping.inbox.updatedAt", "supported only on PostgreSQL and SQL Server");
     }
     // A block that says other things only leaves the database itself at its default.
-    if given == [false; 4] && case.target == Target::Local {
-        check_tables(case, spec);
+    if given == [false; 4] && checker.target == Target::Local {
+        check_tables(checker, spec);
         return Some(with_defaults(local_sqlite(), spec));
     }
-    case.exactly_one(at, &members);
+    checker.exactly_one(at, &members);
     let mut found = None;
     if let Some(it) = &spec.sqlserver {
         if it.aws_iam.is_some() {
-            case.error(&format!("{at}.sqlserver.awsIam"), "supported only on PostgreSQL and MySQL");
+            checker.error(&format!("{at}.sqlserver.awsIam"), "supported only on PostgreSQL and MySQL");
         }
         if it.google_iam == Some(true) {
-            case.error(&format!("{at}.sqlserver.googleIam"), "supported only on PostgreSQL and MySQL");
+            checker.error(&format!("{at}.sqlserver.googleIam"), "supported only on PostgreSQL and MySQL");
         }
         let mut it = it.clone();
         if let Some(oauth2) = &it.oauth2 {
             if it.username.is_some() || it.username_from.take().is_some() {
-                case.warning(
+                checker.warning(
                     &format!("{at}.sqlserver.username"),
                     "has no effect with oauth2, whose token names the user",
                 );
@@ -65,9 +65,9 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
             // Only error messages show this name.
             it.username = Some(oauth2.client_id.clone().unwrap_or_default());
         }
-        let server = server(case, &format!("{at}.sqlserver"), &it, 1433, TlsMode::VerifyFull);
+        let server = server(checker, &format!("{at}.sqlserver"), &it, 1433, TlsMode::VerifyFull);
         if server.tls.mode == TlsMode::VerifyCaOnly {
-            case.error_with_hint(
+            checker.error_with_hint(
                 &format!("{at}.sqlserver.tls.mode"),
                 "VerifyCAOnly is not supported on SQL Server",
                 "use VerifyFull",
@@ -77,21 +77,21 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
     }
     if let Some(it) = &spec.mysql {
         if it.schema.is_some() {
-            case.error_with_hint(
+            checker.error_with_hint(
                 &format!("{at}.mysql.schema"),
                 "unsupported on MySQL, where a schema is a database",
                 "remove it, and name the database in mysql.database",
             );
         }
-        found = Some(DatabaseServer::Mysql(server(case, &format!("{at}.mysql"), it, 3306, TlsMode::Prefer)));
+        found = Some(DatabaseServer::Mysql(server(checker, &format!("{at}.mysql"), it, 3306, TlsMode::Prefer)));
     }
     if let Some(it) = &spec.postgres {
-        found = Some(DatabaseServer::Postgres(server(case, &format!("{at}.postgres"), it, 5432, TlsMode::Prefer)));
+        found = Some(DatabaseServer::Postgres(server(checker, &format!("{at}.postgres"), it, 5432, TlsMode::Prefer)));
     }
     if let Some(it) = &spec.sqlite {
-        if case.target == Target::Cluster {
-            case.found(
-                &case.problems,
+        if checker.target == Target::Cluster {
+            checker.found(
+                &checker.problems,
                 &format!("{at}.sqlite"),
                 "is supported only in local runs".to_owned(),
                 Some("several pods cannot share a file; use postgres, mysql or sqlserver".to_owned()),
@@ -100,7 +100,7 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
         }
         // Each connection would have a database of its own, and a URI could say anything.
         if it.path == ":memory:" || it.path.starts_with("file:") {
-            case.error_with_hint(
+            checker.error_with_hint(
                 &format!("{at}.sqlite.path"),
                 &format!("invalid value {:?}: must be the path of a file", it.path),
                 "each connection would see its own database in memory",
@@ -111,7 +111,7 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
             .iter()
             .any(|it| lower.starts_with(it))
         {
-            case.warning(
+            checker.warning(
                 &format!("{at}.sqlite.path"),
                 "looks like a connection string, but is used as a file name; set only the path",
             );
@@ -122,7 +122,7 @@ pub(super) fn database(case: &Case<'_>, spec: Option<&DatabaseSpec>) -> Option<D
             is_default: false,
         });
     }
-    check_tables(case, spec);
+    check_tables(checker, spec);
     Some(with_defaults(found?, spec))
 }
 
@@ -158,10 +158,10 @@ fn with_defaults(server: DatabaseServer, spec: &DatabaseSpec) -> Database {
 }
 
 /// Other names exclude migrations (contract 2.6).
-fn check_tables(case: &Case<'_>, spec: &DatabaseSpec) {
+fn check_tables(checker: &Checker<'_>, spec: &DatabaseSpec) {
     let database = with_defaults(local_sqlite(), spec);
     if database.outbox_table.eq_ignore_ascii_case(&database.inbox_table) {
-        case.error("spec.database.inboxTableName", "must differ from outboxTableName");
+        checker.error("spec.database.inboxTableName", "must differ from outboxTableName");
     }
     let is_word = |name: &str, signs: &str| {
         (1..=63).contains(&name.len()) && name.chars().all(|it| it.is_ascii_alphanumeric() || signs.contains(it))
@@ -169,10 +169,10 @@ fn check_tables(case: &Case<'_>, spec: &DatabaseSpec) {
     for (header, column) in &database.header_columns {
         let at = format!("spec.database.headerColumns.{header}");
         if !is_word(header, "_-.") {
-            case.error(&at, "invalid header name: use up to 63 letters, digits, \"_\", \"-\" and \".\"");
+            checker.error(&at, "invalid header name: use up to 63 letters, digits, \"_\", \"-\" and \".\"");
         }
         if !is_word(column, "_") || column.starts_with(|it: char| it.is_ascii_digit()) {
-            case.error(&at, format!("invalid column name {column:?}"));
+            checker.error(&at, format!("invalid column name {column:?}"));
         }
     }
     let mut renamed: Vec<String> = Vec::new();
@@ -197,12 +197,12 @@ fn check_tables(case: &Case<'_>, spec: &DatabaseSpec) {
         for (index, (column, name)) in names.iter().enumerate() {
             if let Some((other, _)) = names[..index].iter().find(|(_, earlier)| earlier.eq_ignore_ascii_case(name)) {
                 let at = format!("spec.database.columnMapping.{table}.{}", camel_case(column));
-                case.error(&at, format!("duplicate column name {name:?}: {} has it already", camel_case(other)));
+                checker.error(&at, format!("duplicate column name {name:?}: {} has it already", camel_case(other)));
             }
         }
     }
     if database.migrate && !renamed.is_empty() {
-        case.error_with_hint(
+        checker.error_with_hint(
             "spec.database.migrate",
             &format!("migrations support only the default names, but {} changed", renamed.join(", ")),
             "set migrate: Manual and change the tables yourself",
@@ -226,57 +226,57 @@ fn camel_case(column: &str) -> String {
     out
 }
 
-fn server(case: &Case<'_>, at: &str, spec: &ServerSpec, port: u16, mode: TlsMode) -> Server {
+fn server(checker: &Checker<'_>, at: &str, spec: &ServerSpec, port: u16, mode: TlsMode) -> Server {
     let has_token = spec.aws_iam.is_some() || spec.google_iam == Some(true) || spec.oauth2.is_some();
     let mode = if has_token { TlsMode::VerifyFull } else { mode };
-    let tls = database_tls(case, &format!("{at}.tls"), spec.tls.as_ref(), mode);
-    let login = login(case, at, spec, port);
-    let login = spec.aws_iam.as_ref().and_then(|iam| aws_login(case, at, iam, &login)).unwrap_or(login);
+    let tls = database_tls(checker, &format!("{at}.tls"), spec.tls.as_ref(), mode);
+    let login = login(checker, at, spec, port);
+    let login = spec.aws_iam.as_ref().and_then(|iam| aws_login(checker, at, iam, &login)).unwrap_or(login);
     if spec.oauth2.is_some() && !matches!(login, DatabaseLogin::Parts { password: None, .. }) {
         let hint = "set no passwordFrom, secretRef, urlFrom or awsIam";
-        case.error_with_hint(&format!("{at}.oauth2"), "replaces the password", hint);
+        checker.error_with_hint(&format!("{at}.oauth2"), "replaces the password", hint);
     }
-    let oauth2 = spec.oauth2.as_ref().and_then(|it| http::oauth2(case, &format!("{at}.oauth2"), it)).map(Box::new);
+    let oauth2 = spec.oauth2.as_ref().and_then(|it| http::oauth2(checker, &format!("{at}.oauth2"), it)).map(Box::new);
     let google = (spec.google_iam == Some(true)).then(|| Box::new(OutboundAuth::Google(GoogleToken::CloudSql)));
     if google.is_some() && (spec.oauth2.is_some() || !matches!(login, DatabaseLogin::Parts { password: None, .. })) {
         let hint = "set no passwordFrom, secretRef, urlFrom, awsIam or oauth2";
-        case.error_with_hint(&format!("{at}.googleIam"), "replaces the password", hint);
+        checker.error_with_hint(&format!("{at}.googleIam"), "replaces the password", hint);
     }
-    let server = Server { login, oauth2: oauth2.or(google), schema: spec.schema.clone(), tls };
-    check_token_is_encrypted(case, at, &server);
+    let server = Server { login, token_source: oauth2.or(google), schema: spec.schema.clone(), tls };
+    check_token_is_encrypted(checker, at, &server);
     server
 }
 
-fn aws_login(case: &Case<'_>, at: &str, iam: &AwsIamSpec, login: &DatabaseLogin) -> Option<DatabaseLogin> {
+fn aws_login(checker: &Checker<'_>, at: &str, iam: &AwsIamSpec, login: &DatabaseLogin) -> Option<DatabaseLogin> {
     let at = format!("{at}.awsIam");
     let DatabaseLogin::Parts { host, port, database, username, password: None } = login else {
         let hint = "set host, database and username, and no passwordFrom, secretRef or urlFrom";
-        case.error_with_hint(&at, "replaces the password", hint);
+        checker.error_with_hint(&at, "replaces the password", hint);
         return None;
     };
     let host = host.value()?.clone();
-    let identity = iam.check(case, &at, "host", AwsIamSpec::region_of_host(&host))?;
+    let identity = iam.check(checker, &at, "host", AwsIamSpec::region_of_host(&host))?;
     let (port, database) = (*port.value()?, database.value()?.clone());
     Some(DatabaseLogin::AwsIam { host, port, database, username: username.clone(), identity })
 }
 
 /// The token is sent as it is, and anyone who reads it can log in.
-fn check_token_is_encrypted(case: &Case<'_>, at: &str, server: &Server) {
+fn check_token_is_encrypted(checker: &Checker<'_>, at: &str, server: &Server) {
     let field = if server.has_google_login() {
         "googleIam"
-    } else if server.oauth2.is_some() {
+    } else if server.token_source.is_some() {
         "oauth2"
     } else {
         "awsIam"
     };
-    if (server.oauth2.is_some() || matches!(server.login, DatabaseLogin::AwsIam { .. }))
+    if (server.token_source.is_some() || matches!(server.login, DatabaseLogin::AwsIam { .. }))
         && matches!(server.tls.mode, TlsMode::Disable | TlsMode::Prefer)
     {
-        case.error_with_hint(&format!("{at}.tls.mode"), &format!("{field} requires TLS"), "use VerifyFull");
+        checker.error_with_hint(&format!("{at}.tls.mode"), &format!("{field} requires TLS"), "use VerifyFull");
     }
 }
 
-fn login(case: &Case<'_>, at: &str, spec: &ServerSpec, port: u16) -> DatabaseLogin {
+fn login(checker: &Checker<'_>, at: &str, spec: &ServerSpec, port: u16) -> DatabaseLogin {
     let place = [("host", spec.host.is_some()), ("port", spec.port.is_some()), ("database", spec.database.is_some())];
     let user = [
         ("username", spec.username.is_some()),
@@ -286,19 +286,19 @@ fn login(case: &Case<'_>, at: &str, spec: &ServerSpec, port: u16) -> DatabaseLog
     let alone = |holder: &str, others: &[(&str, bool)]| {
         let others: Vec<&str> = others.iter().filter(|(_, given)| *given).map(|(field, _)| *field).collect();
         if !others.is_empty() {
-            case.error(at, format!("{holder} already contains them: remove {}", others.join(", ")));
+            checker.error(at, format!("{holder} already contains them: remove {}", others.join(", ")));
         }
     };
     if let Some(url) = &spec.url_from {
         alone("urlFrom", &[&place[..], &user[..], &[("secretRef", spec.secret_ref.is_some())]].concat());
-        return DatabaseLogin::Url(case.reference(&format!("{at}.urlFrom"), url));
+        return DatabaseLogin::Url(checker.reference(&format!("{at}.urlFrom"), url));
     }
     if let Some(secret) = &spec.secret_ref {
         alone("secretRef", &user);
         // The names of CloudNativePG.
         let key = |key: &str| {
             let key_ref = KeyRef { name: secret.name.clone(), key: key.to_owned() };
-            case.reference(
+            checker.reference(
                 &format!("{at}.secretRef"),
                 &SecretRef { secret_key_ref: Some(key_ref), ..SecretRef::default() },
             )
@@ -316,30 +316,30 @@ fn login(case: &Case<'_>, at: &str, spec: &ServerSpec, port: u16) -> DatabaseLog
     {
         if !given {
             let hint = "set host, database and username, or only secretRef or urlFrom";
-            case.error_with_hint(&format!("{at}.{field}"), "required", hint);
+            checker.error_with_hint(&format!("{at}.{field}"), "required", hint);
         }
     }
-    case.at_most_one(at, &user[..2]);
-    let username_from = case.optional_reference(&format!("{at}.usernameFrom"), spec.username_from.as_ref());
+    checker.at_most_one(at, &user[..2]);
+    let username_from = checker.optional_reference(&format!("{at}.usernameFrom"), spec.username_from.as_ref());
     DatabaseLogin::Parts {
         host: Setting::Value(spec.host.clone().unwrap_or_default()),
         port: Setting::Value(spec.port.unwrap_or(port)),
         database: Setting::Value(spec.database.clone().unwrap_or_default()),
         username: username_from
             .map_or_else(|| Setting::Value(spec.username.clone().unwrap_or_default()), Setting::From),
-        password: case.optional_reference(&format!("{at}.passwordFrom"), spec.password_from.as_ref()),
+        password: checker.optional_reference(&format!("{at}.passwordFrom"), spec.password_from.as_ref()),
     }
 }
 
 /// A CA without a mode means that the certificate is verified.
-fn database_tls(case: &Case<'_>, at: &str, spec: Option<&DatabaseTlsSpec>, default: TlsMode) -> DatabaseTls {
+fn database_tls(checker: &Checker<'_>, at: &str, spec: Option<&DatabaseTlsSpec>, default: TlsMode) -> DatabaseTls {
     let Some(spec) = spec else {
         return DatabaseTls { mode: default, has_mode: false, files: checked::Tls::default() };
     };
-    let files = case.tls_files(at, spec.ca_from.as_ref(), spec.cert_from.as_ref(), spec.key_from.as_ref());
+    let files = checker.tls_files(at, spec.ca_from.as_ref(), spec.cert_from.as_ref(), spec.key_from.as_ref());
     let mode = spec.mode.or(spec.ca_from.as_ref().map(|_| TlsMode::VerifyFull));
     if mode == Some(TlsMode::VerifyCaOnly) && spec.ca_from.is_none() {
-        case.error(&format!("{at}.caFrom"), "required with the mode VerifyCAOnly");
+        checker.error(&format!("{at}.caFrom"), "required with the mode VerifyCAOnly");
     }
     let unused = match mode {
         Some(TlsMode::Disable) if spec.ca_from.is_some() || spec.cert_from.is_some() => "Disable does not encrypt",
@@ -348,34 +348,38 @@ fn database_tls(case: &Case<'_>, at: &str, spec: Option<&DatabaseTlsSpec>, defau
     };
     if !unused.is_empty() {
         let message = format!("{unused}, so the certificates have no effect");
-        case.error_with_hint(&format!("{at}.mode"), &message, "use VerifyFull");
+        checker.error_with_hint(&format!("{at}.mode"), &message, "use VerifyFull");
     }
     DatabaseTls { mode: mode.unwrap_or(default), has_mode: mode.is_some(), files }
 }
 
-pub(super) fn wake_up(case: &Case<'_>, spec: Option<&WakeUpSpec>, database: Option<&Database>) -> WakeUp {
+pub(super) fn wake_up(checker: &Checker<'_>, spec: Option<&WakeUpSpec>, database: Option<&Database>) -> WakeUp {
     let Some(spec) = spec else { return WakeUp { auto: true, connection: None } };
     let auto = spec.mode.unwrap_or_default() == WakeUpMode::Auto;
-    let connection = spec.connection.as_ref().and_then(|it| wake_up_connection(case, it, database));
+    let connection = spec.connection.as_ref().and_then(|it| wake_up_connection(checker, it, database));
     if spec.connection.is_some() && !auto {
-        case.warning("spec.wakeUp.connection", "has no effect with mode Polling");
+        checker.warning("spec.wakeUp.connection", "has no effect with mode Polling");
     }
     WakeUp { auto, connection }
 }
 
 /// A direct connection: what it does not say is the database's.
-fn wake_up_connection(case: &Case<'_>, spec: &WakeUpConnectionSpec, database: Option<&Database>) -> Option<Server> {
+fn wake_up_connection(
+    checker: &Checker<'_>,
+    spec: &WakeUpConnectionSpec,
+    database: Option<&Database>,
+) -> Option<Server> {
     let at = "spec.wakeUp.connection";
-    let password = case.optional_reference(&format!("{at}.passwordFrom"), spec.password_from.as_ref());
-    let mut tls = database_tls(case, &format!("{at}.tls"), spec.tls.as_ref(), TlsMode::Prefer);
+    let password = checker.optional_reference(&format!("{at}.passwordFrom"), spec.password_from.as_ref());
+    let mut tls = database_tls(checker, &format!("{at}.tls"), spec.tls.as_ref(), TlsMode::Prefer);
     let Some(DatabaseServer::Postgres(server)) = database.map(|database| &database.server) else {
         if database.is_some() {
-            case.warning(at, "has an effect only on PostgreSQL");
+            checker.warning(at, "has an effect only on PostgreSQL");
         }
         return None;
     };
-    let oauth2 = server.oauth2.clone().filter(|_| password.is_none());
-    if oauth2.is_some() && !tls.has_mode {
+    let token_source = server.token_source.clone().filter(|_| password.is_none());
+    if token_source.is_some() && !tls.has_mode {
         tls.mode = TlsMode::VerifyFull;
     }
     let login = match &server.login {
@@ -408,15 +412,15 @@ fn wake_up_connection(case: &Case<'_>, spec: &WakeUpConnectionSpec, database: Op
             },
             (None, None, None) if spec.port.is_none() && password.is_none() => DatabaseLogin::Url(url.clone()),
             _ => {
-                case.error(at, "set host, database and username: those of the database are inside urlFrom");
+                checker.error(at, "set host, database and username: those of the database are inside urlFrom");
                 return None;
             }
         },
     };
     let tls = if spec.tls.is_some() { tls } else { server.tls.clone() };
-    let direct = Server { login, oauth2, schema: server.schema.clone(), tls };
+    let direct = Server { login, token_source, schema: server.schema.clone(), tls };
     if spec.tls.is_some() {
-        check_token_is_encrypted(case, at, &direct);
+        check_token_is_encrypted(checker, at, &direct);
     }
     Some(direct)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use crate::check::Case;
+use crate::check::Checker;
 
 pub(super) fn list<T: DeserializeOwned>(given: Option<&Value>) -> Result<Vec<T>, serde_json::Error> {
     given.map_or(Ok(Vec::new()), |given| serde_json::from_value(given.clone()))
@@ -14,7 +14,7 @@ pub(super) fn list<T: DeserializeOwned>(given: Option<&Value>) -> Result<Vec<T>,
 /// Reads a part of `spec.pod` as the API server reads that of a pod. It would refuse the whole Deployment for an unknown field, and
 /// the schema does not know those of volumes.
 pub(super) fn as_in_pod<T: Default + DeserializeOwned + Serialize>(
-    case: &Case<'_>,
+    checker: &Checker<'_>,
     field: &str,
     given: Option<&Value>,
 ) -> T {
@@ -23,7 +23,7 @@ pub(super) fn as_in_pod<T: Default + DeserializeOwned + Serialize>(
         Ok(read) => {
             let known = serde_json::to_value(&read).unwrap_or_default();
             if let Some(path) = unknown_field(given, &known) {
-                case.error(&format!("spec.pod.{field}{path}"), "unknown field");
+                checker.error(&format!("spec.pod.{field}{path}"), "unknown field");
             }
             read
         }
@@ -32,7 +32,7 @@ pub(super) fn as_in_pod<T: Default + DeserializeOwned + Serialize>(
             let reason = Some(error.to_string())
                 .filter(|text| !text.contains('"'))
                 .unwrap_or_else(|| "a value has the wrong type".to_owned());
-            case.error(&format!("spec.pod.{field}"), format!("invalid value: {reason}"));
+            checker.error(&format!("spec.pod.{field}"), format!("invalid value: {reason}"));
             T::default()
         }
     }
@@ -57,7 +57,7 @@ fn unknown_field(given: &Value, read: &Value) -> Option<String> {
 
 /// The API server tells the entries of these lists apart by one field.
 pub(super) fn check_unique<'v>(
-    case: &Case<'_>,
+    checker: &Checker<'_>,
     field: &str,
     by: &str,
     values: impl Iterator<Item = &'v str>,
@@ -67,9 +67,9 @@ pub(super) fn check_unique<'v>(
     for (index, value) in values.enumerate() {
         let path = format!("spec.pod.{field}[{index}].{by}");
         if reserved.contains(&value) {
-            case.error(&path, format!("{value:?} is reserved for QueueBox"));
+            checker.error(&path, format!("{value:?} is reserved for QueueBox"));
         } else if !seen.insert(value) {
-            case.error(&path, format!("duplicate value {value:?}"));
+            checker.error(&path, format!("duplicate value {value:?}"));
         }
     }
 }

@@ -2,13 +2,13 @@
 
 use queuebox_core::{pattern::Pattern, template::Vocabulary};
 
-use crate::{check::Case, checked::Route, spec::relay::RouteSpec};
+use crate::{check::Checker, checked::Route, spec::relay::RouteSpec};
 
 /// The limits of the schema, which refuses longer lists.
 const ROUTES_MAX: usize = 256;
 const TOPICS_MAX: usize = 64;
 
-pub(super) fn routes(case: &Case<'_>, specs: &[RouteSpec]) -> Vec<Route> {
+pub(super) fn routes(checker: &Checker<'_>, specs: &[RouteSpec]) -> Vec<Route> {
     // Comparing each pattern with all earlier ones takes quadratic time.
     let are_few = specs.len() <= ROUTES_MAX && specs.iter().all(|spec| spec.topics.len() <= TOPICS_MAX);
     let mut routes: Vec<Route> = Vec::new();
@@ -20,32 +20,32 @@ pub(super) fn routes(case: &Case<'_>, specs: &[RouteSpec]) -> Vec<Route> {
             match Pattern::parse(topic) {
                 Ok(pattern) => {
                     if are_few {
-                        warn_if_hidden(case, &at, &pattern, &routes);
+                        warn_if_hidden(checker, &at, &pattern, &routes);
                     }
                     topics.push(pattern);
                 }
-                Err(error) => case.error(&at, error.to_string()),
+                Err(error) => checker.error(&at, error.to_string()),
             }
         }
-        check_drop(case, &at, spec);
+        check_drop(checker, &at, spec);
         if let Some(when) = &spec.when {
-            check_condition(case, &format!("{at}.when"), when);
+            check_condition(checker, &format!("{at}.when"), when);
         }
         let destinations = spec.destinations.clone().unwrap_or_default();
         let mut named = std::collections::HashSet::new();
         for (place, name) in destinations.iter().enumerate() {
             if !name.is_empty() && !named.insert(name) {
-                case.error(&format!("{at}.destinations[{place}]"), format!("duplicate value {name:?}"));
+                checker.error(&format!("{at}.destinations[{place}]"), format!("duplicate value {name:?}"));
             }
         }
         let routing_key = spec.routing_key.as_ref().and_then(|text| {
-            let template = case.template(&format!("{at}.routingKey"), text, Vocabulary::RoutingKey)?;
+            let template = checker.template(&format!("{at}.routingKey"), text, Vocabulary::RoutingKey)?;
             Some(template.with_default(spec.routing_key_missing_field_default.clone().unwrap_or_default()))
         });
         if spec.routing_key.is_none() && spec.routing_key_missing_field_default.is_some() {
-            case.warning(&format!("{at}.routingKeyMissingFieldDefault"), "has no effect without routingKey");
+            checker.warning(&format!("{at}.routingKeyMissingFieldDefault"), "has no effect without routingKey");
         }
-        let transform = case.transform(&format!("{at}.transform"), spec.transform.as_ref());
+        let transform = checker.transform(&format!("{at}.transform"), spec.transform.as_ref());
         routes.push(Route {
             topics,
             when: spec.when.clone(),
@@ -60,30 +60,30 @@ pub(super) fn routes(case: &Case<'_>, specs: &[RouteSpec]) -> Vec<Route> {
     routes
 }
 
-fn check_drop(case: &Case<'_>, at: &str, spec: &RouteSpec) {
+fn check_drop(checker: &Checker<'_>, at: &str, spec: &RouteSpec) {
     if spec.drop != Some(true) {
         if spec.destinations.is_none() {
-            case.error(&format!("{at}.destinations"), "required (or set drop: true)".to_owned());
+            checker.error(&format!("{at}.destinations"), "required (or set drop: true)".to_owned());
         }
         return;
     }
     if spec.destinations.is_some() {
-        case.error(&format!("{at}.drop"), "set either destinations or drop: true".to_owned());
+        checker.error(&format!("{at}.drop"), "set either destinations or drop: true".to_owned());
     }
     for (field, is_set) in [("transform", spec.transform.is_some()), ("routingKey", spec.routing_key.is_some())] {
         if is_set {
-            case.warning(&format!("{at}.{field}"), "has no effect with drop: true");
+            checker.warning(&format!("{at}.{field}"), "has no effect with drop: true");
         }
     }
 }
 
 /// A condition sees long numbers of the payload as strings, so a comparison with a long number would never be true.
-fn check_condition(case: &Case<'_>, at: &str, when: &str) {
-    case.expression(at, when, crate::check::variables::OF_CONDITION);
+fn check_condition(checker: &Checker<'_>, at: &str, when: &str) {
+    checker.expression(at, when, crate::check::variables::OF_CONDITION);
     let code: String = when.split_whitespace().collect();
     if code.contains("$now(") || code.contains("$millis(") {
         let hint = "to keep old messages from being sent, set maxAge of the Destination";
-        case.warning(at, format!("reads the clock, but is tested only once, when a message is first due; {hint}"));
+        checker.warning(at, format!("reads the clock, but is tested only once, when a message is first due; {hint}"));
     }
     let (mut quote, mut is_escaped, mut digits) = (None, false, 0);
     for character in when.chars() {
@@ -96,18 +96,18 @@ fn check_condition(case: &Case<'_>, at: &str, when: &str) {
         digits = if quote.is_none() && character.is_ascii_digit() { digits + 1 } else { 0 };
         if digits > 15 {
             let hint = "compare strings, as in $string(id) = \"1234567890123456789\"";
-            return case.error(at, format!("must not contain a number with more than 15 digits; {hint}"));
+            return checker.error(at, format!("must not contain a number with more than 15 digits; {hint}"));
         }
     }
 }
 
 /// An earlier route takes all that this pattern would.
-fn warn_if_hidden(case: &Case<'_>, at: &str, pattern: &Pattern, earlier: &[Route]) {
+fn warn_if_hidden(checker: &Checker<'_>, at: &str, pattern: &Pattern, earlier: &[Route]) {
     let hiding =
         earlier.iter().enumerate().filter(|(_, route)| route.when.is_none()).find_map(|(index, route)| {
             route.topics.iter().find(|other| other.hides(pattern)).map(|other| (index, other))
         });
     if let Some((index, other)) = hiding {
-        case.warning(at, format!("never matches: spec.routes[{index}] matches {:?} first", other.as_str()));
+        checker.warning(at, format!("never matches: spec.routes[{index}] matches {:?} first", other.as_str()));
     }
 }

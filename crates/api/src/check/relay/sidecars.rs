@@ -4,36 +4,36 @@ use k8s_openapi::api::core::v1::Container;
 use serde_json::Value;
 
 use super::pod_fields::{as_in_pod, check_unique};
-use crate::check::Case;
+use crate::check::Checker;
 
 /// Services and probes find the worker's ports by these names.
 const OWN_PORTS: [&str; 2] = ["data", "management"];
 
-pub(super) fn check(case: &Case<'_>, given: Option<&Value>) {
+pub(super) fn check(checker: &Checker<'_>, given: Option<&Value>) {
     let given = given.cloned().map(with_quantities_as_strings);
-    let sidecars: Vec<Container> = as_in_pod(case, "sidecars", given.as_ref());
-    check_unique(case, "sidecars", "name", sidecars.iter().map(|it| it.name.as_str()), &["worker"]);
+    let sidecars: Vec<Container> = as_in_pod(checker, "sidecars", given.as_ref());
+    check_unique(checker, "sidecars", "name", sidecars.iter().map(|it| it.name.as_str()), &["worker"]);
     for (index, sidecar) in sidecars.iter().enumerate() {
-        check_one(case, &format!("spec.pod.sidecars[{index}]"), sidecar);
+        check_one(checker, &format!("spec.pod.sidecars[{index}]"), sidecar);
     }
 }
 
-fn check_one(case: &Case<'_>, at: &str, sidecar: &Container) {
+fn check_one(checker: &Checker<'_>, at: &str, sidecar: &Container) {
     for (field, value) in [("name", sidecar.name.as_str()), ("image", sidecar.image.as_deref().unwrap_or_default())] {
         if value.is_empty() {
-            case.error(&format!("{at}.{field}"), "required");
+            checker.error(&format!("{at}.{field}"), "required");
         }
     }
     if sidecar.restart_policy.as_deref().is_some_and(|policy| policy != "Always") {
-        case.error(&format!("{at}.restartPolicy"), "must be Always");
+        checker.error(&format!("{at}.restartPolicy"), "must be Always");
     }
     let refuse = |field: &str| {
         let hint = "remove it; sidecars have no more privileges than workers";
-        case.error_with_hint(&format!("{at}.{field}"), "not allowed", hint);
+        checker.error_with_hint(&format!("{at}.{field}"), "not allowed", hint);
     };
     for (index, port) in sidecar.ports.iter().flatten().enumerate() {
         if let Some(name) = port.name.as_deref().filter(|name| OWN_PORTS.contains(name)) {
-            case.error(&format!("{at}.ports[{index}].name"), format!("{name:?} is reserved for QueueBox"));
+            checker.error(&format!("{at}.ports[{index}].name"), format!("{name:?} is reserved for QueueBox"));
         }
         if port.host_port.is_some_and(|port| port != 0) {
             refuse(&format!("ports[{index}].hostPort"));

@@ -6,13 +6,13 @@ use queuebox_core::retry::RetrySchedule;
 
 use super::{SECOND, duration};
 use crate::{
-    check::{Case, http},
+    check::{Checker, http},
     checked::{Forwarding, Inbox, Keep, OutboxSettings, Retention, TableRetention},
     spec::relay::{InboxSpec, OutboxSpec, RetentionSpec},
     value::{DurationText, format_duration, format_size},
 };
 
-pub(super) fn outbox(case: &Case<'_>, spec: Option<&OutboxSpec>) -> OutboxSettings {
+pub(super) fn outbox(checker: &Checker<'_>, spec: Option<&OutboxSpec>) -> OutboxSettings {
     let empty = OutboxSpec::default();
     let spec = spec.unwrap_or(&empty);
     let default = OutboxSettings::default();
@@ -24,7 +24,7 @@ pub(super) fn outbox(case: &Case<'_>, spec: Option<&OutboxSpec>) -> OutboxSettin
     };
     if schedule.initial > schedule.max {
         let (initial, max) = (format_duration(schedule.initial), format_duration(schedule.max));
-        case.error("spec.outbox.backoff", format!("initial ({initial}) must not be greater than max ({max})"));
+        checker.error("spec.outbox.backoff", format!("initial ({initial}) must not be greater than max ({max})"));
     }
     let outbox = OutboxSettings {
         on_sent: spec.on_sent.unwrap_or_default(),
@@ -43,11 +43,11 @@ pub(super) fn outbox(case: &Case<'_>, spec: Option<&OutboxSpec>) -> OutboxSettin
         gauge_interval: duration(spec.pending_gauge_interval, default.gauge_interval),
     };
     if outbox.lease < SECOND * 3 {
-        case.error("spec.outbox.claimTimeout", "must be at least 3s");
+        checker.error("spec.outbox.claimTimeout", "must be at least 3s");
     }
     if outbox.max_payload_bytes > outbox.max_in_flight_bytes {
         let (payload, all) = (format_size(outbox.max_payload_bytes), format_size(outbox.max_in_flight_bytes));
-        case.error(
+        checker.error(
             "spec.outbox.maxPayloadSize",
             format!("{payload} must not be greater than maxInFlightBytes ({all})"),
         );
@@ -55,11 +55,11 @@ pub(super) fn outbox(case: &Case<'_>, spec: Option<&OutboxSpec>) -> OutboxSettin
     outbox
 }
 
-pub(super) fn inbox(case: &Case<'_>, spec: Option<&InboxSpec>) -> Inbox {
+pub(super) fn inbox(checker: &Checker<'_>, spec: Option<&InboxSpec>) -> Inbox {
     let default = InboxSpec::default();
     let spec = spec.unwrap_or(&default);
     let base_path = spec.base_path.clone().unwrap_or_else(|| "/inbox".to_owned());
-    http::check_route_path(case, "spec.inbox.basePath", &base_path);
+    http::check_route_path(checker, "spec.inbox.basePath", &base_path);
     let forwarding = spec.forwarding.clone().unwrap_or_default();
     let inbox = Inbox {
         base_path: base_path.trim_end_matches('/').to_owned(),
@@ -80,19 +80,19 @@ pub(super) fn inbox(case: &Case<'_>, spec: Option<&InboxSpec>) -> Inbox {
     };
     if inbox.max_bytes_in_flight < inbox.max_body_bytes {
         let (all, body) = (format_size(inbox.max_bytes_in_flight), format_size(inbox.max_body_bytes));
-        case.error("spec.inbox.maxBytesInFlight", format!("{all} must not be less than maxBodySize ({body})"));
+        checker.error("spec.inbox.maxBytesInFlight", format!("{all} must not be less than maxBodySize ({body})"));
     }
     inbox
 }
 
-pub(super) fn retention(case: &Case<'_>, spec: Option<&RetentionSpec>, is_sqlserver: bool) -> Retention {
+pub(super) fn retention(checker: &Checker<'_>, spec: Option<&RetentionSpec>, is_sqlserver: bool) -> Retention {
     let default = RetentionSpec::default();
     let spec = spec.unwrap_or(&default);
     let table = |name: &str, keep: Option<Keep>, interval: Option<DurationText>, batch_size: Option<u32>| {
         let batch_size = batch_size.unwrap_or(1_000);
         if is_sqlserver && batch_size >= 5_000 {
             let at = format!("spec.retention.{name}.batchSize");
-            case.error(&at, "must be less than 5000 on SQL Server, which would lock the whole table");
+            checker.error(&at, "must be less than 5000 on SQL Server, which would lock the whole table");
         }
         Some(TableRetention { keep: keep?, cleanup_interval: duration(interval, SECOND * 3_600), batch_size })
     };
@@ -102,7 +102,7 @@ pub(super) fn retention(case: &Case<'_>, spec: Option<&RetentionSpec>, is_sqlser
     };
     let outbox = spec.outbox.as_ref().and_then(|it| {
         if it.max_count.is_some() && (it.max_age.is_some() || it.dead_max_age.is_some()) {
-            case.error("spec.retention.outbox", "set an age or a count, not both");
+            checker.error("spec.retention.outbox", "set an age or a count, not both");
         }
         let count = it.max_count.and_then(|count| u64::try_from(count).ok()).map(Keep::Count);
         table("outbox", count.or(age(it.max_age, it.dead_max_age)), it.cleanup_interval, it.batch_size)

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use crate::check::Case;
+use crate::check::Checker;
 
 /// A login with the AWS identity of the worker.
 #[skip_serializing_none]
@@ -40,23 +40,29 @@ impl AwsIamSpec {
     }
 
     /// `implied` is the region in the field `origin`, if that has one.
-    pub(crate) fn check(&self, case: &Case<'_>, at: &str, origin: &str, implied: Option<&str>) -> Option<AwsIdentity> {
+    pub(crate) fn check(
+        &self,
+        checker: &Checker<'_>,
+        at: &str,
+        origin: &str,
+        implied: Option<&str>,
+    ) -> Option<AwsIdentity> {
         let is_role = |arn: &str| {
             let parts: Vec<&str> = arn.splitn(6, ':').collect();
             matches!(parts[..], ["arn", _, "iam", "", _, resource] if resource.starts_with("role/"))
         };
         if self.role_arn.as_deref().is_some_and(|arn| !is_role(arn)) {
-            case.error(&format!("{at}.roleArn"), "must be like arn:aws:iam::123456789012:role/queuebox");
+            checker.error(&format!("{at}.roleArn"), "must be like arn:aws:iam::123456789012:role/queuebox");
         }
         let at = format!("{at}.region");
         let Some(region) = self.region.as_deref().or(implied) else {
-            case.error_with_hint(&at, "required", &format!("{origin} names no region"));
+            checker.error_with_hint(&at, "required", &format!("{origin} names no region"));
             return None;
         };
         if !region.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-') {
-            case.error(&at, format!("invalid region {region:?}: must be like eu-west-1"));
+            checker.error(&at, format!("invalid region {region:?}: must be like eu-west-1"));
         } else if let Some(implied) = implied.filter(|implied| *implied != region) {
-            case.error_with_hint(&at, &format!("{origin} is in {implied}"), "remove region");
+            checker.error_with_hint(&at, &format!("{origin} is in {implied}"), "remove region");
         }
         Some(AwsIdentity { region: region.to_owned(), role_arn: self.role_arn.clone() })
     }

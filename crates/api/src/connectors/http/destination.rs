@@ -16,7 +16,7 @@ use serde_with::skip_serializing_none;
 use url::Url;
 
 use crate::{
-    check::{Case, endpoints, http, signing, variables},
+    check::{Checker, endpoints, http, signing, variables},
     checked::{OutboundAuth, Signing, Tls},
     connectors::definition::{DestinationDefinition, PUBLISH_TIMEOUT},
     crd::{exactly_one, rule, together},
@@ -193,9 +193,9 @@ impl DestinationDefinition for HttpDestination {
 
     const MAX_IN_FLIGHT: Option<u32> = Some(64);
 
-    fn check(case: &Case<'_>, spec: &Self::Spec) -> Option<Self> {
+    fn check(checker: &Checker<'_>, spec: &Self::Spec) -> Option<Self> {
         let at = "spec.http";
-        case.exactly_one(
+        checker.exactly_one(
             at,
             &[
                 ("url", spec.url.is_some()),
@@ -203,33 +203,33 @@ impl DestinationDefinition for HttpDestination {
                 ("endpointsFrom", spec.endpoints_from.is_some()),
             ],
         );
-        let endpoints = endpoints::check(case, spec).map(Box::new).map(HttpUrl::Endpoints);
-        let url = spec.url.as_ref().and_then(|text| url(case, text));
-        let reference = case.optional_reference(&format!("{at}.urlFrom"), spec.url_from.as_ref());
-        let auth = http::outbound_auth(case, &format!("{at}.auth"), spec.auth.as_ref());
-        let auth = auth.or_else(|| google_auth(case, spec.auth.as_ref()?.google.as_ref()?, url.as_ref()));
+        let endpoints = endpoints::check(checker, spec).map(Box::new).map(HttpUrl::Endpoints);
+        let url = spec.url.as_ref().and_then(|text| url(checker, text));
+        let reference = checker.optional_reference(&format!("{at}.urlFrom"), spec.url_from.as_ref());
+        let auth = http::outbound_auth(checker, &format!("{at}.auth"), spec.auth.as_ref());
+        let auth = auth.or_else(|| google_auth(checker, spec.auth.as_ref()?.google.as_ref()?, url.as_ref()));
         // The token endpoint uses the same files.
         let token_is_encrypted =
             matches!(&auth, Some(OutboundAuth::OAuth2(grant)) if grant.token_url.scheme() == "https");
         let own_tls = spec.tls.as_ref().filter(|_| !token_is_encrypted);
         if let Some(HttpUrl::Fixed(url) | HttpUrl::Template { origin: url, .. }) = &url {
-            case.unused_tls(at, own_tls, url, "https");
+            checker.unused_tls(at, own_tls, url, "https");
         }
         let secret = reference.map(|reference| HttpUrl::Secret { reference, requires_https: own_tls.is_some() });
-        let signing = signing::check(case, spec.signing.as_ref(), url.as_ref(), spec.endpoints_from.is_some());
+        let signing = signing::check(checker, spec.signing.as_ref(), url.as_ref(), spec.endpoints_from.is_some());
         let forwards_query = spec.forward_query == Some(true);
         if forwards_query && spec.endpoints_from.is_some() {
-            case.error("spec.http.forwardQuery", "unsupported with endpointsFrom, whose URLs belong to customers");
+            checker.error("spec.http.forwardQuery", "unsupported with endpointsFrom, whose URLs belong to customers");
         }
-        let tls = case.tls(&format!("{at}.tls"), spec.tls.as_ref());
-        let proxy = spec.proxy.as_ref().and_then(|spec| proxy(case, spec)).map(Box::new);
-        let permanent_statuses = statuses(case, spec.permanent_statuses.as_deref().unwrap_or_default());
+        let tls = checker.tls(&format!("{at}.tls"), spec.tls.as_ref());
+        let proxy = spec.proxy.as_ref().and_then(|spec| proxy(checker, spec)).map(Box::new);
+        let permanent_statuses = statuses(checker, spec.permanent_statuses.as_deref().unwrap_or_default());
         let success_statuses = spec.success_statuses.clone().unwrap_or_default();
         for status in success_statuses.iter().filter(|it| permanent_statuses.contains(&StatusRule::Exactly(**it))) {
-            case.error("spec.http.successStatuses", format!("{status} is also in permanentStatuses"));
+            checker.error("spec.http.successStatuses", format!("{status} is also in permanentStatuses"));
         }
         if let Some(when) = &spec.success_when {
-            case.expression("spec.http.successWhen", when, variables::OF_RESPONSE);
+            checker.expression("spec.http.successWhen", when, variables::OF_RESPONSE);
         }
         Some(Self {
             url: url.or(secret).or(endpoints)?,
@@ -263,42 +263,42 @@ impl DestinationDefinition for HttpDestination {
     }
 }
 
-fn url(case: &Case<'_>, text: &str) -> Option<HttpUrl> {
+fn url(checker: &Checker<'_>, text: &str) -> Option<HttpUrl> {
     let at = "spec.http.url";
     if !text.contains("{{") || !text.contains("://") {
-        return http::url(case, at, text).map(HttpUrl::Fixed);
+        return http::url(checker, at, text).map(HttpUrl::Fixed);
     }
-    let template = UrlTemplate::parse(text).map_err(|error| case.error(at, error.to_string())).ok()?;
+    let template = UrlTemplate::parse(text).map_err(|error| checker.error(at, error.to_string())).ok()?;
     // The rules of a fixed URL apply to the text around the placeholders.
-    http::url(case, at, text)?;
-    Some(HttpUrl::Template { origin: http::url(case, at, template.origin())?, template: Box::new(template) })
+    http::url(checker, at, text)?;
+    Some(HttpUrl::Template { origin: http::url(checker, at, template.origin())?, template: Box::new(template) })
 }
 
-fn proxy(case: &Case<'_>, spec: &ProxySpec) -> Option<Proxy<Reference>> {
+fn proxy(checker: &Checker<'_>, spec: &ProxySpec) -> Option<Proxy<Reference>> {
     let at = "spec.http.proxy";
     if spec.username.is_some() != spec.password_from.is_some() {
-        case.error(at, "username and passwordFrom must be set together");
+        checker.error(at, "username and passwordFrom must be set together");
     }
     if spec.username.as_ref().is_some_and(|name| name.contains(':')) {
-        case.error(&format!("{at}.username"), "must not contain a colon");
+        checker.error(&format!("{at}.username"), "must not contain a colon");
     }
-    let password = case.optional_reference(&format!("{at}.passwordFrom"), spec.password_from.as_ref());
+    let password = checker.optional_reference(&format!("{at}.passwordFrom"), spec.password_from.as_ref());
     let at = format!("{at}.url");
     if spec.url.contains('@') {
-        case.error_with_hint(&at, "must not contain credentials", "use username and passwordFrom");
+        checker.error_with_hint(&at, "must not contain credentials", "use username and passwordFrom");
         return None;
     }
-    let url = http::url(case, &at, &spec.url)?;
+    let url = http::url(checker, &at, &spec.url)?;
     if url.scheme() != "http" {
-        case.error_with_hint(&at, "must begin with http://", "requests to https:// stay encrypted in a tunnel");
+        checker.error_with_hint(&at, "must begin with http://", "requests to https:// stay encrypted in a tunnel");
     }
     if url.path() != "/" || url.query().is_some() {
-        case.error(&at, "must not contain a path or query");
+        checker.error(&at, "must not contain a path or query");
     }
     Some(Proxy { url, login: spec.username.clone().zip(password) })
 }
 
-fn statuses(case: &Case<'_>, statuses: &[IntOrString]) -> Vec<StatusRule> {
+fn statuses(checker: &Checker<'_>, statuses: &[IntOrString]) -> Vec<StatusRule> {
     let rule = |status: &IntOrString| match status {
         IntOrString::Int(number) => {
             u16::try_from(*number).ok().filter(|it| (300..=599).contains(it)).map(StatusRule::Exactly)
@@ -311,7 +311,7 @@ fn statuses(case: &Case<'_>, statuses: &[IntOrString]) -> Vec<StatusRule> {
     for (index, status) in statuses.iter().enumerate() {
         match rule(status) {
             Some(rule) => rules.push(rule),
-            None => case.error(
+            None => checker.error(
                 &format!("spec.http.permanentStatuses[{index}]"),
                 "must be a number from 300 to 599, \"4xx\" or \"5xx\"",
             ),
@@ -320,12 +320,12 @@ fn statuses(case: &Case<'_>, statuses: &[IntOrString]) -> Vec<StatusRule> {
     rules
 }
 
-fn google_auth(case: &Case<'_>, spec: &GoogleAuthSpec, url: Option<&HttpUrl>) -> Option<OutboundAuth> {
+fn google_auth(checker: &Checker<'_>, spec: &GoogleAuthSpec, url: Option<&HttpUrl>) -> Option<OutboundAuth> {
     let audience = match (&spec.audience, url) {
         (Some(audience), _) => audience.clone(),
         (None, Some(HttpUrl::Fixed(url) | HttpUrl::Template { origin: url, .. })) => url.origin().ascii_serialization(),
         (None, _) => {
-            case.error("spec.http.auth.google.audience", "required without url");
+            checker.error("spec.http.auth.google.audience", "required without url");
             return None;
         }
     };

@@ -6,7 +6,7 @@ use serde_with::skip_serializing_none;
 
 use super::KafkaFields;
 use crate::{
-    check::{Case, http::outbound_auth},
+    check::{Checker, http::outbound_auth},
     checked::OutboundAuth,
     connectors::aws::{AwsIamSpec, AwsIdentity},
     crd::rule,
@@ -91,7 +91,7 @@ pub enum Sasl {
     AwsIam(AwsIdentity),
 }
 
-pub(super) fn check(case: &Case<'_>, at: &str, spec: &SaslSpec, cluster: &KafkaFields<'_>) -> Option<Sasl> {
+pub(super) fn check(checker: &Checker<'_>, at: &str, spec: &SaslSpec, cluster: &KafkaFields<'_>) -> Option<Sasl> {
     let is_encrypted = cluster.tls.is_some();
     let of_password = [("username", spec.username.is_some()), ("passwordFrom", spec.password_from.is_some())];
     let of_token = [
@@ -102,26 +102,26 @@ pub(super) fn check(case: &Case<'_>, at: &str, spec: &SaslSpec, cluster: &KafkaF
     let has_token = spec.mechanism == SaslMechanism::OAuthBearer;
     let unused = if has_token { &of_password[..] } else { &of_token[..] };
     for (field, _) in unused.iter().filter(|(_, is_set)| *is_set) {
-        case.error(&format!("{at}.{field}"), format!("has no effect with {}; remove it", spec.mechanism.as_str()));
+        checker.error(&format!("{at}.{field}"), format!("has no effect with {}; remove it", spec.mechanism.as_str()));
     }
     if !is_encrypted && (has_token || spec.mechanism == SaslMechanism::Plain) {
         let secret = if has_token { "token" } else { "password" };
-        case.warning(at, format!("the {secret} is sent unencrypted; set tls: {{}}"));
+        checker.warning(at, format!("the {secret} is sent unencrypted; set tls: {{}}"));
     }
     if has_token {
-        case.exactly_one(at, &of_token);
+        checker.exactly_one(at, &of_token);
         if let Some(iam) = &spec.aws_iam {
             let region = cluster.servers.split(':').next().and_then(|host| AwsIamSpec::region_of_host(host.trim()));
-            return iam.check(case, &format!("{at}.awsIam"), "bootstrapServers", region).map(Sasl::AwsIam);
+            return iam.check(checker, &format!("{at}.awsIam"), "bootstrapServers", region).map(Sasl::AwsIam);
         }
-        let token = case.optional_reference(&format!("{at}.tokenFrom"), spec.token_from.as_ref());
+        let token = checker.optional_reference(&format!("{at}.tokenFrom"), spec.token_from.as_ref());
         let grant = OutboundAuthSpec { oauth2: spec.oauth2.clone(), ..OutboundAuthSpec::default() };
-        let auth = outbound_auth(case, at, Some(&grant)).or(token.map(OutboundAuth::Bearer));
+        let auth = outbound_auth(checker, at, Some(&grant)).or(token.map(OutboundAuth::Bearer));
         return auth.map(|auth| Sasl::Token(Box::new(auth)));
     }
     for (field, _) in of_password.into_iter().filter(|(_, is_set)| !is_set) {
-        case.error(&format!("{at}.{field}"), "required");
+        checker.error(&format!("{at}.{field}"), "required");
     }
-    let password = case.optional_reference(&format!("{at}.passwordFrom"), spec.password_from.as_ref());
+    let password = checker.optional_reference(&format!("{at}.passwordFrom"), spec.password_from.as_ref());
     Some(Sasl::Password { mechanism: spec.mechanism, username: spec.username.clone()?, password: password? })
 }

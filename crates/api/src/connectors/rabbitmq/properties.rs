@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use crate::check::Case;
+use crate::check::Checker;
 
 /// Templates for the AMQP properties of each message.
 #[skip_serializing_none]
@@ -50,7 +50,7 @@ pub struct PropertiesSpec {
 
 impl PropertiesSpec {
     /// Returns the properties that are set.
-    pub(super) fn check(&self, case: &Case<'_>) -> Vec<(Property, Template)> {
+    pub(super) fn check(&self, checker: &Checker<'_>) -> Vec<(Property, Template)> {
         let fields = [
             (Property::AppId, &self.app_id),
             (Property::ContentEncoding, &self.content_encoding),
@@ -67,9 +67,9 @@ impl PropertiesSpec {
         for (property, text) in fields {
             let Some(text) = text else { continue };
             let at = format!("spec.rabbitmq.properties.{}", property.as_str());
-            let Some(template) = case.template(&at, text, Vocabulary::Address) else { continue };
+            let Some(template) = checker.template(&at, text, Vocabulary::Address) else { continue };
             if template.placeholders().next().is_none() && !property.accepts(text) {
-                case.error(&at, property.requirement());
+                checker.error(&at, property.requirement());
             }
             templates.push((property, template));
         }

@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Dispatcher, Report};
 use crate::outbox::{
     expiry, holds,
-    scheduler::{Look, Request, Statement},
+    scheduler::{PollScope, Request, Statement},
 };
 
 pub enum Response {
@@ -70,41 +70,41 @@ async fn demand_ended_claims(store: &dyn Store, settles: &[Settle], polled: Poll
 
 impl Dispatcher {
     /// What the next statement looks for, and whether it may begin. Small ones wait a moment to become one.
-    fn pace_statement(&mut self, now: Instant) -> (Look, bool) {
-        let look = self.pace.look(now);
+    fn pace_statement(&mut self, now: Instant) -> (PollScope, bool) {
+        let scope = self.pace.scope(now);
         self.gathers_until = None;
         if self.call.is_some() || self.pace.failing.is_some() {
-            return (look, true);
+            return (scope, true);
         }
         let may_wait = self.scheduler.outcomes_may_wait();
         if let Some(at) = self.pace.stream_gathered_at().filter(|at| now < *at && self.scheduler.keeps_up(now)) {
             self.gathers_until = Some(at);
-            return (Look::No, !may_wait);
+            return (PollScope::Known, !may_wait);
         }
         let at = self.pace.gathered_at(self.called_at);
-        self.gathers_until = (now < at && may_wait && self.scheduler.has_read_ahead(look, now)).then_some(at);
-        (look, self.gathers_until.is_none())
+        self.gathers_until = (now < at && may_wait && self.scheduler.has_read_ahead(scope, now)).then_some(at);
+        (scope, self.gathers_until.is_none())
     }
 
     pub(super) fn call_database(&mut self, may_start: bool, now: Instant) {
         let works = self.pace.failing.is_none();
-        let (look, may_write) = self.pace_statement(now);
+        let (scope, may_write) = self.pace_statement(now);
         let store = &self.parts.store;
         let routes_aside = works && store.polls_in_one_statement() && store.parallel_settles().is_some();
         let Some(fence) = &self.fence else { return };
-        if self.call.is_none() && may_write && (works || look != Look::No) {
+        if self.call.is_none() && may_write && (works || scope != PollScope::Known) {
             self.called_at = now;
             if let Some(idle) = self.pace.idle_wanted.take().filter(|idle| Some(*idle) != self.pace.idle_written) {
                 let (store, fence) = (self.parts.store.clone(), fence.clone());
                 let call = async move { Response::Idle(store.set_idle(&fence, idle).await.map(|()| idle)) };
                 self.call = Some(Box::pin(call));
                 self.pace.idle_written = None;
-            } else if let Some(statement) = self.scheduler.next_statement(may_start, look, routes_aside, now) {
+            } else if let Some(statement) = self.scheduler.next_statement(may_start, scope, routes_aside, now) {
                 if scans(&statement) {
                     self.pace.scanning(now);
                 }
                 self.call = Some(self.execute(fence.clone(), statement));
-            } else if look != Look::No {
+            } else if scope != PollScope::Known {
                 self.pace.look_later(now);
             }
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use queuebox_core::retry::Backoff;
 use tokio::time::Instant;
 
-use crate::{config::GATHER, outbox::scheduler::Look};
+use crate::{config::GATHER, outbox::scheduler::PollScope};
 
 /// After a poll that found nothing; doubles up to the poll interval.
 const PAUSE_FIRST: Duration = Duration::from_millis(2);
@@ -61,11 +61,11 @@ impl Pace {
         }
     }
 
-    pub fn look(&self, now: Instant) -> Look {
+    pub fn scope(&self, now: Instant) -> PollScope {
         match now >= self.look_at {
-            false => Look::No,
-            true if self.pauses.nominal() > PAUSE_FIRST => Look::Everything,
-            true => Look::New,
+            false => PollScope::Known,
+            true if self.pauses.nominal() > PAUSE_FIRST => PollScope::Everything,
+            true => PollScope::New,
         }
     }
 

@@ -44,9 +44,9 @@ pub enum Action {
 
 /// How much a poll looks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Look {
+pub enum PollScope {
     /// Only reads what is known to be there.
-    No,
+    Known,
     /// Scans for new rows.
     New,
     /// Also scans for due rows when none is expected.

@@ -69,7 +69,7 @@ use self::{
 };
 pub use self::{
     flow::{DestinationState, FlowState, GroupState, LimitUsage, Share, SharedLimit, Slowdown},
-    message::{Action, Failure, Holder, Loaded, Look, Message, Outgoing, Refusal, Stage},
+    message::{Action, Failure, Holder, Loaded, Message, Outgoing, PollScope, Refusal, Stage},
     queues::{DueRow, Published},
     router::{Decision, Evaluation},
     writes::{Request, Statement},
@@ -389,7 +389,7 @@ impl Scheduler {
     pub fn next_statement(
         &mut self,
         may_claim: bool,
-        look: Look,
+        scope: PollScope,
         routes_aside: bool,
         now: Instant,
     ) -> Option<Statement> {
@@ -408,7 +408,7 @@ impl Scheduler {
             return Some(statement);
         }
         let (outcomes, mut survey) = (self.writes.take_outcomes(self.queues.messages()), Survey::default());
-        let read = self.next_read(look, now);
+        let read = self.next_read(scope, now);
         if read.is_some() {
             survey.writers_after = self.search.ask_for_writers(now);
             self.queues.ask_about_blocked_keys(&mut survey, now);
@@ -481,21 +481,21 @@ impl Scheduler {
         }
     }
 
-    fn next_read(&mut self, look: Look, now: Instant) -> Option<Read> {
+    fn next_read(&mut self, scope: PollScope, now: Instant) -> Option<Read> {
         for row in self.search.take_routed(self.lanes.active()) {
             self.queues.found(row, now);
         }
-        if look != Look::No {
+        if scope != PollScope::Known {
             self.queues.review_cohorts(now);
         }
         let (mut read, limit) = (self.queues.begin_read(now), self.config.bounds.scan);
         self.apply_effects(now);
-        if look != Look::No && !read.lanes.is_empty() {
+        if scope != PollScope::Known && !read.lanes.is_empty() {
             read.scan = self.next_scan(now);
             read.scan_until = read.scan.and_then(|_| self.search.step_end());
             // Retries have their own capacity, so they are looked for even if no new rows are.
             if read.scan.is_some() || self.destinations().any(|to| self.queues.may_read(to, now)) {
-                read.due = self.search.next_due_scan(look == Look::Everything && read.scan.is_some(), limit, now);
+                read.due = self.search.next_due_scan(scope == PollScope::Everything && read.scan.is_some(), limit, now);
             }
         }
         // Only the scan for due rows shows a replayed row that lies below the floor of its queue.
@@ -668,11 +668,11 @@ impl Scheduler {
     }
 
     /// Whether many messages wait in memory, and no scan is due.
-    pub fn has_read_ahead(&self, look: Look, now: Instant) -> bool {
+    pub fn has_read_ahead(&self, scope: PollScope, now: Instant) -> bool {
         let queues = &self.queues;
         let wants_scan = |to| queues.wants_scan(to, now) || queues.cohort_to_scan(to, now).is_some();
         queues.outlets().iter().flat_map(|outlet| outlet.ready_keys(now)).nth(WORTH_A_STATEMENT - 1).is_some()
-            && (look == Look::No || !self.destinations().any(wants_scan))
+            && (scope == PollScope::Known || !self.destinations().any(wants_scan))
     }
 
     /// Whether all rows were looked at, and nothing is in memory.
@@ -737,12 +737,12 @@ impl Scheduler {
 
     /// Says why each of these consecutive pending rows waits.
     pub fn inspect(&mut self, rows: Vec<FoundRow>, now: Instant) -> Vec<DueRow> {
-        let hindrances = queues::Hindrances {
+        let reasons = queues::WaitReasons {
             refused: self.writes.refused_ids().chain(self.queues.refusals().map(|refusal| refusal.id)).collect(),
             in_recovery: self.lanes.in_recovery(),
             has_outdated_routes: self.router.has_outdated_routes(),
         };
-        let mut rows = self.queues.inspect(rows, &hindrances, now);
+        let mut rows = self.queues.inspect(rows, &reasons, now);
         rows.iter_mut().for_each(|due| due.could_start &= !self.postponed.contains(due.row.position));
         rows
     }

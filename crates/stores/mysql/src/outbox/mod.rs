@@ -58,7 +58,7 @@ impl MysqlStore {
     }
 }
 
-impl queuebox_sql::fit::PollOnce for MysqlStore {
+impl queuebox_sql::adaptations::PollOnce for MysqlStore {
     async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         Ok(self.poll_once(fence, settles, read).await?)
     }
@@ -67,7 +67,7 @@ impl queuebox_sql::fit::PollOnce for MysqlStore {
 #[async_trait]
 impl Outbox for MysqlStore {
     async fn poll(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
-        queuebox_sql::fit::poll(self, fence, settles, read).await
+        queuebox_sql::adaptations::poll(self, fence, settles, read).await
     }
 
     fn parallel_settles(&self) -> Option<usize> {

@@ -54,7 +54,7 @@ impl MysqlStore {
         for table in [self.names.outbox(), self.names.inbox()] {
             let further_row = format!("SELECT 1 FROM `{table}` LIMIT 1 OFFSET {SMALL_TABLE}");
             if statements.iter().any(|sql| sql.contains(&format!("ALTER TABLE `{table}`")))
-                && self.look().await?.has(table)
+                && self.read_schema().await?.has(table)
                 && !self.db.rows_once(&further_row, Args::new()).await?.is_empty()
             {
                 let detail = format!(

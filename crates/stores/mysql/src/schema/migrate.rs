@@ -11,7 +11,7 @@ use queuebox_core::{
     ports::schema::{MigrateOptions, Migrated},
 };
 use queuebox_sql::{
-    Found, Names, Plan, Word,
+    Condition, Found, Names, Plan,
     migrations::{LOCK_PAUSES, unreadable_history},
     own_tables, plan,
     template::one_line,
@@ -69,11 +69,11 @@ pub fn creation_statements(names: &Names, is_mariadb: bool) -> Vec<String> {
     rendered(
         names,
         &CATALOG.creation(HISTORY_TABLE),
-        if is_mariadb { &[Word::Mariadb, Word::NewOutbox] } else { &[Word::NewOutbox] },
+        if is_mariadb { &[Condition::Mariadb, Condition::NewOutbox] } else { &[Condition::NewOutbox] },
     )
 }
 
-fn rendered(names: &Names, templates: &[String], words: &[Word]) -> Vec<String> {
+fn rendered(names: &Names, templates: &[String], words: &[Condition]) -> Vec<String> {
     let render = |sql: &String| names.render(sql, words).trim().trim_end_matches(';').trim().to_owned();
     templates.iter().map(render).filter(|sql| !one_line(sql).is_empty()).collect()
 }
@@ -120,19 +120,19 @@ impl MysqlStore {
     }
 
     async fn plan(&self, options: MigrateOptions) -> Result<Plan, Error> {
-        let look = self.look().await?;
-        self.refuse_foreign(&look)?;
-        let history = self.read_history(&look).await?;
-        if history.is_none() && look.has("history") {
+        let actual = self.read_schema().await?;
+        self.refuse_foreign(&actual)?;
+        let history = self.read_history(&actual).await?;
+        if history.is_none() && actual.has("history") {
             return Err(unreadable_history("this user", "USER").into());
         }
-        let has_tables = look.has("outbox") || look.has("inbox");
+        let has_tables = actual.has("outbox") || actual.has("inbox");
         let was_interrupted = options.baseline.is_none() && history.as_ref().is_some_and(Vec::is_empty);
-        let is_complete = history.is_none() && self.verify(&look).await.is_ok();
+        let is_complete = history.is_none() && self.verify(&actual).await.is_ok();
         let found = Found { history, tables: has_tables && !was_interrupted, classic: None, is_complete };
         let plan = plan(&CATALOG, &found, options.baseline)?;
         if options.baseline.is_some()
-            && let Err(error) = self.demand(&look)
+            && let Err(error) = self.demand(&actual)
         {
             return Err(Error::Misconfigured {
                 code: FaultCode::Other("migrations"),
@@ -155,8 +155,8 @@ impl MysqlStore {
             return self.render_migration(&templates).await;
         }
         // An interrupted script may have added a column or an index, and its statement would fail a second time.
-        let look = self.look().await?;
-        templates.retain(|sql| !look.has_addition(&self.names, sql));
+        let actual = self.read_schema().await?;
+        templates.retain(|sql| !actual.has_addition(&self.names, sql));
         let mut statements = self.render_migration(&templates).await?;
         statements.insert(0, LOCK_TIMEOUT.to_owned());
         Ok(statements)
@@ -164,12 +164,12 @@ impl MysqlStore {
 
     /// MySQL allows the name of a `CHECK` once in a database.
     async fn own_table_statements(&self) -> Result<Vec<String>, Error> {
-        let look = self.look().await?;
-        let templates = own_tables::creation(&CATALOG, &self.names, |table| look.has(table))?;
+        let actual = self.read_schema().await?;
+        let templates = own_tables::creation(&CATALOG, &self.names, |table| actual.has(table))?;
         // Another Relay may have migrated the tables that all of them share.
-        let templates = templates.into_iter().filter(|sql| !look.has_addition(&self.names, sql));
+        let templates = templates.into_iter().filter(|sql| !actual.has_addition(&self.names, sql));
         let templates: Vec<String> = templates.map(|sql| self.names.with_own_names(sql, &["ck"])).collect();
-        Ok(rendered(&self.names, &templates, &[self.words(), vec![Word::NewOutbox]].concat()))
+        Ok(rendered(&self.names, &templates, &[self.conditions(), vec![Condition::NewOutbox]].concat()))
     }
 
     async fn create_own_tables(&self, conn: &mut Conn) -> Result<Migrated, Error> {
@@ -177,14 +177,14 @@ impl MysqlStore {
         for statement in &statements {
             run_patiently(conn, statement).await?;
         }
-        Ok(own_tables::migrated(&CATALOG, !statements.is_empty(), self.verify(&self.look().await?).await?))
+        Ok(own_tables::migrated(&CATALOG, !statements.is_empty(), self.verify(&self.read_schema().await?).await?))
     }
 
     /// Renders the templates of migrations for this server and its tables.
     async fn render_migration(&self, templates: &[String]) -> Result<Vec<String>, Error> {
-        let mut words = self.words();
-        if !templates.is_empty() && !self.look().await?.has("outbox") {
-            words.push(Word::NewOutbox);
+        let mut words = self.conditions();
+        if !templates.is_empty() && !self.read_schema().await?.has("outbox") {
+            words.push(Condition::NewOutbox);
         }
         Ok(rendered(&self.names, templates, &words))
     }

@@ -12,11 +12,11 @@ use queuebox_sql::{
 
 use super::{
     CATALOG,
-    look::{Column, Look},
+    actual::{ActualSchema, Column},
 };
 use crate::{MysqlStore, error::Error};
 
-impl Inspection for Look {
+impl Inspection for ActualSchema {
     type Column = Column;
 
     const DIALECT: Dialect = Dialect::Mysql;
@@ -33,33 +33,33 @@ impl Inspection for Look {
 
 impl MysqlStore {
     /// Names everything that is missing in one error, with the statements that add it.
-    pub(super) fn demand(&self, look: &Look) -> Result<(), Error> {
-        look.demand_types(&self.names)?;
+    pub(super) fn demand(&self, actual: &ActualSchema) -> Result<(), Error> {
+        actual.demand_types(&self.names)?;
         let place = format!("this database{OR_HIDDEN}");
-        look.demand_tables(&self.names, &place)?;
-        let statements = self.rendered(&self.script(look, &self.required_changes(look)));
-        Ok(look.demand_complete(&self.names, &place, &statements)?)
+        actual.demand_tables(&self.names, &place)?;
+        let statements = self.rendered(&self.script(actual, &self.required_changes(actual)));
+        Ok(actual.demand_complete(&self.names, &place, &statements)?)
     }
 
     /// Lists the changes without which workers cannot run. On MySQL, they need the table of pauses too.
-    pub(super) fn required_changes(&self, look: &Look) -> Vec<Change> {
-        let mut changes = compare(look, &self.names);
+    pub(super) fn required_changes(&self, actual: &ActualSchema) -> Vec<Change> {
+        let mut changes = compare(actual, &self.names);
         changes.retain(|change| change.is_required() || change.creates(&PAUSE));
         changes
     }
 
     /// Returns the templates that make `changes`.
-    pub(super) fn script(&self, look: &Look, changes: &[Change]) -> Vec<String> {
+    pub(super) fn script(&self, actual: &ActualSchema, changes: &[Change]) -> Vec<String> {
         let is_created = |table: &Table| changes.iter().any(|change| change.creates(table));
         let is_new_message_table =
             |change: &&Change| matches!(change, Change::CreateTable(table) if table.holds_messages());
         let mut statements = Vec::new();
-        statements.extend(changes.iter().filter(is_new_message_table).filter_map(|change| statement(look, *change)));
+        statements.extend(changes.iter().filter(is_new_message_table).filter_map(|change| statement(actual, *change)));
         for table in [&INBOX, &OUTBOX].into_iter().filter(|table| is_created(table)) {
             statements.extend(self.later_indexes(table));
         }
         let others = changes.iter().filter(|change| !is_new_message_table(change));
-        statements.extend(others.filter_map(|change| statement(look, *change)));
+        statements.extend(others.filter_map(|change| statement(actual, *change)));
         for change in changes {
             if let Change::CreateTable(table) = change
                 && !table.holds_messages()
@@ -102,11 +102,11 @@ impl MysqlStore {
 }
 
 /// Returns the template that makes a required change, unless the database can do without the change.
-fn statement(look: &Look, change: Change) -> Option<String> {
+fn statement(actual: &ActualSchema, change: Change) -> Option<String> {
     match change {
         Change::CreateTable(table) => Some(creation(table)),
         Change::AddColumn(table, column) => Some(addition(table, column)),
-        Change::AddUnique(table, unique) => unique_index(look, table, unique),
+        Change::AddUnique(table, unique) => unique_index(actual, table, unique),
         // The indexes of a table are added in one statement, which `indexes.rs` prints.
         Change::AddIndex(..) | Change::AllowNull(..) => None,
     }
@@ -126,14 +126,14 @@ fn addition(table: &Table, column: &ListedColumn) -> String {
     if column.name == "sequence" { format!("{addition}, ADD INDEX ({})", table.reference(column)) } else { addition }
 }
 
-fn unique_index(look: &Look, table: &Table, unique: &Unique) -> Option<String> {
+fn unique_index(actual: &ActualSchema, table: &Table, unique: &Unique) -> Option<String> {
     let columns = table.references(unique);
-    if *table != OUTBOX || !look.is_partitioned {
+    if *table != OUTBOX || !actual.is_partitioned {
         return Some(format!("ALTER TABLE {{{}}} ADD CONSTRAINT {} UNIQUE ({columns})", table.key, unique.name));
     }
     // A unique index of partitions must have the columns that divide them. Ids differ without one.
     let statement = format!("ALTER TABLE {{outbox}} ADD INDEX {} ({columns})", unique.name);
-    (!look.has_index_named(table.key, unique.name)).then_some(statement)
+    (!actual.has_index_named(table.key, unique.name)).then_some(statement)
 }
 
 #[cfg(test)]

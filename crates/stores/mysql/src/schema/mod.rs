@@ -1,8 +1,8 @@
 //! Tables, migrations and the check at start (contract 2.3 to 2.7).
 
+mod actual;
 mod cluster;
 mod indexes;
-mod look;
 mod migrate;
 mod missing;
 mod takeover;
@@ -26,7 +26,7 @@ use queuebox_sql::{
 };
 use sqlx::Row;
 
-pub(crate) use self::look::{Look, Server};
+pub(crate) use self::actual::{ActualSchema, Server};
 pub use self::migrate::creation_statements;
 use crate::{
     MysqlStore,
@@ -92,24 +92,24 @@ impl MysqlStore {
     }
 
     /// What is off or odd, each with what fixes it.
-    pub(crate) async fn notes(&self, look: &Look, version: u32) -> Vec<Note> {
+    pub(crate) async fn notes(&self, actual: &ActualSchema, version: u32) -> Vec<Note> {
         let mut notes = Vec::new();
-        for (column, collation) in self.merging_columns(look) {
+        for (column, collation) in self.merging_columns(actual) {
             notes.push((
                 format!("{column} has the collation {collation}, which takes different keys for equal"),
                 Some("change it to utf8mb4_nopad_bin (MariaDB) or utf8mb4_0900_bin (MySQL)".to_owned()),
             ));
         }
-        let missing = self.missing_index_names(look);
+        let missing = self.missing_index_names(actual);
         if !missing.is_empty() {
             notes.push((
                 format!("these indexes are missing, so a large table is slow: {}", missing.join(", ")),
-                Some(self.how_to_add_indexes(look)),
+                Some(self.how_to_add_indexes(actual)),
             ));
         }
         if let Some(pending) = CATALOG.pending_note(version, &self.names) {
             notes.push(pending);
-        } else if missing.is_empty() && !self.finds_dead_index(look) {
+        } else if missing.is_empty() && !self.finds_dead_index(actual) {
             let statements = self.rendered(&self.later_indexes(&OUTBOX));
             let fix = format!("run {};", statements.join("; "));
             notes.push(("the outbox lacks the indexes of version 15, so a large table is slow".to_owned(), Some(fix)));
@@ -118,14 +118,15 @@ impl MysqlStore {
             let note = "this user works without TLS only while the server has it in its cache, and fails after a restart of the server";
             notes.push((note.to_owned(), Some(USE_TLS.to_owned())));
         }
-        notes.extend(look.fit(&self.names).notes());
+        notes.extend(actual.adaptations(&self.names).notes());
         notes.extend(CATALOG.newer_note(version));
         notes
     }
 
     /// Whether the outbox has the index of dead letters. That index keeps its name when its column is dropped.
-    fn finds_dead_index(&self, look: &Look) -> bool {
-        look.has_index_named("outbox", DEAD_CREATED.name) && look.has_column(&self.names, "outbox", "dead_created_at")
+    fn finds_dead_index(&self, actual: &ActualSchema) -> bool {
+        actual.has_index_named("outbox", DEAD_CREATED.name)
+            && actual.has_column(&self.names, "outbox", "dead_created_at")
     }
 
     /// `caching_sha2_password` without TLS. A proxy that does not answer these questions has logins of its own.
@@ -146,11 +147,11 @@ impl MysqlStore {
     }
 
     /// Version of the tables; an error where this release cannot work on them.
-    pub(crate) async fn verify(&self, look: &Look) -> Result<u32, Error> {
-        self.refuse_foreign(look)?;
-        let history = self.read_history(look).await?.unwrap_or_default();
+    pub(crate) async fn verify(&self, actual: &ActualSchema) -> Result<u32, Error> {
+        self.refuse_foreign(actual)?;
+        let history = self.read_history(actual).await?.unwrap_or_default();
         let recorded = verify(&CATALOG, &history)?;
-        self.demand(look)?;
+        self.demand(actual)?;
         Ok(recorded.max(CATALOG.base()))
     }
 
@@ -158,11 +159,16 @@ impl MysqlStore {
         let server = self.prepare().await?;
         let check = self.tables().begin_check().await;
         let fingerprint = self.fingerprint().await?;
-        let look = self.look().await?;
-        let version = self.verify(&look).await?;
+        let actual = self.read_schema().await?;
+        let version = self.verify(&actual).await?;
         let checked = CATALOG.checked(version, &self.names, fingerprint);
-        check.finish(self.layout_of(&look, &server), self.find_optional(&look)?, look.fit(&self.names), checked);
-        Ok(report(version, self.notes(&look, version).await))
+        check.finish(
+            self.layout_of(&actual, &server),
+            self.find_optional(&actual)?,
+            actual.adaptations(&self.names),
+            checked,
+        );
+        Ok(report(version, self.notes(&actual, version).await))
     }
 }
 
@@ -205,7 +211,7 @@ impl Schema for MysqlStore {
     }
 
     fn forwarding_problems(&self) -> Vec<String> {
-        self.tables().get().fit.forwarding_problems.clone()
+        self.tables().get().adaptations.forwarding_problems.clone()
     }
 
     fn version(&self) -> Option<u32> {
@@ -263,7 +269,7 @@ impl Schema for MysqlStore {
         let mut hazards = self.current_hazards().await?;
         if self.local_times(&self.tables.get().layout.local_columns).await?.is_some() {
             // The defaults may have been changed since the check.
-            hazards.extend(self.local_times(&self.local_columns(&self.look().await?)).await?);
+            hazards.extend(self.local_times(&self.local_columns(&self.read_schema().await?)).await?);
         }
         hazards.extend(queuebox_sql::ownership::find_sharer(self, &self.names).await);
         Ok(hazards)

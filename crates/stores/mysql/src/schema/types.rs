@@ -2,13 +2,13 @@
 
 use queuebox_sql::{
     Dialect,
+    adaptations::Capacity,
     columns::ATTRIBUTES,
-    fit::Capacity,
     optional::{Kind, OptionalColumns},
     schema::ColumnType,
 };
 
-use super::look::{Column, Look, Server};
+use super::actual::{ActualSchema, Column, Server};
 use crate::{MysqlStore, error::Error, layout::Layout};
 
 impl ColumnType for Column {
@@ -63,39 +63,40 @@ impl Column {
 
 impl MysqlStore {
     /// Which of the columns that workers can run without are there.
-    pub(super) fn find_optional(&self, look: &Look) -> Result<OptionalColumns, Error> {
-        let kind_of = |table: &str, column: &str| look.column(&self.names, table, column).map(Column::kind);
+    pub(super) fn find_optional(&self, actual: &ActualSchema) -> Result<OptionalColumns, Error> {
+        let kind_of = |table: &str, column: &str| actual.column(&self.names, table, column).map(Column::kind);
         Ok(self.names.find_optional(Dialect::Mysql, kind_of)?)
     }
 
-    pub(super) fn layout_of(&self, look: &Look, server: &Server) -> Layout {
+    pub(super) fn layout_of(&self, actual: &ActualSchema, server: &Server) -> Layout {
         let finds_a_row = |index: &str| {
             let is = |column| {
-                look.first_columns
+                actual
+                    .first_columns
                     .get(index)
                     .is_some_and(|first| first.eq_ignore_ascii_case(self.names.column("outbox", column)))
             };
             is("sequence") || is("id")
         };
         let hint = if finds_a_row("uq_outbox_id") { "FORCE INDEX (uq_outbox_id)" } else { "" };
-        let key = look.column(&self.names, "outbox", "key");
-        let merging = self.merging_columns(look).into_iter().find(|(column, _)| column.starts_with("outbox."));
+        let key = actual.column(&self.names, "outbox", "key");
+        let merging = self.merging_columns(actual).into_iter().find(|(column, _)| column.starts_with("outbox."));
         let key_collation = merging.map(|(_, collation)| collation).filter(|name| queuebox_sql::names::is_name(name));
-        let attempts = look.column(&self.names, "outbox", "max_attempts");
+        let attempts = actual.column(&self.names, "outbox", "max_attempts");
         Layout {
-            local_columns: self.local_columns(look),
+            local_columns: self.local_columns(actual),
             deletes_sent: self.config.on_sent_delete,
             is_mariadb: server.is_mariadb,
-            has_indexes: self.missing_index_names(look).is_empty(),
+            has_indexes: self.missing_index_names(actual).is_empty(),
             // MariaDB finds no rows when it reads the index of a virtual column backwards over partitions (10.11).
-            has_dead_index: self.finds_dead_index(look) && !look.is_partitioned,
-            has_history: look.has("history"),
+            has_dead_index: self.finds_dead_index(actual) && !actual.is_partitioned,
+            has_history: actual.has("history"),
             forwarded_attempts: self.config.forwarded_attempts.value(attempts.is_some_and(|column| column.has_default)),
             position_hint: (!finds_a_row("PRIMARY")).then_some(hint),
             // A number is compared with a text as a double.
             has_loose_key: key_collation.is_some() || key.is_some_and(|key| key.length.is_none()),
             key_collation,
-            header_columns: look.header_columns(&self.names),
+            header_columns: actual.header_columns(&self.names),
         }
     }
 }

@@ -196,7 +196,7 @@ impl PostgresStore {
                 let is_listed = if way == Order::Message { "o.queuebox_is_listed" } else { "true" };
                 let row = row_columns::<Self>(table);
                 let texts = [("row", row.as_str()), ("window", &window), ("order", order), ("is_listed", is_listed)];
-                (fill(text, &texts), self.words())
+                (fill(text, &texts), self.conditions())
             })
         };
         let args = window_args(table, way, search).bind(&search.text).bind(search.in_payloads);
@@ -218,7 +218,7 @@ impl PostgresStore {
     }
 
     async fn has_random_ids(&self) -> Result<bool, Error> {
-        let sql = self.variant("random_ids", 0, || (fill(HAS_RANDOM_IDS, &[("present", PRESENT)]), self.words()));
+        let sql = self.variant("random_ids", 0, || (fill(HAS_RANDOM_IDS, &[("present", PRESENT)]), self.conditions()));
         let rows = self.db.rows_planned(&sql, Args::new()).await?;
         rows.first().map_or(Ok(false), |row| RowReader::of(row).next())
     }

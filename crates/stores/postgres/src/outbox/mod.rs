@@ -71,7 +71,7 @@ impl PostgresStore {
     }
 }
 
-impl queuebox_sql::fit::PollOnce for PostgresStore {
+impl queuebox_sql::adaptations::PollOnce for PostgresStore {
     async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         match self.poll_once(fence, settles, read).await {
             // This right can be revoked at any time. A check then chooses statements that do without it.
@@ -87,7 +87,7 @@ impl queuebox_sql::fit::PollOnce for PostgresStore {
 #[async_trait]
 impl Outbox for PostgresStore {
     async fn poll(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
-        queuebox_sql::fit::poll(self, fence, settles, read).await
+        queuebox_sql::adaptations::poll(self, fence, settles, read).await
     }
 
     fn parallel_settles(&self) -> Option<usize> {

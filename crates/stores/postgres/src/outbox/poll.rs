@@ -23,7 +23,7 @@ use queuebox_core::{
     },
 };
 use queuebox_sql::{
-    Word,
+    Condition,
     columns::ATTRIBUTES,
     rows::Content,
     template::fill,
@@ -91,14 +91,14 @@ impl Shape {
             .fold(1, |bits, part| bits << 1 | u32::from(*part))
     }
 
-    fn words(self, deletes: bool) -> Vec<Word> {
-        let words = [
-            (self.sent, Word::Sent),
-            (self.failed, Word::Failed),
-            (self.sent || self.failed, Word::Locks),
-            (deletes, Word::Delete),
+    fn conditions(self, deletes: bool) -> Vec<Condition> {
+        let conditions = [
+            (self.sent, Condition::Sent),
+            (self.failed, Condition::Failed),
+            (self.sent || self.failed, Condition::Locks),
+            (deletes, Condition::Delete),
         ];
-        words.into_iter().filter_map(|(on, word)| on.then_some(word)).collect()
+        conditions.into_iter().filter_map(|(on, word)| on.then_some(word)).collect()
     }
 
     fn template(self, deletes: bool, as_bytes: bool) -> String {
@@ -163,7 +163,7 @@ impl PostgresStore {
     fn poll_sql(&self, shape: Shape) -> Arc<str> {
         let deletes = self.config.on_sent_delete;
         self.variant("poll", shape.bits(), || {
-            (shape.template(deletes, self.tables.get().layout.is_sql_ascii), shape.words(deletes))
+            (shape.template(deletes, self.tables.get().layout.is_sql_ascii), shape.conditions(deletes))
         })
     }
 }

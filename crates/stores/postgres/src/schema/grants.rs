@@ -2,7 +2,7 @@
 
 use queuebox_core::ports::schema::Purpose;
 
-use super::look::Look;
+use super::actual::ActualSchema;
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader};
 
 const OWNED_SEQUENCE: &str = "SELECT pg_get_serial_sequence('{outbox}', $1)";
@@ -42,17 +42,17 @@ impl PostgresStore {
         rows.first().map(|row| RowReader::of(row).next()).transpose()
     }
 
-    pub(super) async fn objects(&self, look: &Look) -> Result<Objects, Error> {
+    pub(super) async fn objects(&self, actual: &ActualSchema) -> Result<Objects, Error> {
         let rows =
             self.db.rows(&self.sql(OWNED_SEQUENCE), Args::new().bind(self.names.outbox_column("sequence"))).await?;
         let owned: Option<String> = rows.first().map_or(Ok(None), |row| RowReader::of(row).next())?;
         let other = owned.filter(|name| !name.ends_with(".outbox_sequence_seq"));
-        let sequence = other.or_else(|| look.sequence_taken.then(|| "{sequence}".to_owned()));
+        let sequence = other.or_else(|| actual.sequence_taken.then(|| "{sequence}".to_owned()));
         Ok(Objects {
-            schema: look.schema.clone(),
+            schema: actual.schema.clone(),
             sequence,
             serials: self.serials().await?,
-            has_history: look.has("history"),
+            has_history: actual.has("history"),
         })
     }
 

@@ -10,7 +10,7 @@ use queuebox_sql::{
     template::{expand, fill},
 };
 
-use super::{CATALOG, look::Look};
+use super::{CATALOG, actual::ActualSchema};
 use crate::PostgresStore;
 
 /// The primary key serves as this index, except in an outbox with partitions.
@@ -80,33 +80,46 @@ impl PostgresStore {
     }
 
     /// Returns the statements that create all missing indexes. There are none while migrations are pending, which add some.
-    pub(crate) fn all_missing_indexes(&self, look: &Look, version: u32) -> Vec<String> {
+    pub(crate) fn all_missing_indexes(&self, actual: &ActualSchema, version: u32) -> Vec<String> {
         if CATALOG.pending_note(version, &self.names).is_some() {
             return Vec::new();
         }
-        let changes = compare(look, &self.names).into_iter().filter(|change| matches!(change, Change::AddIndex(..)));
-        let statements: Vec<String> = changes.flat_map(|change| self.statements(look, change)).collect();
-        self.rendered(look, &statements)
+        let changes = compare(actual, &self.names).into_iter().filter(|change| matches!(change, Change::AddIndex(..)));
+        let statements: Vec<String> = changes.flat_map(|change| self.statements(actual, change)).collect();
+        self.rendered(actual, &statements)
     }
 
     /// Returns the [template that creates an index](Self::index_statement), unless the table has an index that serves as well.
-    pub(crate) fn missing_index(&self, look: &Look, table: &Table, index: &Index, is_in_use: bool) -> Option<String> {
-        self.index_statement(look, table, index, is_in_use).filter(|_| !look.has_index(&self.names, table, index))
+    pub(crate) fn missing_index(
+        &self,
+        actual: &ActualSchema,
+        table: &Table,
+        index: &Index,
+        is_in_use: bool,
+    ) -> Option<String> {
+        self.index_statement(actual, table, index, is_in_use).filter(|_| !actual.has_index(&self.names, table, index))
     }
 
     /// Returns the template that creates an index in a table that exists, or `None` if the table has no use for the index.
     /// With `is_in_use`, writers don't wait for the statement.
-    pub(super) fn index_statement(&self, look: &Look, table: &Table, index: &Index, is_in_use: bool) -> Option<String> {
+    pub(super) fn index_statement(
+        &self,
+        actual: &ActualSchema,
+        table: &Table,
+        index: &Index,
+        is_in_use: bool,
+    ) -> Option<String> {
         let definition = index.definition(Dialect::Postgres, CATALOG.newest())?;
         // The server builds no index of partitions concurrently.
-        let how = if is_in_use && !look.is_partitioned(table.key) { " CONCURRENTLY" } else { "" };
+        let how = if is_in_use && !actual.is_partitioned(table.key) { " CONCURRENTLY" } else { "" };
         match index.purpose {
             Purpose::Workers { column, .. } => {
-                let key = look.column(&self.names, "outbox", "key");
+                let key = actual.column(&self.names, "outbox", "key");
                 let is_possible = column != "key" || key.is_none_or(|key| key.has_stable_text);
                 // The index gets no name, because another table may have an index with QueueBox's name.
-                is_possible
-                    .then(|| format!("CREATE INDEX{how} ON {{{}}} {}", table.key, self.adapted_index(look, definition)))
+                is_possible.then(|| {
+                    format!("CREATE INDEX{how} ON {{{}}} {}", table.key, self.adapted_index(actual, definition))
+                })
             }
             // Pull clients know only the usual names.
             Purpose::PullClients { .. } => self.has_usual_inbox().then(|| {
@@ -121,11 +134,11 @@ impl PostgresStore {
     }
 
     /// Fills the placeholders with which the definition of an index adapts to the types of an application's columns.
-    pub(super) fn adapted_index(&self, look: &Look, definition: &str) -> String {
-        let key = look.column(&self.names, "outbox", "key");
+    pub(super) fn adapted_index(&self, actual: &ActualSchema, definition: &str) -> String {
+        let key = actual.column(&self.names, "outbox", "key");
         let is_plain = key.is_none_or(|key| matches!(key.type_name.as_str(), "text" | "character varying"));
         let definition = fill(definition, &[("key", if is_plain { "{o.key}" } else { "({o.key}::text)" })]);
-        let layout = self.layout_of(look);
+        let layout = self.layout_of(actual);
         expand(&definition, &|name, argument| layout.fragment(name, argument))
     }
 }

@@ -11,13 +11,13 @@ use queuebox_sql::{
 };
 
 use super::{
-    CATALOG, indexes,
-    look::{Column, Look},
-    triggers,
+    CATALOG,
+    actual::{ActualSchema, Column},
+    indexes, triggers,
 };
 use crate::{PostgresStore, error::Error};
 
-impl Inspection for Look {
+impl Inspection for ActualSchema {
     type Column = Column;
 
     const DIALECT: Dialect = Dialect::Postgres;
@@ -41,45 +41,46 @@ fn creates_table(change: &Change) -> bool {
 
 impl PostgresStore {
     /// Returns the version of the tables, or an error if this release cannot work on them.
-    pub(crate) async fn verify(&self, look: &Look) -> Result<u32, Error> {
-        self.refuse_foreign(look)?;
-        let version = look.version(&self.names, &CATALOG, self.read_history(&self.names, look).await?.as_deref())?;
-        look.demand_version(&self.names, version, CATALOG.base())?;
-        self.demand(look)?;
+    pub(crate) async fn verify(&self, actual: &ActualSchema) -> Result<u32, Error> {
+        self.refuse_foreign(actual)?;
+        let version =
+            actual.version(&self.names, &CATALOG, self.read_history(&self.names, actual).await?.as_deref())?;
+        actual.demand_version(&self.names, version, CATALOG.base())?;
+        self.demand(actual)?;
         Ok(version)
     }
 
     /// Names everything that is missing in one error, with the statements that add it.
-    fn demand(&self, look: &Look) -> Result<(), Error> {
-        let place = format!("schema {:?}", self.schema_of(look));
-        look.demand_tables(&self.names, &place)?;
-        let changes = self.required_changes(look)?;
-        let has_creation_times = look.has_column(&self.names, "outbox", "created_at");
+    fn demand(&self, actual: &ActualSchema) -> Result<(), Error> {
+        let place = format!("schema {:?}", self.schema_of(actual));
+        actual.demand_tables(&self.names, &place)?;
+        let changes = self.required_changes(actual)?;
+        let has_creation_times = actual.has_column(&self.names, "outbox", "created_at");
         let mut statements = Vec::new();
         for change in &changes {
             statements.extend(match *change {
                 Change::AddColumn(_, column) if column.name == "sequence" && has_creation_times => {
                     let numbering = super::takeover::numbering(&["{o.created_at}".to_owned()]);
-                    self.sequence_column(look, column, &format!("; {numbering}"))
+                    self.sequence_column(actual, column, &format!("; {numbering}"))
                 }
-                _ => self.statements(look, *change),
+                _ => self.statements(actual, *change),
             });
         }
-        statements.extend(self.completion(look, &changes));
-        Ok(look.demand_complete(&self.names, &place, &self.rendered(look, &statements))?)
+        statements.extend(self.completion(actual, &changes));
+        Ok(actual.demand_complete(&self.names, &place, &self.rendered(actual, &statements))?)
     }
 
     /// Lists the changes without which workers cannot run. A script that creates a table creates all missing ones.
     ///
     /// Fails if no statement could make the tables usable.
-    pub(super) fn required_changes(&self, look: &Look) -> Result<Vec<Change>, Error> {
-        self.demand_mapped_time(look)?;
-        look.demand_types(&self.names)?;
-        let mut changes = compare(look, &self.names);
+    pub(super) fn required_changes(&self, actual: &ActualSchema) -> Result<Vec<Change>, Error> {
+        self.demand_mapped_time(actual)?;
+        actual.demand_types(&self.names)?;
+        let mut changes = compare(actual, &self.names);
         let lacks_table = changes.iter().any(|change| creates_table(change) && change.is_required());
         changes.retain(|change| change.is_required() || (lacks_table && creates_table(change)));
         let is_for_inbox = |change: &Change| matches!(change, Change::AddUnique(table, _) if table.key == "inbox");
-        if look.is_partitioned("inbox") && changes.iter().any(is_for_inbox) {
+        if actual.is_partitioned("inbox") && changes.iter().any(is_for_inbox) {
             let detail = format!(
                 "partitioned tables are not supported as the inbox: {:?} cannot have the unique constraints that \
                  recognize repeats; set database.inboxTableName to a table without partitions",
@@ -91,9 +92,9 @@ impl PostgresStore {
     }
 
     /// Refuses a column that is mapped as the inbox's `updated_at`, and holds no time.
-    fn demand_mapped_time(&self, look: &Look) -> Result<(), Error> {
+    fn demand_mapped_time(&self, actual: &ActualSchema) -> Result<(), Error> {
         let is_mapped = self.names.inbox_column("updated_at") != "updated_at";
-        match look.column(&self.names, "inbox", "updated_at") {
+        match actual.column(&self.names, "inbox", "updated_at") {
             Some(column) if is_mapped && !column.is_time() => {
                 let detail = format!(
                     "database.columnMapping.inbox.updatedAt names a column of type {}; it must be timestamptz",
@@ -106,26 +107,26 @@ impl PostgresStore {
     }
 
     /// Returns the templates that make one change.
-    pub(super) fn statements(&self, look: &Look, change: Change) -> Vec<String> {
+    pub(super) fn statements(&self, actual: &ActualSchema, change: Change) -> Vec<String> {
         match change {
-            Change::CreateTable(table) => self.creation(look, table),
-            Change::AddColumn(_, column) if column.name == "sequence" => self.sequence_column(look, column, ""),
+            Change::CreateTable(table) => self.creation(actual, table),
+            Change::AddColumn(_, column) if column.name == "sequence" => self.sequence_column(actual, column, ""),
             Change::AddColumn(table, column) => vec![table.addition(Dialect::Postgres, column)],
             Change::AllowNull(table, column) => {
                 vec![format!("ALTER TABLE {{{}}} ALTER COLUMN {} DROP NOT NULL", table.key, table.reference(column))]
             }
             // A unique index of partitions must have the columns that divide them. Ids differ without one.
-            Change::AddUnique(table, _) if look.is_partitioned(table.key) => {
-                Vec::from_iter(self.missing_index(look, table, &indexes::ID, false))
+            Change::AddUnique(table, _) if actual.is_partitioned(table.key) => {
+                Vec::from_iter(self.missing_index(actual, table, &indexes::ID, false))
             }
             Change::AddUnique(table, unique) => vec![self.unique_constraint(table, unique)],
-            Change::AddIndex(table, index) => Vec::from_iter(self.index_statement(look, table, index, true)),
+            Change::AddIndex(table, index) => Vec::from_iter(self.index_statement(actual, table, index, true)),
         }
     }
 
     /// Returns the templates that follow those of `changes` if these create a table: the later columns of the shared tables,
     /// and the triggers.
-    pub(super) fn completion(&self, look: &Look, changes: &[Change]) -> Vec<String> {
+    pub(super) fn completion(&self, actual: &ActualSchema, changes: &[Change]) -> Vec<String> {
         let created: Vec<&Table> = changes.iter().filter(|it| creates_table(it)).map(|it| it.table()).collect();
         let mut statements = Vec::new();
         for table in created.iter().filter(|table| !table.holds_messages()) {
@@ -133,14 +134,14 @@ impl PostgresStore {
             statements.extend(later.map(|column| table.addition(Dialect::Postgres, column)));
         }
         if !created.is_empty() {
-            statements.extend(triggers::missing_wake_up(look));
-            statements.extend(self.missing_updated_at_trigger(look));
+            statements.extend(triggers::missing_wake_up(actual));
+            statements.extend(self.missing_updated_at_trigger(actual));
         }
         statements
     }
 
     /// Returns the templates that create a table of the base version. The inbox also gets its later indexes, for pull clients.
-    fn creation(&self, look: &Look, table: &Table) -> Vec<String> {
+    fn creation(&self, actual: &ActualSchema, table: &Table) -> Vec<String> {
         let base = CATALOG.base();
         let mut statements =
             vec![table.creation(Dialect::Postgres, base, |name| Some(self.names.with_own_indexes(name)))];
@@ -148,10 +149,10 @@ impl PostgresStore {
         for (index, definition) in table.indexes_at(Dialect::Postgres, version) {
             let condition = if index.since(Dialect::Postgres) > Some(base) { "IF NOT EXISTS " } else { "" };
             let name = self.names.with_own_indexes(index.name);
-            let definition = self.adapted_index(look, definition);
+            let definition = self.adapted_index(actual, definition);
             statements.push(format!("CREATE INDEX {condition}{name} ON {{{}}} {definition}", table.key));
         }
-        if *table == OUTBOX && !look.sequence_taken {
+        if *table == OUTBOX && !actual.sequence_taken {
             statements.insert(0, "CREATE SEQUENCE {sequence} AS BIGINT CACHE 1".to_owned());
             statements.push("ALTER SEQUENCE {sequence} OWNED BY {outbox}.{o.sequence}".to_owned());
         }
@@ -159,8 +160,8 @@ impl PostgresStore {
     }
 
     /// Returns the templates that add the column `sequence`. `then` follows the statement that adds it, on the same line.
-    fn sequence_column(&self, look: &Look, column: &ListedColumn, then: &str) -> Vec<String> {
-        if !look.is_partitioned("outbox") {
+    fn sequence_column(&self, actual: &ActualSchema, column: &ListedColumn, then: &str) -> Vec<String> {
+        if !actual.is_partitioned("outbox") {
             return vec![OUTBOX.addition(Dialect::Postgres, column) + then];
         }
         // Before PostgreSQL 17, partitions share no identity column. Without the grant, the inserts of applications would fail.
@@ -182,16 +183,16 @@ impl PostgresStore {
     }
 
     /// Returns the names with their schema, because the function of the wake-up runs without a search path.
-    pub(crate) fn qualified(&self, look: &Look) -> Names {
+    pub(crate) fn qualified(&self, actual: &ActualSchema) -> Names {
         match self.names.schema() {
             Some(_) => self.names.clone(),
-            None => self.names.in_schema(look.schema.as_deref().unwrap_or("public")),
+            None => self.names.in_schema(actual.schema.as_deref().unwrap_or("public")),
         }
     }
 
     /// Renders templates for users to run.
-    pub(super) fn rendered(&self, look: &Look, templates: &[String]) -> Vec<String> {
-        let names = self.qualified(look);
+    pub(super) fn rendered(&self, actual: &ActualSchema, templates: &[String]) -> Vec<String> {
+        let names = self.qualified(actual);
         templates.iter().map(|template| names.render(template, &[]).trim().to_owned()).collect()
     }
 }

@@ -1,9 +1,9 @@
 //! Tables, migrations and the check at start (contract 2.3 to 2.7).
 
+mod actual;
 mod citus;
 mod grants;
 pub(crate) mod indexes;
-mod look;
 mod migrate;
 mod missing;
 mod optional;
@@ -29,8 +29,8 @@ use queuebox_sql::{
     schema::{Note, report},
 };
 
+pub(crate) use self::actual::ActualSchema;
 pub(crate) use self::grants::Objects;
-pub(crate) use self::look::Look;
 pub use self::migrate::creation_statements;
 use crate::{
     PostgresStore, Target,
@@ -87,23 +87,23 @@ pub static CATALOG: Catalog = Catalog {
 
 impl PostgresStore {
     /// What is off or odd, each with what fixes it.
-    pub(crate) fn notes(&self, look: &Look, version: u32, mode: Mode) -> Vec<Note> {
+    pub(crate) fn notes(&self, actual: &ActualSchema, version: u32, mode: Mode) -> Vec<Note> {
         let mut notes = Vec::new();
-        if !look.trigger {
-            let statements = self.rendered(look, &triggers::missing_wake_up(look));
+        if !actual.trigger {
+            let statements = self.rendered(actual, &triggers::missing_wake_up(actual));
             notes.push((
                 "no notifications, so workers poll: the trigger queuebox_wake is missing".to_owned(),
                 Some(format!("create it with:\n{};", statements.join(";\n"))),
             ));
         }
-        if self.merges_keys(look) {
+        if self.merges_keys(actual) {
             notes.push((
                 "the collation of inbox.source or inbox.idempotency_key is not deterministic, so different keys can be treated as equal"
                     .to_owned(),
                 Some("change these columns to COLLATE \"C\"".to_owned()),
             ));
         }
-        let attempts = look.column(&self.names, "outbox", "max_attempts");
+        let attempts = actual.column(&self.names, "outbox", "max_attempts");
         if let Some(default) = attempts.and_then(|column| column.default.as_ref()) {
             let change = "ALTER TABLE {outbox} ALTER COLUMN {o.max_attempts} DROP DEFAULT, ALTER COLUMN {o.max_attempts} DROP NOT NULL";
             notes.push((
@@ -115,8 +115,8 @@ impl PostgresStore {
                 )),
             ));
         }
-        notes.extend(self.notes_on_optional_parts(look, version));
-        notes.extend(look.fit(&self.names).notes());
+        notes.extend(self.notes_on_optional_parts(actual, version));
+        notes.extend(actual.adaptations(&self.names).notes());
         notes.extend(CATALOG.newer_note(version));
         if mode == Mode::Pooled {
             let wake = if matches!(self.config.wake_up, WakeUp::Auto(Some(_))) {
@@ -130,17 +130,17 @@ impl PostgresStore {
         notes
     }
 
-    fn plan_wake(&self, look: &Look, mode: Mode) {
+    fn plan_wake(&self, actual: &ActualSchema, mode: Mode) {
         let (hosts, choose): (_, fn(&Hosts) -> &Target) = match &self.config.wake_up {
             WakeUp::Polling => return self.wake.poll_only("wakeUp.mode is Polling"),
-            _ if !look.trigger => return self.wake.poll_only("the wake-up trigger is missing"),
+            _ if !actual.trigger => return self.wake.poll_only("the wake-up trigger is missing"),
             WakeUp::Auto(None) if mode == Mode::Pooled => {
                 return self.wake.poll_only("the database is behind a pooler, and wakeUp.connection is not set");
             }
             WakeUp::Auto(None) => (self.db.hosts.clone(), Hosts::current),
             WakeUp::Auto(Some(target)) => (Hosts::new(target), Hosts::take_turn),
         };
-        self.wake.want(self.schema_of(look), Arc::new(move || choose(&hosts).clone()));
+        self.wake.want(self.schema_of(actual), Arc::new(move || choose(&hosts).clone()));
     }
 
     async fn check_all(&self) -> Result<SchemaReport, Fault> {
@@ -150,18 +150,18 @@ impl PostgresStore {
         }
         let check = self.tables().begin_check().await;
         let fingerprint = self.fingerprint().await?;
-        let look = self.look(&self.names).await?;
-        let version = self.verify(&look).await?;
-        let (objects, has_inbox_trigger) = (self.objects(&look).await?, self.has_inbox_trigger().await?);
-        let layout = Layout { objects, has_inbox_trigger, ..self.layout_of(&look) };
+        let actual = self.read_schema(&self.names).await?;
+        let version = self.verify(&actual).await?;
+        let (objects, has_inbox_trigger) = (self.objects(&actual).await?, self.has_inbox_trigger().await?);
+        let layout = Layout { objects, has_inbox_trigger, ..self.layout_of(&actual) };
         check.finish(
             layout,
-            self.find_optional(&look)?,
-            look.fit(&self.names),
+            self.find_optional(&actual)?,
+            actual.adaptations(&self.names),
             CATALOG.checked(version, &self.names, fingerprint),
         );
-        self.plan_wake(&look, mode);
-        Ok(report(version, self.notes(&look, version, mode)))
+        self.plan_wake(&actual, mode);
+        Ok(report(version, self.notes(&actual, version, mode)))
     }
 
     /// A pooler that gives the connection away after each statement cannot carry a transaction.
@@ -213,7 +213,7 @@ impl Schema for PostgresStore {
     }
 
     fn forwarding_problems(&self) -> Vec<String> {
-        self.tables().get().fit.forwarding_problems.clone()
+        self.tables().get().adaptations.forwarding_problems.clone()
     }
 
     fn version(&self) -> Option<u32> {

@@ -9,16 +9,16 @@ use queuebox_sql::{
     },
 };
 
-use super::{CATALOG, look::Look};
+use super::{CATALOG, actual::ActualSchema};
 use crate::PostgresStore;
 
 impl PostgresStore {
     /// Names the pending migrations and the missing parts, each with what adds it.
-    pub(super) fn notes_on_optional_parts(&self, look: &Look, version: u32) -> Vec<Note> {
+    pub(super) fn notes_on_optional_parts(&self, actual: &ActualSchema, version: u32) -> Vec<Note> {
         let pending = CATALOG.pending_note(version, &self.names);
-        let changes = compare(look, &self.names);
+        let changes = compare(actual, &self.names);
         let statements_for = |is_wanted: fn(&&Change) -> bool| -> Vec<String> {
-            changes.iter().filter(is_wanted).flat_map(|change| self.statements(look, *change)).collect()
+            changes.iter().filter(is_wanted).flat_map(|change| self.statements(actual, *change)).collect()
         };
         let parts = [
             (
@@ -31,14 +31,14 @@ impl PostgresStore {
             ),
             (
                 "updated_at of the inbox does not follow changes: the trigger queuebox_updated_at is missing",
-                self.missing_updated_at_trigger(look),
+                self.missing_updated_at_trigger(actual),
             ),
         ];
         let mut notes = Vec::new();
         for (note, statements) in parts.into_iter().filter(|(_, statements)| !statements.is_empty()) {
             let fix = match pending {
                 Some(_) => "run \"queuebox migrate\"".to_owned(),
-                None => format!("create it with:\n{};", self.rendered(look, &statements).join(";\n")),
+                None => format!("create it with:\n{};", self.rendered(actual, &statements).join(";\n")),
             };
             notes.push((note.to_owned(), Some(fix)));
         }

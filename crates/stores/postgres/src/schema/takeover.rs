@@ -10,7 +10,7 @@ use queuebox_sql::{
     takeover::{self, Script},
 };
 
-use super::look::Look;
+use super::actual::ActualSchema;
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader};
 
 /// Columns that an application may have without the default that workers and their inserts rely on.
@@ -53,17 +53,17 @@ pub(super) fn numbering(order: &[String]) -> String {
 
 impl PostgresStore {
     pub(super) async fn takeover_script(&self, takeover: &Takeover) -> Result<String, Error> {
-        let look = self.look(&self.names).await?;
-        let has = |column: &str| look.has_column(&self.names, "outbox", column);
+        let actual = self.read_schema(&self.names).await?;
+        let has = |column: &str| actual.has_column(&self.names, "outbox", column);
         let refuse = |detail| Error::Misconfigured { code: FaultCode::Other("takeover"), detail };
-        takeover::demand_message(takeover, &self.names, look.has("outbox"), has).map_err(refuse)?;
-        look.refuse_foreign_inbox(&self.names)?;
+        takeover::demand_message(takeover, &self.names, actual.has("outbox"), has).map_err(refuse)?;
+        actual.refuse_foreign_inbox(&self.names)?;
         let is_in_use = takeover::is_in_use(has);
-        let mut changes = self.required_changes(&look)?;
-        let statements = |change: &Change| self.statements(&look, *change);
-        let completion = self.completion(&look, &changes);
-        let indexes = self.missing_outbox_indexes(&look, is_in_use);
-        let names = self.qualified(&look);
+        let mut changes = self.required_changes(&actual)?;
+        let statements = |change: &Change| self.statements(&actual, *change);
+        let completion = self.completion(&actual, &changes);
+        let indexes = self.missing_outbox_indexes(&actual, is_in_use);
+        let names = self.qualified(&actual);
         let render = |templates: Vec<String>| templates.into_iter().map(|sql| names.render(&sql, &[]));
         let mut script = Script::default();
         if is_in_use {
@@ -71,21 +71,21 @@ impl PostgresStore {
             script.section("What the tables lack. Their rows stay as they are.", render(missing.collect()));
             return Ok(script.text());
         }
-        self.demand_own_bookkeeping(&look).map_err(refuse)?;
+        self.demand_own_bookkeeping(&actual).map_err(refuse)?;
         let mut definitions = Vec::new();
-        for table in constraints::adopted(|column| look.has_column(&self.names, "inbox", column)) {
+        for table in constraints::adopted(|column| actual.has_column(&self.names, "inbox", column)) {
             let name = names.render(&format!("{{{table}}}"), &[]);
             let checks = self.db.rows(&self.sql(CHECKS), Args::new().bind(name.trim())).await?;
             definitions.push((*table, checks.first().map_or(Ok(String::new()), |row| RowReader::of(row).next())?));
         }
-        look.fit(&self.names).demand_room(takeover, &self.names, &definitions).map_err(refuse)?;
-        let exists = |name: &str| look.outbox_columns().any(|(own, _)| own == name);
-        let counts_up = look.row_id(&self.names).is_some_and(|id| id.is_integer());
+        actual.adaptations(&self.names).demand_room(takeover, &self.names, &definitions).map_err(refuse)?;
+        let exists = |name: &str| actual.outbox_columns().any(|(own, _)| own == name);
+        let counts_up = actual.row_id(&self.names).is_some_and(|id| id.is_integer());
         let order = takeover::order(takeover, &self.names, exists, counts_up).map_err(refuse)?;
-        changes.extend(optional::additions(&look, &self.names));
+        changes.extend(optional::additions(&actual, &self.names));
         // An outbox with partitions gets a plain index of its ids, which is printed with the other tables.
         let is_for_columns = |change: &Change| {
-            let is_index = matches!(change, Change::AddUnique(..)) && look.is_partitioned("outbox");
+            let is_index = matches!(change, Change::AddUnique(..)) && actual.is_partitioned("outbox");
             *change.table() == OUTBOX && !is_index
         };
         let mut columns = Vec::new();
@@ -110,12 +110,12 @@ impl PostgresStore {
             let quoted: Vec<String> = order.iter().map(|name| format!("\"{name}\"")).collect();
             script.numbering(&order, render(vec![numbering(&quoted)]));
         }
-        script.section("Defaults for columns that are there already.", render(self.defaults(&look)));
+        script.section("Defaults for columns that are there already.", render(self.defaults(&actual)));
         let function = format!("{{schema}}\"queuebox_key_{:.50}\"", self.names.outbox());
         script.keys(takeover, &KEY_FROM_HEADER, |sql| names.render(&sql.replace("{outbox_key}", &function), &[]));
         script.marking(&names, takeover, |sql| sql);
         script.section("Indexes.", render(indexes));
-        if look.column(&self.names, "outbox", "key").is_some_and(|key| !key.has_stable_text) {
+        if actual.column(&self.names, "outbox", "key").is_some_and(|key| !key.has_stable_text) {
             script.comment("No index can have the text of this type of key, so a large backlog is delivered slowly.");
         }
         script.section("The other tables of QueueBox, and the trigger that wakes workers.", render(others));
@@ -129,28 +129,28 @@ impl PostgresStore {
             grants.iter().map(|grant| format!("{grant} TO \"{role}\"")),
         );
         script.section("", render(vec!["COMMIT".to_owned(), "ANALYZE {outbox}".to_owned()]));
-        let required = look.outbox_columns().filter(|(name, column)| {
+        let required = actual.outbox_columns().filter(|(name, column)| {
             let gets_a_default = *name == takeover::ROW_ID && column.is_text();
             column.is_not_null && !column.is_filled() && !gets_a_default && !takeover::is_filled(&self.names, name)
         });
-        let optional = self.find_optional(&look).unwrap_or_default();
-        script.unsent_columns(&self.names, &optional, look.outbox_columns().map(|(name, _)| name), str::eq);
+        let optional = self.find_optional(&actual).unwrap_or_default();
+        script.unsent_columns(&self.names, &optional, actual.outbox_columns().map(|(name, _)| name), str::eq);
         script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(script.text())
     }
 
     /// Returns the templates that create the indexes which the outbox lacks.
-    fn missing_outbox_indexes(&self, look: &Look, is_in_use: bool) -> Vec<String> {
+    fn missing_outbox_indexes(&self, actual: &ActualSchema, is_in_use: bool) -> Vec<String> {
         let statement = |change| match change {
-            Change::AddIndex(table, index) if *table == OUTBOX => self.index_statement(look, table, index, is_in_use),
+            Change::AddIndex(table, index) if *table == OUTBOX => self.index_statement(actual, table, index, is_in_use),
             _ => None,
         };
-        compare(look, &self.names).into_iter().filter_map(statement).collect()
+        compare(actual, &self.names).into_iter().filter_map(statement).collect()
     }
 
     /// A state or a number of the application with another meaning would hide its rows from the workers.
-    fn demand_own_bookkeeping(&self, look: &Look) -> Result<(), String> {
-        let column = |name| look.column(&self.names, "outbox", name);
+    fn demand_own_bookkeeping(&self, actual: &ActualSchema) -> Result<(), String> {
+        let column = |name| actual.column(&self.names, "outbox", name);
         if column("state").is_some_and(|state| !state.default.as_ref().is_some_and(|it| it.starts_with("'pending'"))) {
             return Err(takeover::state_in_use(&self.names));
         }
@@ -160,10 +160,10 @@ impl PostgresStore {
         Ok(())
     }
 
-    fn defaults(&self, look: &Look) -> Vec<String> {
+    fn defaults(&self, actual: &ActualSchema) -> Vec<String> {
         let mut statements = Vec::new();
         for (name, default) in DEFAULTS {
-            let Some(column) = look.column(&self.names, "outbox", name) else { continue };
+            let Some(column) = actual.column(&self.names, "outbox", name) else { continue };
             if !column.is_filled() {
                 statements.push(format!("ALTER TABLE {{outbox}} ALTER COLUMN {{o.{name}}} SET DEFAULT {default}"));
             }
@@ -171,7 +171,7 @@ impl PostgresStore {
                 statements.push(format!("UPDATE {{outbox}} SET {{o.{name}}} = DEFAULT WHERE {{o.{name}}} IS NULL"));
             }
         }
-        if look.row_id(&self.names).is_some_and(|id| id.is_text() && !id.is_filled()) {
+        if actual.row_id(&self.names).is_some_and(|id| id.is_text() && !id.is_filled()) {
             statements.push("ALTER TABLE {outbox} ALTER COLUMN id SET DEFAULT gen_random_uuid()::text".to_owned());
         }
         statements

@@ -2,7 +2,7 @@
 
 use queuebox_sql::template::{fill, one_line};
 
-use super::look::{Column, Look};
+use super::actual::{ActualSchema, Column};
 use crate::PostgresStore;
 
 /// The trigger that wakes idle workers, and its function. The function may exist already.
@@ -33,16 +33,16 @@ const UPDATED_AT: [&str; 2] = [
 ];
 
 /// Returns the templates that create the trigger of the wake-up, if the outbox lacks it.
-pub(super) fn missing_wake_up(look: &Look) -> Vec<String> {
-    if look.trigger { Vec::new() } else { WAKE_UP.map(one_line).into() }
+pub(super) fn missing_wake_up(actual: &ActualSchema) -> Vec<String> {
+    if actual.trigger { Vec::new() } else { WAKE_UP.map(one_line).into() }
 }
 
 impl PostgresStore {
     /// Returns the templates that create the trigger of `inbox.updated_at`, if the inbox has that column and lacks the trigger.
-    pub(super) fn missing_updated_at_trigger(&self, look: &Look) -> Vec<String> {
-        let is_time = look.column(&self.names, "inbox", "updated_at").is_some_and(Column::is_time);
+    pub(super) fn missing_updated_at_trigger(&self, actual: &ActualSchema) -> Vec<String> {
+        let is_time = actual.column(&self.names, "inbox", "updated_at").is_some_and(Column::is_time);
         match self.names.inbox_updated_at() {
-            Some(column) if is_time && !look.updated_at_trigger => {
+            Some(column) if is_time && !actual.updated_at_trigger => {
                 UPDATED_AT.iter().map(|sql| one_line(&fill(sql, &[("column", column)]))).collect()
             }
             _ => Vec::new(),
@@ -61,7 +61,7 @@ mod tests {
     fn the_wake_up_is_that_of_the_migrations() {
         let migrated: Vec<String> =
             Migration::statements(CATALOG.fresh.sql).into_iter().map(|(_, sql)| one_line(sql)).collect();
-        for statement in missing_wake_up(&Look::default()) {
+        for statement in missing_wake_up(&ActualSchema::default()) {
             assert!(migrated.contains(&statement.replace(" OR REPLACE", "")), "{statement}");
         }
     }

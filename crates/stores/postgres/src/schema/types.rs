@@ -2,13 +2,13 @@
 
 use queuebox_sql::{
     Dialect,
+    adaptations::Capacity,
     columns::ATTRIBUTES,
-    fit::Capacity,
     optional::{Kind, OptionalColumns},
     schema::ColumnType,
 };
 
-use super::look::{Column, Look};
+use super::actual::{ActualSchema, Column};
 use crate::{PostgresStore, error::Error, layout::Layout};
 
 impl ColumnType for Column {
@@ -59,29 +59,29 @@ impl Column {
 
 impl PostgresStore {
     /// Which of the columns that workers can run without are there.
-    pub(super) fn find_optional(&self, look: &Look) -> Result<OptionalColumns, Error> {
-        let kind_of = |table: &str, column: &str| look.column(&self.names, table, column).map(Column::kind);
+    pub(super) fn find_optional(&self, actual: &ActualSchema) -> Result<OptionalColumns, Error> {
+        let kind_of = |table: &str, column: &str| actual.column(&self.names, table, column).map(Column::kind);
         Ok(self.names.find_optional(Dialect::Postgres, kind_of)?)
     }
 
-    pub(crate) fn layout_of(&self, look: &Look) -> Layout {
-        let column = |name| look.column(&self.names, "outbox", name);
+    pub(crate) fn layout_of(&self, actual: &ActualSchema) -> Layout {
+        let column = |name| actual.column(&self.names, "outbox", name);
         // One that is missing is added with a zone.
         let has_zone = |name| column(name).is_none_or(|column| column.type_name == "timestamp with time zone");
         let unless_text = |name| column(name).filter(|column| !column.is_text()).map(|column| column.type_name.clone());
         Layout {
-            is_sql_ascii: look.is_sql_ascii,
-            may_set_config: look.may_set_config,
-            is_partitioned: look.is_partitioned("outbox"),
-            header_columns: look.header_columns(&self.names),
+            is_sql_ascii: actual.is_sql_ascii,
+            may_set_config: actual.may_set_config,
+            is_partitioned: actual.is_partitioned("outbox"),
+            header_columns: actual.header_columns(&self.names),
             has_mixed_times: has_zone("scheduled_at") != has_zone("created_at"),
             has_times_without_zone: !has_zone("scheduled_at") || !has_zone("created_at"),
             topic_type: unless_text("topic"),
             key_type: unless_text("key"),
             headers_type: unless_text("headers"),
-            merges_keys: self.merges_keys(look),
+            merges_keys: self.merges_keys(actual),
             has_attempts_default: column("max_attempts").is_some_and(|column| column.default.is_some()),
-            has_pause_table: look.has("pause"),
+            has_pause_table: actual.has("pause"),
             ..Layout::default()
         }
     }

@@ -29,18 +29,18 @@ pub(super) fn is_about_tls(key: &str) -> bool {
 
 /// What the parameters say together.
 pub fn read(parameters: &[Parameter], drivers: Drivers) -> Result<Tls, UrlError> {
-    let mut said = Said::default();
+    let mut given = TlsParameters::default();
     for parameter in parameters {
-        let is_known = said.switch(parameter, drivers)? || said.file(parameter);
+        let is_known = given.switch(parameter, drivers)? || given.file(parameter);
         if !is_known {
             check(parameter)?;
         }
     }
-    said.conclude(drivers)
+    given.conclude(drivers)
 }
 
 #[derive(Default)]
-struct Said<'p> {
+struct TlsParameters<'p> {
     tls: Tls,
     /// `sslmode`, which overrides the older switches as long as it encrypts.
     mode: Option<TlsMode>,
@@ -62,7 +62,7 @@ struct Said<'p> {
     has_pem_key: bool,
 }
 
-impl<'p> Said<'p> {
+impl<'p> TlsParameters<'p> {
     fn demand(&mut self, parameter: &'p Parameter, mode: TlsMode) {
         // Connector/J's two switches can take each other back, so any other demand counts for more.
         let weight =

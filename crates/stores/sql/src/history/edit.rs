@@ -7,7 +7,7 @@ use queuebox_core::{
 
 use super::{HistoryStore, name_and_alias};
 use crate::{
-    Word,
+    Condition,
     portable::{Statement, Value},
 };
 
@@ -53,7 +53,7 @@ fn statement<S: HistoryStore>(store: &S, scope: Scope, id: Uuid, edit: Edit<'_>)
             for (column, text) in [("payload", payload), ("headers", headers)] {
                 let Some(text) = text else { continue };
                 // An application's own table may have its JSON in a binary column.
-                let value = if (t, column) == ("o", "payload") && tables.optional.has(Word::BinaryPayload) {
+                let value = if (t, column) == ("o", "payload") && tables.optional.has(Condition::BinaryPayload) {
                     texts.push(text.bytes().map(|byte| format!("{byte:02x}")).collect());
                     "{from_hex {?}}"
                 } else {
@@ -72,7 +72,7 @@ fn statement<S: HistoryStore>(store: &S, scope: Scope, id: Uuid, edit: Edit<'_>)
             (format!("UPDATE {table} SET {}", sets.join(", ")), condition)
         }
         Edit::GiveUp { error } => {
-            texts.push(String::from(tables.fit.cut_error(scope, error)));
+            texts.push(String::from(tables.adaptations.cut_error(scope, error)));
             let change = format!("UPDATE {table} SET {{{t}.last_error}} = {{?}}, {}", retrying.give_up);
             (change, retrying.condition.to_owned())
         }

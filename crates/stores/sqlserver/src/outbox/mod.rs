@@ -59,7 +59,7 @@ impl SqlServerStore {
     }
 }
 
-impl queuebox_sql::fit::PollOnce for SqlServerStore {
+impl queuebox_sql::adaptations::PollOnce for SqlServerStore {
     async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         Ok(self.poll_once(fence, settles, read).await?)
     }
@@ -68,7 +68,7 @@ impl queuebox_sql::fit::PollOnce for SqlServerStore {
 #[async_trait]
 impl Outbox for SqlServerStore {
     async fn poll(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
-        queuebox_sql::fit::poll(self, fence, settles, read).await
+        queuebox_sql::adaptations::poll(self, fence, settles, read).await
     }
 
     fn parallel_settles(&self) -> Option<usize> {

@@ -143,16 +143,16 @@ impl SqlServerStore {
     }
 
     async fn plan(&self, options: MigrateOptions) -> Result<(Plan, bool), Error> {
-        let look = self.look().await?;
-        self.refuse_foreign(&look)?;
-        let history = self.read_history(&look).await?;
-        if history.is_none() && look.has("history") {
+        let actual = self.read_schema().await?;
+        self.refuse_foreign(&actual)?;
+        let history = self.read_history(&actual).await?;
+        if history.is_none() && actual.has("history") {
             return Err(unreadable_history("this user", "USER").into());
         }
-        let is_complete = history.as_ref().is_none_or(Vec::is_empty) && self.verify(&look).await.is_ok();
-        let classic = self.classic_version(&look).await?;
-        let plan = look.plan(&self.names, &CATALOG, history, classic, is_complete, options.baseline)?;
-        Ok((plan, look.has("history")))
+        let is_complete = history.as_ref().is_none_or(Vec::is_empty) && self.verify(&actual).await.is_ok();
+        let classic = self.classic_version(&actual).await?;
+        let plan = actual.plan(&self.names, &CATALOG, history, classic, is_complete, options.baseline)?;
+        Ok((plan, actual.has("history")))
     }
 
     /// The statements that a migration would run now.
@@ -177,8 +177,8 @@ impl SqlServerStore {
     }
 
     async fn own_table_statements(&self) -> Result<Vec<String>, Error> {
-        let look = self.look().await?;
-        let templates = own_tables::creation(&CATALOG, &self.names, |table| look.has(table))?;
+        let actual = self.read_schema().await?;
+        let templates = own_tables::creation(&CATALOG, &self.names, |table| actual.has(table))?;
         let settings = SETTINGS.into_iter().filter(|_| !templates.is_empty()).map(str::to_owned);
         Ok(settings
             .chain(templates.iter().map(|sql| printed(&self.templates, &self.with_own_constraints(sql))))
@@ -197,7 +197,7 @@ impl SqlServerStore {
     async fn create_own_tables(&self) -> Result<Migrated, Error> {
         let statements = self.own_table_statements().await?;
         self.run_patiently(&CATALOG.fresh, &statements.iter().map(String::as_str).collect::<Vec<_>>(), false).await?;
-        Ok(own_tables::migrated(&CATALOG, !statements.is_empty(), self.verify(&self.look().await?).await?))
+        Ok(own_tables::migrated(&CATALOG, !statements.is_empty(), self.verify(&self.read_schema().await?).await?))
     }
 
     async fn migrate_locked(&self, options: MigrateOptions) -> Result<Migrated, Error> {
@@ -223,7 +223,7 @@ impl SqlServerStore {
         let mut inside = Vec::new();
         for (words, sql) in Migration::statements(&rendered) {
             match words.strip_prefix("outside") {
-                Some(index) if self.look().await?.knows_index(index.trim()) => {}
+                Some(index) if self.read_schema().await?.knows_index(index.trim()) => {}
                 Some(_) => self.run_patiently(file, &[sql], false).await?,
                 None => inside.push(sql),
             }

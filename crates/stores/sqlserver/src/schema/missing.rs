@@ -11,7 +11,7 @@ use queuebox_sql::{
 
 use super::{
     CATALOG,
-    look::{Column, Look},
+    actual::{ActualSchema, Column},
 };
 use crate::{SqlServerStore, error::Error};
 
@@ -22,7 +22,7 @@ const DIALECT: Dialect = Dialect::SqlServer;
 const SEQUENCE: &str =
     "IF OBJECT_ID(N'{sequence}') IS NULL CREATE SEQUENCE {sequence} AS BIGINT START WITH 1 INCREMENT BY 1";
 
-impl Inspection for Look {
+impl Inspection for ActualSchema {
     type Column = Column;
 
     const DIALECT: Dialect = DIALECT;
@@ -43,36 +43,36 @@ impl Inspection for Look {
 
 impl SqlServerStore {
     /// Returns the version of the tables, or an error if this release cannot work on them.
-    pub(crate) async fn verify(&self, look: &Look) -> Result<u32, Error> {
-        self.refuse_foreign(look)?;
-        let version = look.version(&self.names, &CATALOG, self.read_history(look).await?.as_deref())?;
-        look.demand_version(&self.names, version, CATALOG.base())?;
+    pub(crate) async fn verify(&self, actual: &ActualSchema) -> Result<u32, Error> {
+        self.refuse_foreign(actual)?;
+        let version = actual.version(&self.names, &CATALOG, self.read_history(actual).await?.as_deref())?;
+        actual.demand_version(&self.names, version, CATALOG.base())?;
         let place = format!("schema {:?}{OR_HIDDEN}", self.names.schema().unwrap_or("dbo"));
-        look.demand_tables(&self.names, &place)?;
-        let templates = self.required_changes(look)?.into_iter().flat_map(|change| self.statements(change));
+        actual.demand_tables(&self.names, &place)?;
+        let templates = self.required_changes(actual)?.into_iter().flat_map(|change| self.statements(change));
         let statements: Vec<String> = templates.map(|sql| self.templates.render(&sql)).collect();
-        look.demand_complete(&self.names, &place, &statements)?;
+        actual.demand_complete(&self.names, &place, &statements)?;
         Ok(version)
     }
 
     /// Lists the changes without which workers cannot run. If there are any, the table of pauses is among them too.
     ///
     /// Fails if a column has a type that workers cannot use.
-    pub(super) fn required_changes(&self, look: &Look) -> Result<Vec<Change>, Error> {
-        look.demand_types(&self.names)?;
-        let mut changes = compare(look, &self.names);
+    pub(super) fn required_changes(&self, actual: &ActualSchema) -> Result<Vec<Change>, Error> {
+        actual.demand_types(&self.names)?;
+        let mut changes = compare(actual, &self.names);
         let lacks_something = changes.iter().any(|change| change.is_required());
         changes.retain(|change| change.is_required() || (lacks_something && change.creates(&PAUSE)));
         Ok(changes)
     }
 
     /// Lists the indexes that the tables lack. Those of each table are in the order of their migrations.
-    pub(super) fn missing_indexes(&self, look: &Look) -> Vec<(&'static Table, &'static Index)> {
+    pub(super) fn missing_indexes(&self, actual: &ActualSchema) -> Vec<(&'static Table, &'static Index)> {
         let as_index = |change| match change {
             Change::AddIndex(table, index) => Some((table, index)),
             _ => None,
         };
-        let mut indexes: Vec<_> = compare(look, &self.names).into_iter().filter_map(as_index).collect();
+        let mut indexes: Vec<_> = compare(actual, &self.names).into_iter().filter_map(as_index).collect();
         indexes.sort_by_key(|(table, index)| (table.since, index.since(DIALECT)));
         indexes
     }
@@ -169,7 +169,7 @@ mod tests {
     #[tokio::test]
     async fn a_missing_worker_table_gets_each_column_once() {
         let store = store();
-        let script = store.script(store.required_changes(&Look::default()).unwrap());
+        let script = store.script(store.required_changes(&ActualSchema::default()).unwrap());
         assert_eq!(script.matches(" health ").count(), 1, "{script}");
     }
 

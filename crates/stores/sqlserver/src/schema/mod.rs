@@ -1,6 +1,6 @@
 //! Tables, migrations and the check at start (contract 2.3 to 2.7).
 
-pub(crate) mod look;
+pub(crate) mod actual;
 mod migrate;
 mod missing;
 mod takeover;
@@ -20,7 +20,7 @@ use queuebox_sql::{
     tables::{PAUSE, changes::Change, outbox::DEAD_KEY},
 };
 
-pub(crate) use self::look::{Look, Server};
+pub(crate) use self::actual::{ActualSchema, Server};
 pub use self::migrate::{as_script, creation_statements};
 use crate::{SqlServerStore, error::Error, template::Features};
 
@@ -87,7 +87,7 @@ const HINTED_INDEXES: [&str; 7] = [
     "idx_inbox_state_created",
 ];
 
-impl Look {
+impl ActualSchema {
     /// Whether one of the tables has an index of this name.
     ///
     /// Babelfish puts the name of the table and a hash of 32 digits behind that of an index.
@@ -117,7 +117,7 @@ impl SqlServerStore {
     }
 
     /// What is off or odd, each with what fixes it.
-    pub(crate) fn notes(&self, look: &Look, version: u32, server: &Server) -> Vec<Note> {
+    pub(crate) fn notes(&self, actual: &ActualSchema, version: u32, server: &Server) -> Vec<Note> {
         let mut notes = Vec::new();
         if !server.has_versions {
             notes.push((
@@ -127,7 +127,7 @@ impl SqlServerStore {
                 Some("ALTER DATABASE CURRENT SET READ_COMMITTED_SNAPSHOT ON, while no other connection is open".to_owned()),
             ));
         }
-        let merging = self.merging_columns(look);
+        let merging = self.merging_columns(actual);
         if !merging.is_empty() {
             let named = merging.iter().map(|(table, column, collation)| format!("{table}.{column} ({collation})"));
             let named: Vec<String> = named.collect();
@@ -137,7 +137,7 @@ impl SqlServerStore {
             ));
         }
         let pending = CATALOG.pending_note(version, &self.names);
-        let mut missing = self.missing_indexes(look);
+        let mut missing = self.missing_indexes(actual);
         // A pending migration builds the indexes of later versions.
         missing.retain(|(_, index)| pending.is_none() || index.since(Dialect::SqlServer) == Some(CATALOG.base()));
         if !missing.is_empty() {
@@ -148,7 +148,7 @@ impl SqlServerStore {
                 Some(format!("create them with:\n{script}")),
             ));
         }
-        if !look.has("pause") {
+        if !actual.has("pause") {
             let note =
                 "destinations cannot be paused: the table queuebox_pause is missing, or this user has no rights on it";
             notes.push((
@@ -156,52 +156,52 @@ impl SqlServerStore {
                 Some(format!("create it with:\n{}", self.script([Change::CreateTable(&PAUSE)]))),
             ));
         }
-        if self.has_identity(look) {
+        if self.has_identity(actual) {
             notes.push((
                 "the sequence of the outbox is an identity column, so a route with several destinations needs another right".to_owned(),
                 Some(self.templates.render("GRANT ALTER ON {outbox} to the worker's user, if you have such a route")),
             ));
         }
         notes.extend(pending);
-        notes.extend(look.fit(&self.names).notes());
+        notes.extend(actual.adaptations(&self.names).notes());
         notes.extend(CATALOG.newer_note(version));
         notes
     }
 
-    fn has_identity(&self, look: &Look) -> bool {
-        look.column(&self.names, "outbox", "sequence").is_some_and(|column| column.is_identity)
+    fn has_identity(&self, actual: &ActualSchema) -> bool {
+        actual.column(&self.names, "outbox", "sequence").is_some_and(|column| column.is_identity)
     }
 
     async fn check_all(&self) -> Result<SchemaReport, Fault> {
         let server = self.prepare().await?;
         let check = self.tables().begin_check().await;
         let fingerprint = self.fingerprint().await?;
-        let look = self.look().await?;
-        let version = self.verify(&look).await?;
-        let attempts = look.column(&self.names, "outbox", "max_attempts");
-        let updated_at = self.names.inbox_updated_at().and(look.column(&self.names, "inbox", "updated_at"));
-        let key = look.column(&self.names, "outbox", "key");
+        let actual = self.read_schema().await?;
+        let version = self.verify(&actual).await?;
+        let attempts = actual.column(&self.names, "outbox", "max_attempts");
+        let updated_at = self.names.inbox_updated_at().and(actual.column(&self.names, "inbox", "updated_at"));
+        let key = actual.column(&self.names, "outbox", "key");
         let features = Features {
             key_type: crate::template::KEY_TYPES
                 .into_iter()
                 .find(|name| key.is_some_and(|key| key.type_name.eq_ignore_ascii_case(name))),
-            header_columns: look.header_columns(&self.names),
-            has_indexes: HINTED_INDEXES.into_iter().all(|index| look.knows_index(index)),
-            has_pull_index: look.knows_index(crate::template::PULL_INDEX),
-            has_dead_key_index: look.knows_index(DEAD_KEY.name),
-            has_identity: self.has_identity(&look),
+            header_columns: actual.header_columns(&self.names),
+            has_indexes: HINTED_INDEXES.into_iter().all(|index| actual.knows_index(index)),
+            has_pull_index: actual.knows_index(crate::template::PULL_INDEX),
+            has_dead_key_index: actual.knows_index(DEAD_KEY.name),
+            has_identity: self.has_identity(&actual),
             has_inbox_updated_at: updated_at.is_some_and(|column| column.type_name.starts_with("datetime")),
             forwarded_attempts: self.config.forwarded_attempts.value(attempts.is_some_and(|column| column.has_default)),
-            collations: self.collations(&look, &server),
+            collations: self.collations(&actual, &server),
             ..self.templates.features()
         };
         check.finish(
             features,
-            self.find_optional(&look)?,
-            look.fit(&self.names),
+            self.find_optional(&actual)?,
+            actual.adaptations(&self.names),
             CATALOG.checked(version, &self.names, fingerprint),
         );
-        Ok(report(version, self.notes(&look, version, &server)))
+        Ok(report(version, self.notes(&actual, version, &server)))
     }
 }
 
@@ -237,7 +237,7 @@ impl Schema for SqlServerStore {
     }
 
     fn forwarding_problems(&self) -> Vec<String> {
-        self.tables().get().fit.forwarding_problems.clone()
+        self.tables().get().adaptations.forwarding_problems.clone()
     }
 
     fn version(&self) -> Option<u32> {

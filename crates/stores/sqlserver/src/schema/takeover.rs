@@ -7,7 +7,7 @@ use queuebox_sql::{
     takeover::{self, Script},
 };
 
-use super::Look;
+use super::ActualSchema;
 use crate::{
     SqlServerStore,
     error::Error,
@@ -30,14 +30,14 @@ pub(super) fn deferred(sql: String) -> String {
 impl SqlServerStore {
     pub(super) async fn takeover_script(&self, takeover: &Takeover) -> Result<String, Error> {
         self.prepare().await?;
-        let look = self.look().await?;
-        let column = |name: &str| look.column(&self.names, "outbox", name);
+        let actual = self.read_schema().await?;
+        let column = |name: &str| actual.column(&self.names, "outbox", name);
         let has = |name: &str| column(name).is_some();
         let refuse = |detail| Error::Misconfigured { code: FaultCode::Other("takeover"), detail };
-        takeover::demand_message(takeover, &self.names, look.has("outbox"), has).map_err(refuse)?;
-        look.refuse_foreign_inbox(&self.names)?;
+        takeover::demand_message(takeover, &self.names, actual.has("outbox"), has).map_err(refuse)?;
+        actual.refuse_foreign_inbox(&self.names)?;
         let mut missing = Vec::new();
-        for change in self.required_changes(&look)? {
+        for change in self.required_changes(&actual)? {
             if let Change::AddColumn(table, column) = change
                 && *table == OUTBOX
                 && let Some(topic) = takeover::topic_definition(takeover, column, "NVARCHAR(255)")
@@ -47,7 +47,7 @@ impl SqlServerStore {
                 missing.extend(self.statements(change));
             }
         }
-        let indexes = self.missing_indexes(&look).into_iter().filter(|(table, _)| **table == OUTBOX);
+        let indexes = self.missing_indexes(&actual).into_iter().filter(|(table, _)| **table == OUTBOX);
         let indexes: Vec<String> =
             indexes.flat_map(|(table, index)| self.statements(Change::AddIndex(table, index))).collect();
         let render = |templates: Vec<String>| templates.into_iter().map(|sql| deferred(self.templates.render(&sql)));
@@ -63,7 +63,7 @@ impl SqlServerStore {
             return Err(refuse(takeover::sequence_in_use(&self.names)));
         }
         let mut definitions = Vec::new();
-        for table in constraints::adopted(|column| look.has_column(&self.names, "inbox", column)) {
+        for table in constraints::adopted(|column| actual.has_column(&self.names, "inbox", column)) {
             let name = self.templates.render(&format!("{{{table}}}"));
             for row in self.db.rows(&self.sql(CHECKS), Args::new().text(name)).await? {
                 let Some(condition) = RowReader::of(row).next::<Option<String>>()? else {
@@ -74,7 +74,7 @@ impl SqlServerStore {
                 definitions.push((*table, format!("CHECK ({condition})")));
             }
         }
-        look.fit(&self.names).demand_room(takeover, &self.names, &definitions).map_err(refuse)?;
+        actual.adaptations(&self.names).demand_room(takeover, &self.names, &definitions).map_err(refuse)?;
         if let Some(key) = column("key").filter(|key| key.max_bytes < 0 || key.type_name.ends_with("text")) {
             let null = if key.is_nullable { "NULL" } else { "NOT NULL" };
             let change =
@@ -84,11 +84,11 @@ impl SqlServerStore {
                 "outbox column {name:?} has no limit on its length, so no index can have it; run: {change}"
             )));
         }
-        let exists = |name: &str| look.outbox_columns().any(|(own, _)| own.eq_ignore_ascii_case(name));
-        let counts_up = look.outbox_columns().any(|(name, id)| name == takeover::ROW_ID && id.is_identity);
+        let exists = |name: &str| actual.outbox_columns().any(|(own, _)| own.eq_ignore_ascii_case(name));
+        let counts_up = actual.outbox_columns().any(|(name, id)| name == takeover::ROW_ID && id.is_identity);
         let order = takeover::order(takeover, &self.names, exists, counts_up).map_err(refuse)?;
         // A new table is created with its optional columns.
-        let additions = optional::additions(&look, &self.names).into_iter().filter(|it| look.has(it.table().key));
+        let additions = optional::additions(&actual, &self.names).into_iter().filter(|it| actual.has(it.table().key));
         missing.extend(additions.flat_map(|change| self.statements(change)));
 
         script.hazard(self.local_times().await?);
@@ -109,7 +109,7 @@ impl SqlServerStore {
             );
             script.numbering(&order, render(vec![numbering]));
         }
-        script.section("Defaults for columns that are there already.", render(self.defaults(&look)));
+        script.section("Defaults for columns that are there already.", render(self.defaults(&actual)));
         let new_keys = format!(
             "CREATE TRIGGER {{schema}}[queuebox_key_{}] ON {{outbox}} AFTER INSERT AS
 -- With a trigger, the server refuses an INSERT that has OUTPUT without INTO. In EF Core, set UseSqlOutputClause(false).
@@ -121,25 +121,25 @@ SET NOCOUNT ON;
         script.marking(&self.names, takeover, deferred);
         script.section("Indexes.", render(indexes));
         script.section("", ["COMMIT TRANSACTION".to_owned()]);
-        let required = look.outbox_columns().filter(|(name, column)| {
+        let required = actual.outbox_columns().filter(|(name, column)| {
             !column.is_nullable && !column.has_default && !takeover::is_filled(&self.names, name)
         });
-        let optional = self.find_optional(&look).unwrap_or_default();
+        let optional = self.find_optional(&actual).unwrap_or_default();
         script.unsent_columns(
             &self.names,
             &optional,
-            look.outbox_columns().map(|(name, _)| name),
+            actual.outbox_columns().map(|(name, _)| name),
             str::eq_ignore_ascii_case,
         );
         script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(script.text())
     }
 
-    fn defaults(&self, look: &Look) -> Vec<String> {
+    fn defaults(&self, actual: &ActualSchema) -> Vec<String> {
         let now = "SYSUTCDATETIME()";
         let mut statements = Vec::new();
         for (name, default) in [("attempt", "0"), ("crashes", "0"), ("scheduled_at", now), ("created_at", now)] {
-            let Some(column) = look.column(&self.names, "outbox", name) else { continue };
+            let Some(column) = actual.column(&self.names, "outbox", name) else { continue };
             if !column.has_default {
                 statements.push(format!("ALTER TABLE {{outbox}} ADD DEFAULT {default} FOR {{o.{name}}}"));
             }

@@ -36,7 +36,7 @@ pub struct DueRow {
 }
 
 /// What other parts of the scheduler know about rows that wait.
-pub struct Hindrances {
+pub struct WaitReasons {
     /// Messages whose rows the database refuses to write.
     pub refused: HashSet<Uuid>,
     pub in_recovery: LaneSet,
@@ -61,7 +61,7 @@ enum Wait {
 
 impl Queues {
     /// Takes consecutive pending rows of the worker's lanes. A row counts as the first of its key if it is among these.
-    pub fn inspect(&mut self, rows: Vec<FoundRow>, hindrances: &Hindrances, now: Instant) -> Vec<DueRow> {
+    pub fn inspect(&mut self, rows: Vec<FoundRow>, reasons: &WaitReasons, now: Instant) -> Vec<DueRow> {
         let (mut queues, mut unrouted_keys, mut keys) = (HashSet::default(), HashSet::default(), HashSet::default());
         let (mut due, written) = (Vec::new(), self.loads.all().map(|load| load.written).sum());
         let lets_all_start: Vec<bool> =
@@ -79,7 +79,7 @@ impl Queues {
                 continue;
             }
             let destination = queue.as_ref().map(|(destination, _)| *destination);
-            let wait = is_first.then(|| self.why_waiting(&row, queue, &lets_all_start, hindrances, now));
+            let wait = is_first.then(|| self.why_waiting(&row, queue, &lets_all_start, reasons, now));
             let has_started = self.started.contains_key(&row.position.id);
             // The watchdog suspects rows that start again and again without a change. Those of a divided request do that.
             let is_divided = self.divisions.limit_of(row.position.id).is_some();
@@ -88,7 +88,7 @@ impl Queues {
                 row,
                 destination,
                 could_start: wait == Some(None),
-                is_behind_limit: is_limited && !has_started && hindrances.refused.is_empty(),
+                is_behind_limit: is_limited && !has_started && reasons.refused.is_empty(),
                 has_started,
                 progress: destination.map_or(written, |to| self.loads.destinations[to].written),
             });
@@ -103,7 +103,7 @@ impl Queues {
         row: &FoundRow,
         queue: Option<(usize, QueueId)>,
         lets_all_start: &[bool],
-        Hindrances { refused, in_recovery, has_outdated_routes }: &Hindrances,
+        WaitReasons { refused, in_recovery, has_outdated_routes }: &WaitReasons,
         now: Instant,
     ) -> Option<Wait> {
         let has_refusals = !refused.is_empty();

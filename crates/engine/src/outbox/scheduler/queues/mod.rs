@@ -91,7 +91,7 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 pub use self::{
-    inspection::{DueRow, Hindrances},
+    inspection::{DueRow, WaitReasons},
     outlet::{Flight, Outlet, stored_group},
     publishing::Published,
 };

@@ -54,7 +54,7 @@ pub struct Capacity {
 
 /// How workers adapt to the columns.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Fit {
+pub struct Adaptations {
     outbox_error_max: Option<usize>,
     inbox_error_max: Option<usize>,
     headers_max: Option<usize>,
@@ -67,7 +67,7 @@ pub struct Fit {
     pub forwarding_problems: Vec<String>,
 }
 
-impl Fit {
+impl Adaptations {
     /// `capacity` looks for a column of `outbox` or `inbox` by QueueBox's name for it.
     pub fn of(names: &Names, capacity: impl Fn(&str, &str) -> Option<Capacity>) -> Self {
         let (mut shortcomings, mut problems) = (Vec::new(), Vec::new());
@@ -185,7 +185,7 @@ pub async fn poll(
     read: Option<&Read>,
 ) -> Result<Polled, Fault> {
     let tables = store.tables().get();
-    let mut settles = with_errors(settles, |error| tables.fit.cut_error(Scope::Outbox, error).into());
+    let mut settles = with_errors(settles, |error| tables.adaptations.cut_error(Scope::Outbox, error).into());
     loop {
         let fault = match refresh::poll(store, &settles, |settles| store.poll_as_given(fence, settles, read)).await {
             // The engine divides a refused batch until the row is alone.

@@ -94,9 +94,9 @@ impl Column {
     }
 }
 
-/// What a look at the database found.
+/// The tables as the database has them.
 #[derive(Debug, Default)]
-pub(crate) struct Look {
+pub(crate) struct ActualSchema {
     tables: Tables<Column>,
     /// Columns of the two tables whose collation is not deterministic.
     merging: BTreeSet<(String, String)>,
@@ -117,7 +117,7 @@ pub(crate) struct Look {
     pub(super) may_set_config: bool,
 }
 
-impl Deref for Look {
+impl Deref for ActualSchema {
     type Target = Tables<Column>;
 
     fn deref(&self) -> &Self::Target {
@@ -125,22 +125,22 @@ impl Deref for Look {
     }
 }
 
-impl Look {
+impl ActualSchema {
     pub(super) fn is_partitioned(&self, table: &str) -> bool {
         self.partitioned.iter().any(|name| name == table)
     }
 }
 
 impl PostgresStore {
-    pub(crate) async fn look(&self, names: &Names) -> Result<Look, Error> {
+    pub(crate) async fn read_schema(&self, names: &Names) -> Result<ActualSchema, Error> {
         self.refuse_distributed(names).await?;
-        let mut look = Look { tables: Tables::case_sensitive(), ..Look::default() };
+        let mut actual = ActualSchema { tables: Tables::case_sensitive(), ..ActualSchema::default() };
         let text = |template: &str| -> Arc<str> { names.render(template, &[]).into() };
         for row in &self.db.rows(&text(COLUMNS), Args::new()).await? {
             let mut cells = RowReader::of(row);
             let (table, column): (String, String) = (cells.next()?, cells.next()?);
             if !cells.next::<bool>()? {
-                look.merging.insert((table.clone(), column.clone()));
+                actual.merging.insert((table.clone(), column.clone()));
             }
             let made = Column {
                 type_name: cells.next()?,
@@ -151,31 +151,35 @@ impl PostgresStore {
                 is_identity: cells.next()?,
                 length: cells.next::<Option<i32>>()?.and_then(|length| length.try_into().ok()),
             };
-            look.tables.add_column(&table, &column, made);
+            actual.tables.add_column(&table, &column, made);
         }
         for (index, row) in self.db.rows(&text(UNIQUES), Args::new()).await?.iter().enumerate() {
             let mut cells = RowReader::of(row);
             let (table, columns): (String, Vec<String>) = (cells.next()?, cells.next()?);
             for column in &columns {
-                look.tables.add_index_part(&table, &index.to_string(), Some(column));
+                actual.tables.add_index_part(&table, &index.to_string(), Some(column));
             }
         }
         for row in &self.db.rows(&text(INDEXES), Args::new()).await? {
             let mut cells = RowReader::of(row);
             let (table, columns) = (cells.next()?, [cells.next()?, cells.next()?]);
-            look.indexes.push(super::indexes::Found::new(table, columns, cells.next()?, cells.next()?));
+            actual.indexes.push(super::indexes::Found::new(table, columns, cells.next()?, cells.next()?));
         }
         if let Some(row) = self.db.rows(&text(SURROUNDINGS), Args::new()).await?.first() {
             let mut cells = RowReader::of(row);
-            (look.trigger, look.sequence_taken, look.schema) = (cells.next()?, cells.next()?, cells.next()?);
-            (look.updated_at_trigger, look.partitioned) = (cells.next()?, cells.next()?);
-            (look.is_sql_ascii, look.may_set_config) = (cells.next()?, cells.next()?);
+            (actual.trigger, actual.sequence_taken, actual.schema) = (cells.next()?, cells.next()?, cells.next()?);
+            (actual.updated_at_trigger, actual.partitioned) = (cells.next()?, cells.next()?);
+            (actual.is_sql_ascii, actual.may_set_config) = (cells.next()?, cells.next()?);
         }
-        Ok(look)
+        Ok(actual)
     }
 
-    pub(super) async fn read_history(&self, names: &Names, look: &Look) -> Result<Option<Vec<Applied>>, Error> {
-        if !look.has("history") {
+    pub(super) async fn read_history(
+        &self,
+        names: &Names,
+        actual: &ActualSchema,
+    ) -> Result<Option<Vec<Applied>>, Error> {
+        if !actual.has("history") {
             return Ok(None);
         }
         let rows = match self.db.rows(&names.render(APPLIED, &[]).into(), Args::new()).await {
@@ -187,8 +191,8 @@ impl PostgresStore {
     }
 
     /// The version that the history of the original QueueBox names.
-    pub(super) async fn classic_version(&self, names: &Names, look: &Look) -> Result<Option<u32>, Error> {
-        if !look.has("classic") {
+    pub(super) async fn classic_version(&self, names: &Names, actual: &ActualSchema) -> Result<Option<u32>, Error> {
+        if !actual.has("classic") {
             return Ok(None);
         }
         let rows = self.db.rows(&names.render(CLASSIC, &[]).into(), Args::new()).await?;
@@ -196,18 +200,18 @@ impl PostgresStore {
         Ok(named.map(i32::unsigned_abs))
     }
 
-    pub(super) fn refuse_foreign(&self, look: &Look) -> Result<(), Error> {
-        Ok(look.refuse_foreign(&self.names, &format!("{}.", self.schema_of(look)), "schema", "postgres.schema")?)
+    pub(super) fn refuse_foreign(&self, actual: &ActualSchema) -> Result<(), Error> {
+        Ok(actual.refuse_foreign(&self.names, &format!("{}.", self.schema_of(actual)), "schema", "postgres.schema")?)
     }
 
     /// The schema in which the tables are, or would be.
-    pub(super) fn schema_of<'a>(&'a self, look: &'a Look) -> &'a str {
-        self.names.schema().or(look.schema.as_deref()).unwrap_or("public")
+    pub(super) fn schema_of<'a>(&'a self, actual: &'a ActualSchema) -> &'a str {
+        self.names.schema().or(actual.schema.as_deref()).unwrap_or("public")
     }
 
     /// A key column of the inbox takes different bytes for equal (contract 2.4).
-    pub(super) fn merges_keys(&self, look: &Look) -> bool {
+    pub(super) fn merges_keys(&self, actual: &ActualSchema) -> bool {
         let columns = ["source", "idempotency_key"].map(|column| self.names.inbox_column(column).to_owned());
-        columns.into_iter().any(|column| look.merging.contains(&("inbox".to_owned(), column)))
+        columns.into_iter().any(|column| actual.merging.contains(&("inbox".to_owned(), column)))
     }
 }

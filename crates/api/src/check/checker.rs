@@ -15,8 +15,8 @@ use crate::{
     secret::Reference,
 };
 
-/// One object under check: where findings go.
-pub(crate) struct Case<'o> {
+/// Collects the problems of one object.
+pub(crate) struct Checker<'o> {
     pub(super) object: &'o Object,
     pub(super) kind: Kind,
     pub(super) target: Target,
@@ -28,7 +28,7 @@ pub(crate) struct Case<'o> {
     pub(super) references: RefCell<Vec<(String, Reference)>>,
 }
 
-impl<'o> Case<'o> {
+impl<'o> Checker<'o> {
     pub(crate) fn new(object: &'o Object, target: Target) -> Self {
         let mut spec = object.spec.clone();
         let translation = deprecated::translate(object.kind, &mut spec);

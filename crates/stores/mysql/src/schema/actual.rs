@@ -74,9 +74,9 @@ impl Column {
     }
 }
 
-/// What a look at the database found. Columns are in lower case: their names differ in no other way.
+/// The tables as the database has them. Columns are in lower case: their names differ in no other way.
 #[derive(Debug, Default)]
-pub(crate) struct Look {
+pub(crate) struct ActualSchema {
     tables: Tables<Column>,
     /// The first column of each index of the outbox, by its name.
     pub first_columns: BTreeMap<String, String>,
@@ -84,7 +84,7 @@ pub(crate) struct Look {
     pub is_partitioned: bool,
 }
 
-impl Deref for Look {
+impl Deref for ActualSchema {
     type Target = Tables<Column>;
 
     fn deref(&self) -> &Self::Target {
@@ -119,8 +119,8 @@ impl MysqlStore {
         ]
     }
 
-    pub(crate) async fn look(&self) -> Result<Look, Error> {
-        let mut look = Look::default();
+    pub(crate) async fn read_schema(&self) -> Result<ActualSchema, Error> {
+        let mut actual = ActualSchema::default();
         let args = || self.table_names().iter().fold(Args::new(), |args, (_, name)| args.bind(*name));
         // The server may keep names in lower case, whatever they were created with.
         let table_of = |name: &str| {
@@ -143,7 +143,7 @@ impl MysqlStore {
                 is_generated: extra.contains(" GENERATED"),
             };
             if let Some(table) = table_of(&table) {
-                look.tables.add_column(table, &name, column);
+                actual.tables.add_column(table, &name, column);
             }
         }
         for row in &self.db.rows(&INDEXES.into(), args()).await? {
@@ -153,17 +153,17 @@ impl MysqlStore {
             let (column, is_unique) = (cells.next::<Option<String>>()?, cells.next::<i64>()? != 0);
             let Some(table) = table_of(&table) else { continue };
             if table == "outbox" && cells.next::<i64>()? != 0 {
-                look.first_columns.insert(index.clone(), column.clone().unwrap_or_default());
+                actual.first_columns.insert(index.clone(), column.clone().unwrap_or_default());
             }
-            look.tables.add_index_part(table, &index, column.as_deref().filter(|_| is_unique));
+            actual.tables.add_index_part(table, &index, column.as_deref().filter(|_| is_unique));
         }
-        look.is_partitioned =
+        actual.is_partitioned =
             !self.db.rows(&PARTITIONS.into(), Args::new().bind(self.names.outbox())).await?.is_empty();
-        Ok(look)
+        Ok(actual)
     }
 
-    pub(super) async fn read_history(&self, look: &Look) -> Result<Option<Vec<Applied>>, Error> {
-        if !look.has("history") {
+    pub(super) async fn read_history(&self, actual: &ActualSchema) -> Result<Option<Vec<Applied>>, Error> {
+        if !actual.has("history") {
             return Ok(None);
         }
         let rows = match self.db.rows(&self.sql(APPLIED), Args::new()).await {
@@ -174,16 +174,16 @@ impl MysqlStore {
         rows.iter().map(|row| applied(&mut RowReader::of(row)).map(Some)).collect()
     }
 
-    pub(super) fn refuse_foreign(&self, look: &Look) -> Result<(), Error> {
-        Ok(look.refuse_foreign(&self.names, "", "database", "mysql.database")?)
+    pub(super) fn refuse_foreign(&self, actual: &ActualSchema) -> Result<(), Error> {
+        Ok(actual.refuse_foreign(&self.names, "", "database", "mysql.database")?)
     }
 
     /// Columns whose collation takes different bytes for equal (contract 2.4), with that collation.
-    pub(crate) fn merging_columns(&self, look: &Look) -> Vec<(String, String)> {
+    pub(crate) fn merging_columns(&self, actual: &ActualSchema) -> Vec<(String, String)> {
         let keys = [("outbox", "key"), ("inbox", "source"), ("inbox", "idempotency_key"), ("inbox", "aggregate_id")];
         let mut merging = Vec::new();
         for (table, column) in keys {
-            let collation = look.column(&self.names, table, column).and_then(|column| column.collation.as_deref());
+            let collation = actual.column(&self.names, table, column).and_then(|column| column.collation.as_deref());
             // Those with `nopad` or `0900` compare trailing blanks as well.
             let is_binary = |name: &str| {
                 name == "binary" || name.ends_with("_bin") && (name.contains("nopad") || name.contains("0900"))

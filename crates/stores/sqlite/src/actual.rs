@@ -28,15 +28,15 @@ struct IndexedColumn {
     collation: String,
 }
 
-/// What a look at the file found.
+/// The tables as the file has them.
 #[derive(Default)]
-pub(crate) struct Look {
+pub(crate) struct ActualSchema {
     tables: Tables<()>,
     /// The columns of each unique index, by table and by the name of the index.
     unique_indexes: BTreeMap<(&'static str, String), Vec<IndexedColumn>>,
 }
 
-impl Deref for Look {
+impl Deref for ActualSchema {
     type Target = Tables<()>;
 
     fn deref(&self) -> &Self::Target {
@@ -44,7 +44,7 @@ impl Deref for Look {
     }
 }
 
-impl Inspection for Look {
+impl Inspection for ActualSchema {
     type Column = ();
 
     const DIALECT: Dialect = Dialect::Sqlite;
@@ -60,7 +60,7 @@ impl Inspection for Look {
     }
 }
 
-impl Look {
+impl ActualSchema {
     async fn read_table(
         &mut self,
         connection: &mut SqliteConnection,
@@ -119,12 +119,12 @@ impl Look {
 }
 
 impl SqliteStore {
-    pub(crate) async fn look(&self, connection: &mut SqliteConnection) -> Result<Look, sqlx::Error> {
-        let mut look = Look::default();
+    pub(crate) async fn read_schema(&self, connection: &mut SqliteConnection) -> Result<ActualSchema, sqlx::Error> {
+        let mut actual = ActualSchema::default();
         for table in tables::ALL {
-            look.read_table(connection, table.key, table.name_in(self.names())).await?;
+            actual.read_table(connection, table.key, table.name_in(self.names())).await?;
         }
-        look.read_table(connection, "history", "queuebox_schema_history").await?;
-        Ok(look)
+        actual.read_table(connection, "history", "queuebox_schema_history").await?;
+        Ok(actual)
     }
 }

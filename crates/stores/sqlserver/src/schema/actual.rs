@@ -9,8 +9,8 @@ use std::{
 use queuebox_core::{Fault, FaultCode};
 use queuebox_sql::{
     Applied, Dialect,
+    adaptations::Capacity,
     columns::ATTRIBUTES,
-    fit::Capacity,
     optional::{Kind, OptionalColumns},
     refresh::Refresh,
     rows::{APPLIED, applied},
@@ -137,15 +137,15 @@ impl Column {
     }
 }
 
-/// What a look at the database found. Names of columns are in lower case: they differ in no other way.
+/// The tables as the database has them. Names of columns are in lower case: they differ in no other way.
 #[derive(Debug, Default)]
-pub(crate) struct Look {
+pub(crate) struct ActualSchema {
     tables: Tables<Column>,
     /// Names of all indexes.
     pub indexes: BTreeSet<String>,
 }
 
-impl Deref for Look {
+impl Deref for ActualSchema {
     type Target = Tables<Column>;
 
     fn deref(&self) -> &Self::Target {
@@ -201,8 +201,8 @@ impl SqlServerStore {
         Ok(server)
     }
 
-    pub(crate) async fn look(&self) -> Result<Look, Error> {
-        let mut look = Look::default();
+    pub(crate) async fn read_schema(&self) -> Result<ActualSchema, Error> {
+        let mut actual = ActualSchema::default();
         for row in self.db.rows(&self.sql(COLUMNS), Args::new()).await? {
             let mut cells = RowReader::of(row);
             let (table, name): (String, String) = (cells.next()?, cells.next()?);
@@ -216,20 +216,20 @@ impl SqlServerStore {
                 is_identity: cells.next::<i64>()? != 0,
                 max_bytes: cells.next()?,
             };
-            look.tables.add_column(&table, &name, column);
+            actual.tables.add_column(&table, &name, column);
         }
         for row in self.db.rows(&self.sql(INDEXES), Args::new()).await? {
             let mut cells = RowReader::of(row);
             let (table, index, column): (String, String, String) = (cells.next()?, cells.next()?, cells.next()?);
             let is_unique = cells.next::<i64>()? != 0;
-            look.tables.add_index_part(&table, &index, is_unique.then_some(column.as_str()));
-            look.indexes.insert(index);
+            actual.tables.add_index_part(&table, &index, is_unique.then_some(column.as_str()));
+            actual.indexes.insert(index);
         }
-        Ok(look)
+        Ok(actual)
     }
 
-    pub(super) async fn read_history(&self, look: &Look) -> Result<Option<Vec<Applied>>, Error> {
-        if !look.has("history") {
+    pub(super) async fn read_history(&self, actual: &ActualSchema) -> Result<Option<Vec<Applied>>, Error> {
+        if !actual.has("history") {
             return Ok(None);
         }
         let rows = match self.db.rows(&self.sql(APPLIED), Args::new()).await {
@@ -241,36 +241,36 @@ impl SqlServerStore {
     }
 
     /// The version that the history of the original QueueBox names.
-    pub(super) async fn classic_version(&self, look: &Look) -> Result<Option<u32>, Error> {
-        if !look.has("classic") {
+    pub(super) async fn classic_version(&self, actual: &ActualSchema) -> Result<Option<u32>, Error> {
+        if !actual.has("classic") {
             return Ok(None);
         }
         self.db.row(&self.sql(CLASSIC), Args::new()).await?.next()
     }
 
     /// Which of the columns that workers can run without are there.
-    pub(super) fn find_optional(&self, look: &Look) -> Result<OptionalColumns, Error> {
-        let kind_of = |table: &str, column: &str| look.column(&self.names, table, column).map(Column::kind);
+    pub(super) fn find_optional(&self, actual: &ActualSchema) -> Result<OptionalColumns, Error> {
+        let kind_of = |table: &str, column: &str| actual.column(&self.names, table, column).map(Column::kind);
         Ok(self.names.find_optional(Dialect::SqlServer, kind_of)?)
     }
 
-    pub(super) fn refuse_foreign(&self, look: &Look) -> Result<(), Error> {
-        Ok(look.refuse_foreign(&self.names, "", "schema", "sqlserver.schema")?)
+    pub(super) fn refuse_foreign(&self, actual: &ActualSchema) -> Result<(), Error> {
+        Ok(actual.refuse_foreign(&self.names, "", "schema", "sqlserver.schema")?)
     }
 
     /// Columns whose collation takes different texts for equal (contract 2.4), with that collation.
-    pub(crate) fn merging_columns(&self, look: &Look) -> Vec<(&'static str, &'static str, String)> {
+    pub(crate) fn merging_columns(&self, actual: &ActualSchema) -> Vec<(&'static str, &'static str, String)> {
         let keys = [("outbox", "key"), ("inbox", "source"), ("inbox", "idempotency_key"), ("inbox", "aggregate_id")];
         let collation =
-            |table, column| look.column(&self.names, table, column).and_then(|column| column.collation.clone());
+            |table, column| actual.column(&self.names, table, column).and_then(|column| column.collation.clone());
         let found = keys.into_iter().filter_map(|(table, column)| Some((table, column, collation(table, column)?)));
         found.filter(|(.., collation)| !collation.to_ascii_lowercase().contains("_bin")).collect()
     }
 
     /// Collations of the columns that texts are looked up in.
-    pub(super) fn collations(&self, look: &Look, server: &Server) -> [String; 3] {
+    pub(super) fn collations(&self, actual: &ActualSchema, server: &Server) -> [String; 3] {
         [("outbox", "key"), ("inbox", "source"), ("inbox", "idempotency_key")].map(|(table, column)| {
-            let found = look.column(&self.names, table, column).and_then(|column| column.collation.clone());
+            let found = actual.column(&self.names, table, column).and_then(|column| column.collation.clone());
             let is_name = |name: &String| name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
             found.filter(is_name).filter(|_| !server.is_babelfish).unwrap_or_else(|| BINARY.to_owned())
         })
