@@ -17,7 +17,7 @@ use queuebox_core::{
     Fault, FaultCode,
     ports::{
         Destination, Scope, Store,
-        schema::{Finding, MigrateOptions},
+        schema::{Finding, Level, MigrateOptions},
         triggers::{PublishedTable, Search, TriggerState},
     },
     redact::redact,
@@ -53,16 +53,16 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         tokio::join!(database(&loaded), destinations(&loaded), sources(&loaded));
     drop(shown);
     let vanishing = container::vanishing_database(&loaded.relay);
-    findings.extend(vanishing.map(|(warning, fix)| finding("volume", "warning", &warning, Some(&fix))));
+    findings.extend(vanishing.map(|(warning, fix)| finding("volume", Level::Warning, &warning, Some(&fix))));
     findings.extend(destinations.into_iter().chain(sources));
-    for finding in findings.iter_mut().filter(|finding| finding.level == "error") {
+    for finding in findings.iter_mut().filter(|finding| finding.level == Level::Error) {
         finding.detail = container::with_hint(&finding.detail);
     }
     match options.output {
         Output::Json => print_json(&findings)?,
         Output::Text => out!("{}", lines(&findings)),
     }
-    let errors = findings.iter().filter(|finding| finding.level == "error").count();
+    let errors = findings.iter().filter(|finding| finding.level == Level::Error).count();
     if errors > 0 {
         bail!("{errors} error(s) found");
     }
@@ -72,7 +72,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
 async fn database(loaded: &Loaded) -> Vec<Finding> {
     if let Err(missing) = loaded.needs_database() {
         let fix = "start `queuebox run` once to create the file and its tables";
-        return vec![finding("database", "error", &missing.to_string(), Some(fix))];
+        return vec![finding("database", Level::Error, &missing.to_string(), Some(fix))];
     }
     let opened = match open_store(&loaded.relay, &loaded.secrets).await {
         Ok(opened) => opened,
@@ -81,20 +81,21 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
     let store = opened.store;
     let examining = async {
         let mut findings = store.examine().await?;
-        findings.extend(opened.warnings.iter().map(|warning| finding("database URL", "warning", warning, None)));
+        findings.extend(opened.warnings.iter().map(|warning| finding("database URL", Level::Warning, warning, None)));
         if store.check().await.is_ok() {
             // Missing permissions and a damaged file are problems that have already been reported.
             findings.extend(messages(store.as_ref()).await.unwrap_or_default());
             findings.extend(inbox_owner(store.as_ref()).await);
             let inherited = last_relay::find_inherited(store.as_ref(), &loaded.relay).await.unwrap_or_default();
-            findings.extend(inherited.map(|it| finding("other Relay", "warning", &it, Some(last_relay::FIX))));
-            let level = if loaded.relay.database.migrate { "warning" } else { "error" };
+            findings.extend(inherited.map(|it| finding("other Relay", Level::Warning, &it, Some(last_relay::FIX))));
+            let level = if loaded.relay.database.migrate { Level::Warning } else { Level::Error };
             findings
                 .extend(lacking_column(&loaded.relay, store.as_ref()).map(|it| finding("columns", level, &it, None)));
             findings.extend(endpoints::examine(&loaded.relay, store.as_ref()).await);
             findings.extend(short_lived_owner(loaded, store.as_ref()).await);
             if forwards(&loaded.relay) {
-                findings.extend(store.forwarding_problems().iter().map(|it| finding("columns", "warning", it, None)));
+                findings
+                    .extend(store.forwarding_problems().iter().map(|it| finding("columns", Level::Warning, it, None)));
             }
             findings.push(retention::judge(&loaded.relay));
         } else if loaded.relay.database.migrate {
@@ -110,7 +111,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
     let mut examined = match examined {
         Ok(Ok(findings)) => findings,
         Ok(Err(fault)) => match token_login_fix(&loaded.relay, &fault) {
-            Some(fix) => vec![finding("database", "error", &fault.detail, Some(fix))],
+            Some(fix) => vec![finding("database", Level::Error, &fault.detail, Some(fix))],
             None => vec![unreachable_database(&fault)],
         },
         Err(_) => vec![unreachable_database(&Fault::transient(FaultCode::Timeout, "no response within 10s"))],
@@ -120,7 +121,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
     }
     store.close().await;
     if let Ok(Some(server)) = server {
-        examined.retain(|finding| finding.check != server.check || finding.level != "ok");
+        examined.retain(|finding| finding.check != server.check || finding.level != Level::Ok);
         examined.insert(0, server);
     }
     examined
@@ -137,16 +138,16 @@ async fn short_lived_owner(loaded: &Loaded, store: &dyn Store) -> Option<Finding
     );
     let fix =
         "give them to a lasting role with REASSIGN OWNED, and create each user with ALTER ROLE … SET ROLE to that role";
-    Some(finding("owner", "warning", &detail, Some(fix)))
+    Some(finding("owner", Level::Warning, &detail, Some(fix)))
 }
 
 /// One finding for each table whose changes are published.
 async fn triggers(store: &dyn Store) -> Vec<Finding> {
     let of_table = |it: PublishedTable| {
         let level = match it.state {
-            TriggerState::Publishing => "ok",
-            TriggerState::Outdated | TriggerState::Unchecked => "warning",
-            TriggerState::Broken => "error",
+            TriggerState::Publishing => Level::Ok,
+            TriggerState::Outdated | TriggerState::Unchecked => Level::Warning,
+            TriggerState::Broken => Level::Error,
         };
         let detail = it.problem.unwrap_or_else(|| format!("publishes {}", it.columns.join(", ")));
         finding(&format!("trigger {}", it.table), level, &detail, it.fix.as_deref())
@@ -157,14 +158,14 @@ async fn triggers(store: &dyn Store) -> Vec<Finding> {
         Err(_) => "no response within 10s".to_owned(),
     };
     let fix = "if you publish the changes of tables, try `queuebox trigger --list`";
-    vec![finding("triggers", "warning", &format!("not checked: {reason}"), Some(fix))]
+    vec![finding("triggers", Level::Warning, &format!("not checked: {reason}"), Some(fix))]
 }
 
 async fn inbox_owner(store: &dyn Store) -> Option<Finding> {
     match store.check_inbox_owner(false).await {
-        Ok(hazard) => hazard.map(|it| finding("shared inbox", "warning", &it.detail, Some(&it.fix))),
+        Ok(hazard) => hazard.map(|it| finding("shared inbox", Level::Warning, &it.detail, Some(&it.fix))),
         Err(fault) => {
-            (fault.code == FaultCode::SharedInbox).then(|| finding("shared inbox", "error", &fault.detail, None))
+            (fault.code == FaultCode::SharedInbox).then(|| finding("shared inbox", Level::Error, &fault.detail, None))
         }
     }
 }
@@ -172,11 +173,11 @@ async fn inbox_owner(store: &dyn Store) -> Option<Finding> {
 /// Missing or old tables are not a problem if `queuebox run` may migrate.
 async fn made_by_run(store: &dyn Store, findings: &mut [Finding]) {
     let can_migrate = store.migration_statements(MigrateOptions::default()).await.is_ok_and(|it| !it.is_empty());
-    let mut wrong = findings.iter_mut().filter(|finding| finding.level == "error");
+    let mut wrong = findings.iter_mut().filter(|finding| finding.level == Level::Error);
     if let (true, Some(tables), None) = (can_migrate, wrong.next(), wrong.next())
         && ["tables", "schema"].contains(&tables.check.as_str())
     {
-        tables.level = "warning";
+        tables.level = Level::Warning;
         tables.detail = "missing, or older than this release".to_owned();
         tables.fix = Some("start `queuebox run`, or run `queuebox migrate`".to_owned());
     }
@@ -191,9 +192,9 @@ async fn messages(store: &dyn Store) -> Result<Vec<Finding>, Fault> {
     let workers = store.survey(Scope::Outbox).await?.workers.iter().filter(|worker| worker.live).count();
     let workers = if workers == 0 && outbox.pending > 0 {
         let detail = format!("{} messages are waiting, but no worker is running", outbox.pending);
-        finding("workers", "warning", &detail, Some("start `queuebox run`"))
+        finding("workers", Level::Warning, &detail, Some("start `queuebox run`"))
     } else {
-        finding("workers", "ok", &format!("{workers} running, {} messages pending", outbox.pending), None)
+        finding("workers", Level::Ok, &format!("{workers} running, {} messages pending", outbox.pending), None)
     };
     let dead: u64 = inbox.iter().map(|source| source.dead).sum();
     let letters = if outbox.dead + dead > 0 {
@@ -202,9 +203,9 @@ async fn messages(store: &dyn Store) -> Result<Vec<Finding>, Fault> {
         let fix = format!(
             "see the reasons with `queuebox dead-letters list{table}`, resend with `queuebox dead-letters replay{table} --code CODE`"
         );
-        finding("dead letters", "warning", &detail, Some(&fix))
+        finding("dead letters", Level::Warning, &detail, Some(&fix))
     } else {
-        finding("dead letters", "ok", "none", None)
+        finding("dead letters", Level::Ok, "none", None)
     };
     Ok(vec![workers, letters])
 }
@@ -212,7 +213,7 @@ async fn messages(store: &dyn Store) -> Result<Vec<Finding>, Fault> {
 fn unreachable_database(fault: &Fault) -> Finding {
     finding(
         "database",
-        "error",
+        Level::Error,
         &fault.detail,
         Some("check that the database is running, and address, user and TLS in Relay.spec.database"),
     )
@@ -224,7 +225,7 @@ async fn destinations(loaded: &Loaded) -> Vec<Finding> {
     let catalog = Catalog::new(&loaded.relay, loaded.secrets.clone());
     let worker = match catalog.worker(loaded.version.clone(), "doctor".to_owned(), None) {
         Ok(worker) => worker,
-        Err(error) => return vec![finding("destinations", "error", &error.to_string(), None)],
+        Err(error) => return vec![finding("destinations", Level::Error, &error.to_string(), None)],
     };
     join_all(worker.relay.destinations.iter().map(|(name, destination)| probe(name, destination.port.clone()))).await
 }
@@ -236,14 +237,14 @@ async fn probe(name: &str, port: Arc<dyn Destination>) -> Finding {
     }
     let mut finding = examined(&check, ("Destination", "broker"), CONNECTED, port.examine()).await;
     // The only remark of these is that the request was denied, which looks the same whether or not sending is allowed.
-    if matches!(port.kind(), "sqs" | "sns") && finding.level == "ok" && finding.detail != CONNECTED {
-        finding.level = "warning";
+    if matches!(port.kind(), "sqs" | "sns") && finding.level == Level::Ok && finding.detail != CONNECTED {
+        finding.level = Level::Warning;
         finding.fix = Some("sending may be denied too: allow that action, or try `queuebox send`".to_owned());
     }
-    if finding.level == "ok"
+    if finding.level == Level::Ok
         && let Some(warning) = port.warning().await
     {
-        finding.level = "warning";
+        finding.level = Level::Warning;
         finding.detail = if finding.detail == CONNECTED { warning } else { format!("{}; {warning}", finding.detail) };
     }
     port.close().await;
@@ -254,13 +255,13 @@ async fn probe(name: &str, port: Arc<dyn Destination>) -> Finding {
 async fn sources(loaded: &Loaded) -> Vec<Finding> {
     let sources = match Catalog::new(&loaded.relay, loaded.secrets.clone()).sources() {
         Ok(sources) => sources,
-        Err(error) => return vec![finding("sources", "error", &error.to_string(), None)],
+        Err(error) => return vec![finding("sources", Level::Error, &error.to_string(), None)],
     };
     let examine = async |broker: &BrokerSource| {
         let check = format!("source {}", broker.intake.name);
         let found = examined(&check, ("Source", "broker"), CONNECTED, broker.source.examine()).await;
         match broker.source.warning() {
-            Some(warning) => finding(&check, "warning", &warning, None),
+            Some(warning) => finding(&check, Level::Warning, &warning, None),
             None => found,
         }
     };
@@ -276,19 +277,21 @@ async fn examined(
     examining: impl Future<Output = Result<Option<String>, Fault>>,
 ) -> Finding {
     match tokio::time::timeout(PROBE_MAX, examining).await {
-        Ok(Ok(None)) => finding(check, "ok", fine, None),
-        Ok(Ok(Some(remark))) => finding(check, "ok", &format!("connected; {remark}"), None),
-        Ok(Err(fault)) => finding(check, "error", &fault.detail, Some(&format!("check the {kind} and the {server}"))),
+        Ok(Ok(None)) => finding(check, Level::Ok, fine, None),
+        Ok(Ok(Some(remark))) => finding(check, Level::Ok, &format!("connected; {remark}"), None),
+        Ok(Err(fault)) => {
+            finding(check, Level::Error, &fault.detail, Some(&format!("check the {kind} and the {server}")))
+        }
         Err(_) => finding(
             check,
-            "error",
+            Level::Error,
             "no response within 10s",
             Some(&format!("check the network connection to the {server}")),
         ),
     }
 }
 
-fn finding(check: &str, level: &'static str, detail: &str, fix: Option<&str>) -> Finding {
+fn finding(check: &str, level: Level, detail: &str, fix: Option<&str>) -> Finding {
     Finding { check: check.to_owned(), level, detail: redact(detail), fix: fix.map(str::to_owned) }
 }
 
@@ -296,6 +299,11 @@ fn finding(check: &str, level: &'static str, detail: &str, fix: Option<&str>) ->
 fn lines(findings: &[Finding]) -> String {
     let mut text = String::new();
     for Finding { check, level, detail, fix } in findings {
+        let level = match level {
+            Level::Ok => "ok",
+            Level::Warning => "warning",
+            Level::Error => "error",
+        };
         let _ = writeln!(text, "{level:8} {check}: {detail}");
         if let Some(fix) = fix {
             let _ = writeln!(text, "{:8} {}", "", fix.replace('\n', "\n         "));

@@ -8,6 +8,7 @@ use queuebox_core::{
     ports::{
         Store,
         endpoints::{By, EndpointTable, Endpoints, LIST_MAX, OTHER_WILDCARD, SampledEndpoint, Topics},
+        schema::Level,
     },
 };
 
@@ -17,8 +18,8 @@ use crate::serve::check_endpoints;
 pub(super) async fn examine(relay: &Relay, store: &dyn Store) -> Vec<Finding> {
     let errors = check_endpoints(relay, store).await.unwrap_or_else(|fault| vec![fault.detail]);
     let (level, texts) = match errors.is_empty() {
-        true => ("warning", warnings(relay, store).await.unwrap_or_else(|fault| vec![fault.detail])),
-        false => ("error", errors),
+        true => (Level::Warning, warnings(relay, store).await.unwrap_or_else(|fault| vec![fault.detail])),
+        false => (Level::Error, errors),
     };
     let mut findings: Vec<_> = texts.iter().map(|text| finding("endpoints", level, text, None)).collect();
     findings.extend(access(relay, store).await);

@@ -1,7 +1,10 @@
 //! Says for each table whether it grows without end.
 
 use queuebox_api::checked::{Keep, Relay, TableRetention};
-use queuebox_core::{ports::schema::Finding, settings::OnSent};
+use queuebox_core::{
+    ports::schema::{Finding, Level},
+    settings::OnSent,
+};
 
 use super::finding;
 
@@ -27,8 +30,8 @@ pub fn judge(relay: &Relay) -> Finding {
         missing.push("inbox: {maxAge: 30d, deadMaxAge: 90d}");
     }
     if missing.is_empty() {
-        return finding("retention", "ok", &details.join("; "), None);
+        return finding("retention", Level::Ok, &details.join("; "), None);
     }
     let fix = format!("set Relay.spec.retention, such as {{{}}}", missing.join(", "));
-    finding("retention", "warning", &details.join("; "), Some(&fix))
+    finding("retention", Level::Warning, &details.join("; "), Some(&fix))
 }

@@ -1,7 +1,10 @@
 //! Migrations and the check at start (contract 2.2, 2.5, 2.6; rules in `queuebox_core::ports::schema`).
 
 use futures::future::join_all;
-use queuebox_core::{Class, ports::schema::MigrateOptions};
+use queuebox_core::{
+    Class,
+    ports::schema::{Level, MigrateOptions},
+};
 
 use super::{Insert, Setup, StoreHarness, World};
 
@@ -66,7 +69,7 @@ pub async fn a_migrated_database_passes_the_check<H: StoreHarness>() {
     w.insert(Insert::default()).await;
     assert_eq!(w.pending(&fence).await.len(), 1);
     let findings = w.store.examine().await.unwrap();
-    assert!(findings.iter().all(|finding| finding.level != "error"), "{findings:?}");
+    assert!(findings.iter().all(|finding| finding.level != Level::Error), "{findings:?}");
 }
 
 async fn without_history<H: StoreHarness>() -> (World<H>, u32) {

@@ -11,7 +11,7 @@ use queuebox_core::{
     Fault,
     ports::{
         Store,
-        schema::{MigrateOptions, Takeover},
+        schema::{Level, MigrateOptions, Takeover},
     },
 };
 
@@ -129,7 +129,10 @@ impl Transcript {
             }
         }
         for finding in store.examine().await.unwrap_or_default() {
-            if FINDINGS.contains(&finding.check.as_str()) && finding.level != "ok" && is_about_tables(&finding.detail) {
+            if FINDINGS.contains(&finding.check.as_str())
+                && finding.level != Level::Ok
+                && is_about_tables(&finding.detail)
+            {
                 self.add(format!("{title}: doctor, {}", finding.check), finding.detail);
                 self.add(format!("{title}: doctor, fix of {}", finding.check), finding.fix.unwrap_or_default());
             }

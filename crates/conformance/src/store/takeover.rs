@@ -7,7 +7,7 @@ use queuebox_core::{
         Scope,
         history::{Direction, HistoryFilter},
         outbox::{Outcome, PruneRule, Settle},
-        schema::Takeover,
+        schema::{Level, Takeover},
     },
 };
 
@@ -56,7 +56,7 @@ pub async fn is_taken_over<H: StoreHarness>(w: &World<H>, case: Case<'_>) {
     assert_eq!(script(w, case.order_by).await.unwrap(), "", "a second time there is nothing to do");
     let findings = w.store.examine().await.unwrap();
     assert!(
-        findings.iter().all(|it| it.level == "ok" || (it.level == "warning" && it.check != "plans")),
+        findings.iter().all(|it| it.level == Level::Ok || (it.level == Level::Warning && it.check != "plans")),
         "{findings:?}"
     );
 

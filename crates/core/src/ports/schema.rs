@@ -53,13 +53,22 @@ pub enum Purpose {
     Pull,
 }
 
+/// How serious a [`Finding`] is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Level {
+    Ok,
+    Warning,
+    /// `queuebox doctor` fails.
+    Error,
+}
+
 /// A named finding of `queuebox doctor`.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct Finding {
     /// What was looked at.
     pub check: String,
-    /// `ok`, `warning` or `error`.
-    pub level: &'static str,
+    pub level: Level,
     /// What was found.
     pub detail: String,
     /// What would fix it.

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use queuebox_core::{
     FaultCode,
-    ports::schema::{Finding, Purpose, Schema as _},
+    ports::schema::{Finding, Level, Purpose, Schema as _},
 };
 use queuebox_sql::{
     findings::{self, failure, ok},
@@ -92,7 +92,7 @@ impl MysqlStore {
             return Ok(findings);
         }
         let rights = self.examine_rights().await?;
-        if rights.level == "ok" {
+        if rights.level == Level::Ok {
             findings.push(self.examine_states().await?);
             findings.push(self.examine_plans().await?);
             findings.extend(self.examine_id_check().await?);
@@ -210,10 +210,10 @@ mod tests {
         for version in
             ["10.6.0-MariaDB", "10.11.19-MariaDB-0+deb12u1", "11.4.2-MariaDB-log", "8.0.17", "8.4.2", "9.0.1-log"]
         {
-            assert_eq!(server(version).level, "ok", "{version}");
+            assert_eq!(server(version).level, Level::Ok, "{version}");
         }
         for version in ["10.5.25-MariaDB", "8.0.16", "5.7.44-log", ""] {
-            assert_eq!(server(version).level, "error", "{version}");
+            assert_eq!(server(version).level, Level::Error, "{version}");
         }
         assert_eq!(server("5.7.44-log").detail, "MySQL 5.7.44 is older than 8.0.17");
     }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use queuebox_core::ports::schema::{Finding, Purpose, Schema as _};
+use queuebox_core::ports::schema::{Finding, Level, Purpose, Schema as _};
 use queuebox_sql::findings::{self, failure, ok, warning};
 
 use crate::{
@@ -62,7 +62,7 @@ SELECT c.relname::text
 impl PostgresStore {
     pub(crate) async fn examine_all(&self) -> Result<Vec<Finding>, Error> {
         let pooler = self.examine_pooler().await?;
-        let refused = pooler.level == "error";
+        let refused = pooler.level == Level::Error;
         let mut findings = vec![pooler];
         if refused {
             return Ok(findings);
@@ -90,7 +90,7 @@ impl PostgresStore {
         });
         findings.extend(findings::tables(self.notes(&actual, version, Mode::Direct)));
         let rights = self.examine_rights().await?;
-        if rights.level == "ok" {
+        if rights.level == Level::Ok {
             findings.push(self.examine_states().await?);
             findings.extend(self.examine_hazards().await?);
         }
@@ -245,7 +245,7 @@ mod tests {
 
     #[test]
     fn an_old_server_is_told() {
-        assert_eq!((server(140_000).level, server(130_012).level), ("ok", "error"));
+        assert_eq!((server(140_000).level, server(130_012).level), (Level::Ok, Level::Error));
         assert_eq!(server(130_012).fix.as_deref(), Some("upgrade the server"));
     }
 }

@@ -1,6 +1,9 @@
 //! Findings of `queuebox doctor` that are the same for every server.
 
-use queuebox_core::{FaultCode, ports::schema::Finding};
+use queuebox_core::{
+    FaultCode,
+    ports::schema::{Finding, Level},
+};
 
 use crate::{
     errors::{Driver, Error},
@@ -16,22 +19,22 @@ pub const ANONYMOUS: [&str; 5] = ["public", "anon", "anonymous", "web_anon", "au
 
 /// Nothing is wrong.
 pub fn ok(check: &str, detail: &str) -> Finding {
-    Finding { check: check.to_owned(), level: "ok", detail: detail.to_owned(), fix: None }
+    Finding { check: check.to_owned(), level: Level::Ok, detail: detail.to_owned(), fix: None }
 }
 
 /// QueueBox works, but not as well as it could.
 pub fn warning(check: &str, detail: &str, fix: &str) -> Finding {
-    Finding { check: check.to_owned(), level: "warning", detail: detail.to_owned(), fix: Some(fix.to_owned()) }
+    Finding { check: check.to_owned(), level: Level::Warning, detail: detail.to_owned(), fix: Some(fix.to_owned()) }
 }
 
 /// QueueBox does not work.
 pub fn failure(check: &str, detail: String, fix: &str) -> Finding {
-    Finding { check: check.to_owned(), level: "error", detail, fix: Some(fix.to_owned()) }
+    Finding { check: check.to_owned(), level: Level::Error, detail, fix: Some(fix.to_owned()) }
 }
 
 /// The check at start passes, with these notes.
 pub fn tables(notes: Vec<Note>) -> impl Iterator<Item = Finding> {
-    let note = |(detail, fix)| Finding { check: "features".to_owned(), level: "warning", detail, fix };
+    let note = |(detail, fix)| Finding { check: "features".to_owned(), level: Level::Warning, detail, fix };
     [ok("tables", "all required columns and constraints exist")].into_iter().chain(notes.into_iter().map(note))
 }
 
@@ -142,7 +145,7 @@ mod tests {
 
     #[test]
     fn an_old_transaction_is_told() {
-        assert_eq!((transactions(299.0, "v").level, transactions(301.0, "v").level), ("ok", "warning"));
+        assert_eq!((transactions(299.0, "v").level, transactions(301.0, "v").level), (Level::Ok, Level::Warning));
         assert_eq!(transactions(301.0, "v").fix.as_deref(), Some("find it in v and end it"));
     }
 
@@ -150,14 +153,14 @@ mod tests {
     fn a_clock_that_is_off_is_told() {
         #[allow(clippy::cast_precision_loss)]
         let now = jiff::Timestamp::now().as_second() as f64;
-        assert_eq!(clocks(now).level, "ok");
-        assert_eq!(clocks(now - 600.0).level, "warning");
-        assert_eq!(clocks(now + 600.0).level, "warning");
+        assert_eq!(clocks(now).level, Level::Ok);
+        assert_eq!(clocks(now - 600.0).level, Level::Warning);
+        assert_eq!(clocks(now + 600.0).level, Level::Warning);
         assert_eq!(clocks(now + 600.0).fix.as_deref(), Some("synchronize both with NTP"));
     }
 
     #[test]
     fn a_pool_that_may_not_fit_is_told() {
-        assert_eq!((connections(5, 90, 100).level, connections(5, 91, 100).level), ("ok", "warning"));
+        assert_eq!((connections(5, 90, 100).level, connections(5, 91, 100).level), (Level::Ok, Level::Warning));
     }
 }

@@ -6,7 +6,10 @@ use std::{
 };
 
 use async_trait::async_trait;
-use queuebox_core::ports::triggers::{PublishedTable, Search, Trigger};
+use queuebox_core::ports::{
+    schema::Level,
+    triggers::{PublishedTable, Search, Trigger},
+};
 use queuebox_core::{
     Fault, FaultCode,
     ports::schema::{Finding, Hazard, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
@@ -323,7 +326,7 @@ impl Schema for SqliteStore {
         let checked = self.check().await;
         let version = checked.as_ref().ok().map(|report| report.version);
         let mut findings = vec![match checked {
-            Ok(report) => finding("schema", "ok", format!("version {}", report.version), None),
+            Ok(report) => finding("schema", Level::Ok, format!("version {}", report.version), None),
             Err(fault) => {
                 let fix = match fault.code {
                     FaultCode::Migrations => "run a newer release of QueueBox",
@@ -333,17 +336,17 @@ impl Schema for SqliteStore {
                     }
                     _ => "queuebox migrate",
                 };
-                finding("schema", "error", fault.detail, Some(fix))
+                finding("schema", Level::Error, fault.detail, Some(fix))
             }
         }];
         findings.push(match self.try_write().await {
-            Ok(()) => finding("write lock", "ok", "available".to_owned(), None),
+            Ok(()) => finding("write lock", Level::Ok, "available".to_owned(), None),
             Err(fault) if fault.code == FaultCode::Busy => {
-                finding("write lock", "error", fault.detail, Some("end the transaction that holds it"))
+                finding("write lock", Level::Error, fault.detail, Some("end the transaction that holds it"))
             }
             Err(fault) => finding(
                 "write lock",
-                "error",
+                Level::Error,
                 fault.detail,
                 Some("check the permissions of the file and its directory"),
             ),
@@ -351,7 +354,7 @@ impl Schema for SqliteStore {
         let mut session = self.read(None).await?;
         if let Some(version) = version {
             for (detail, fix) in self.notes(session.connection(), version).await.map_err(|error| classify(&error))? {
-                findings.push(finding("features", "warning", detail, fix.as_deref()));
+                findings.push(finding("features", Level::Warning, detail, fix.as_deref()));
             }
             findings.push(self.examine_plans(session.connection()).await.map_err(|error| classify(&error))?);
             if CATALOG.pending_note(version, self.names()).is_none() {
@@ -408,13 +411,13 @@ impl SqliteStore {
         let bytes = std::fs::metadata(&log).map_or(0, |file| file.len());
         let detail = format!("the -wal file has {}MiB", bytes >> 20);
         if bytes < LARGE {
-            return finding("log", "ok", detail, None);
+            return finding("log", Level::Ok, detail, None);
         }
-        finding("log", "warning", detail, Some("find the process that keeps a transaction open"))
+        finding("log", Level::Warning, detail, Some("find the process that keeps a transaction open"))
     }
 }
 
-fn finding(check: &str, level: &'static str, detail: String, fix: Option<&str>) -> Finding {
+fn finding(check: &str, level: Level, detail: String, fix: Option<&str>) -> Finding {
     Finding { check: check.to_owned(), level, detail, fix: fix.map(str::to_owned) }
 }
 
@@ -442,27 +445,27 @@ async fn pragmas(connection: &mut SqliteConnection) -> Result<Vec<Finding>, sqlx
     let damage = quick_check(connection, QUICK_CHECK_MAX).await?;
     let wal = mode.eq_ignore_ascii_case("wal");
     Ok(vec![
-        finding("SQLite", "ok", format!("version {version}"), None),
+        finding("SQLite", Level::Ok, format!("version {version}"), None),
         finding(
             "journal",
-            if wal { "ok" } else { "error" },
+            if wal { Level::Ok } else { Level::Error },
             format!("mode {mode}"),
             (!wal).then_some("WAL needs a local file system with shared memory; move the file off the network share"),
         ),
         finding(
             "flush",
-            if flush >= 2 { "ok" } else { "error" },
+            if flush >= 2 { Level::Ok } else { Level::Error },
             format!("synchronous {}", ["OFF", "NORMAL", "FULL", "EXTRA"].get(flush as usize).unwrap_or(&"unknown")),
             (flush < 2).then_some("set PRAGMA synchronous to FULL: otherwise a power failure can lose commits"),
         ),
         match damage.as_deref() {
-            Some("ok") => finding("file", "ok", "quick_check: ok".to_owned(), None),
+            Some("ok") => finding("file", Level::Ok, "quick_check: ok".to_owned(), None),
             Some(damage) => {
-                finding("file", "error", format!("quick_check: {damage}"), Some("restore the file from a backup"))
+                finding("file", Level::Error, format!("quick_check: {damage}"), Some("restore the file from a backup"))
             }
             None => {
                 let detail = format!("not checked: too large to check within {}s", QUICK_CHECK_MAX.as_secs());
-                finding("file", "ok", detail, Some("run \"PRAGMA quick_check\" with sqlite3"))
+                finding("file", Level::Ok, detail, Some("run \"PRAGMA quick_check\" with sqlite3"))
             }
         },
     ])
@@ -490,12 +493,15 @@ mod tests {
                 .await
                 .unwrap();
             let fine = pragmas(&mut connection).await.unwrap();
-            assert!(fine.iter().all(|finding| finding.level == "ok" && finding.fix.is_none()), "{fine:?}");
+            assert!(fine.iter().all(|finding| finding.level == Level::Ok && finding.fix.is_none()), "{fine:?}");
             sqlx::raw_sql(setting).execute(&mut connection).await.unwrap();
             let told = pragmas(&mut connection).await.unwrap();
-            let wrong: Vec<_> = told.iter().filter(|finding| finding.level != "ok").collect();
+            let wrong: Vec<_> = told.iter().filter(|finding| finding.level != Level::Ok).collect();
             assert_eq!(wrong.len(), 1, "{told:?}");
-            assert_eq!((wrong[0].check.as_str(), wrong[0].level, wrong[0].detail.as_str()), (check, "error", detail));
+            assert_eq!(
+                (wrong[0].check.as_str(), wrong[0].level, wrong[0].detail.as_str()),
+                (check, Level::Error, detail)
+            );
             assert!(wrong[0].fix.as_deref().is_some_and(|told| told.contains(fix)), "{told:?}");
             connection.close().await.unwrap();
         }

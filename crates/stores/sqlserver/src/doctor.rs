@@ -2,7 +2,7 @@
 //!
 //! Nothing here changes a row. A finding that needs somebody says what to do.
 
-use queuebox_core::ports::schema::{Finding, Purpose, Schema as _};
+use queuebox_core::ports::schema::{Finding, Level, Purpose, Schema as _};
 use queuebox_sql::findings::{self, failure, ok};
 
 use crate::{
@@ -73,7 +73,7 @@ impl SqlServerStore {
         findings.extend(findings::tables(self.notes(&actual, version, &server)));
         findings.push(ok("plans", "not checked: on SQL Server, only the names of the indexes are compared"));
         let rights = self.examine_rights(&user).await?;
-        if rights.level == "ok" {
+        if rights.level == Level::Ok {
             findings.push(self.examine_states().await?);
             findings.extend(self.examine_hazards().await?);
         }

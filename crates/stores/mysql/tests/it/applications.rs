@@ -1,7 +1,7 @@
 //! What ORMs write, and what `queuebox doctor` says about indexes that users made.
 
 use queuebox_conformance::store::{Insert, StoreHarness, found_ids, ids};
-use queuebox_core::Uuid;
+use queuebox_core::{Uuid, ports::schema::Level};
 use queuebox_testkit::MySql;
 
 use crate::harness::{on_both, world};
@@ -37,11 +37,11 @@ async fn an_index_with_the_right_name_and_wrong_columns_is_named(server: MySql) 
     )
     .await;
     let found = plans().await;
-    assert_eq!(found.level, "ok", "{found:?}");
+    assert_eq!(found.level, Level::Ok, "{found:?}");
     w.h.execute("ALTER TABLE outbox DROP INDEX idx_outbox_key, ADD INDEX idx_outbox_key (topic)").await;
     let found = plans().await;
     assert!(
-        found.level == "warning" && found.detail.ends_with(": the messages of a key (needs idx_outbox_key)"),
+        found.level == Level::Warning && found.detail.ends_with(": the messages of a key (needs idx_outbox_key)"),
         "{found:?}"
     );
 }
@@ -65,7 +65,7 @@ async fn a_young_transaction_is_not_old_in_another_zone(server: MySql) {
     let mut open = w.h.begin().await;
     open.execute(&insert(Uuid::new_v4(), "NULL")).await;
     let found = w.store.examine().await.unwrap().into_iter().find(|it| it.check == "transactions").unwrap();
-    assert_eq!(found.level, "ok", "{found:?}");
+    assert_eq!(found.level, Level::Ok, "{found:?}");
     open.commit().await;
 }
 

@@ -3,7 +3,7 @@
 use queuebox_conformance::store::{Insert, StoreHarness};
 use queuebox_core::{
     Secret,
-    ports::schema::{HazardKind, Schema},
+    ports::schema::{HazardKind, Level, Schema},
 };
 use queuebox_mysql::MysqlStore;
 use queuebox_testkit::MySql;
@@ -33,7 +33,7 @@ async fn an_outbox_without_workers_in_another_database_is_named(server: MySql) {
     );
     let findings = store.examine().await.unwrap();
     let named = format!("messages wait in {theirs}.outbox,");
-    assert!(findings.iter().any(|it| it.level == "warning" && it.detail.starts_with(&named)), "{findings:?}");
+    assert!(findings.iter().any(|it| it.level == Level::Warning && it.detail.starts_with(&named)), "{findings:?}");
     other.owner().await;
     assert_eq!(store.hazards().await.unwrap(), [], "it has a worker");
     store.close().await;

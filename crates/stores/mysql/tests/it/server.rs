@@ -14,7 +14,7 @@ use queuebox_core::{
         history::{Direction, HistoryFilter},
         outbox::Outcome,
         pauses::Pauses,
-        schema::{MigrateOptions, Purpose, Schema},
+        schema::{Level, MigrateOptions, Purpose, Schema},
     },
 };
 use queuebox_mysql::{MysqlStore, TlsMode};
@@ -239,7 +239,7 @@ async fn a_reader_is_recognized_on_private_mysql() {
     assert_eq!(store.renew(&worker, 1_000).await.unwrap_err().code.name().as_ref(), "read_only");
     let findings = store.examine().await.unwrap();
     assert!(
-        findings.iter().any(|finding| finding.level == "error" && finding.detail.contains("read-only")),
+        findings.iter().any(|finding| finding.level == Level::Error && finding.detail.contains("read-only")),
         "{findings:?}"
     );
 }

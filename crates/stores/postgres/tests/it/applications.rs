@@ -3,7 +3,7 @@
 use queuebox_conformance::store::{Setup, StoreHarness};
 use queuebox_core::ports::{
     Lanes,
-    schema::{MigrateOptions, Schema},
+    schema::{Level, MigrateOptions, Schema},
 };
 use queuebox_postgres::{PostgresConfig, PostgresStore, WakeUp};
 
@@ -23,13 +23,13 @@ async fn tables_that_an_anonymous_role_can_write_are_named() {
     let store = h.open();
     store.migrate(MigrateOptions::default()).await.unwrap();
     let found = finding(&store, "writers").await.unwrap();
-    assert!(found.level == "warning" && found.detail.contains("role anon can write inbox, outbox, "), "{found:?}");
+    assert!(found.level == Level::Warning && found.detail.contains("role anon can write inbox, outbox, "), "{found:?}");
     h.execute(statement(&found)).await;
     let found = finding(&store, "writers").await.unwrap();
-    assert!(found.level == "ok" && found.detail.ends_with(h.server.user()), "{found:?}");
+    assert!(found.level == Level::Ok && found.detail.ends_with(h.server.user()), "{found:?}");
 
     h.execute("GRANT INSERT ON outbox TO PUBLIC; ALTER TABLE outbox ENABLE ROW LEVEL SECURITY").await;
-    assert_eq!(finding(&store, "writers").await.unwrap().level, "ok", "no policy lets them in");
+    assert_eq!(finding(&store, "writers").await.unwrap().level, Level::Ok, "no policy lets them in");
     h.execute("CREATE POLICY all_in ON outbox FOR INSERT WITH CHECK (true)").await;
     let findings = store.examine().await.unwrap();
     assert!(findings.iter().any(|it| it.detail.starts_with("every role can write outbox,")), "{findings:?}");
@@ -40,11 +40,11 @@ async fn an_application_commits_in_two_phases_while_workers_poll() {
     let h = PostgresHarness::start(Setup::default()).await;
     let listening = h.open();
     let found = finding(&listening, "two-phase commits").await.unwrap();
-    assert!(found.level == "warning" && found.fix.unwrap().contains("wakeUp.mode to Polling"));
+    assert!(found.level == Level::Warning && found.fix.unwrap().contains("wakeUp.mode to Polling"));
 
     let polling = PostgresStore::open(PostgresConfig { wake_up: WakeUp::Polling, ..h.config() }).unwrap();
     polling.check().await.unwrap();
-    assert_eq!(finding(&polling, "two-phase commits").await.unwrap().level, "ok");
+    assert_eq!(finding(&polling, "two-phase commits").await.unwrap().level, Level::Ok);
     let worker = owner(&polling).await;
     polling.set_idle(&worker, true).await.unwrap();
     let name = &h.database;

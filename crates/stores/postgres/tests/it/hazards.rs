@@ -5,7 +5,7 @@ use queuebox_core::{
     Secret,
     ports::{
         Admitted, Inbox,
-        schema::{Finding, HazardKind, MigrateOptions, Purpose, Schema},
+        schema::{Finding, HazardKind, Level, MigrateOptions, Purpose, Schema},
     },
 };
 use queuebox_postgres::{PostgresConfig, PostgresStore};
@@ -58,7 +58,7 @@ async fn policies_that_can_hide_rows_are_named() {
     h.execute("CREATE POLICY own ON outbox USING (tenant = current_setting('app.tenant', true))").await;
     h.execute(&format!("CREATE POLICY reads ON outbox FOR SELECT TO {role} USING (true)")).await;
     let found = finding(&store, "policies").await.unwrap();
-    assert!(found.level == "error" && found.detail.contains("policy own"), "{found:?}");
+    assert!(found.level == Level::Error && found.detail.contains("policy own"), "{found:?}");
     h.execute(statement(&found)).await;
     assert_eq!((hazards(&store).await, finding(&store, "policies").await), (vec![], None));
 
@@ -100,7 +100,7 @@ async fn a_counter_below_waiting_rows_is_raised_or_named() {
 
     for reset in ["SELECT setval('outbox_sequence_seq', 1, false)", "SELECT setval('outbox_sequence_seq', 400)"] {
         h.execute(reset).await;
-        assert_eq!(finding(&store, "sequence").await.unwrap().level, "error");
+        assert_eq!(finding(&store, "sequence").await.unwrap().level, Level::Error);
         assert!(!is_ahead().await, "doctor changes nothing");
         assert_eq!(hazards(&store).await, []);
         assert!(is_ahead().await);
@@ -170,12 +170,12 @@ async fn messages_in_another_outbox_without_a_worker_are_named() {
     let (named, by_path, old) = (in_schema("queuebox"), h.open(), in_schema("public"));
     named.migrate(MigrateOptions::default()).await.unwrap();
     assert_eq!((hazards(&named).await, hazards(&by_path).await), (vec![], vec![]));
-    assert_eq!(finding(&named, "other tables").await.unwrap().level, "ok");
-    assert_eq!(finding(&by_path, "other tables").await.unwrap().level, "warning");
+    assert_eq!(finding(&named, "other tables").await.unwrap().level, Level::Ok);
+    assert_eq!(finding(&by_path, "other tables").await.unwrap().level, Level::Warning);
 
     h.execute("INSERT INTO public.outbox (topic, payload) VALUES ('t', '1')").await;
     let found = finding(&by_path, "other tables").await.unwrap();
-    assert!(found.level == "error" && found.detail.starts_with("messages wait in public.outbox"), "{found:?}");
+    assert!(found.level == Level::Error && found.detail.starts_with("messages wait in public.outbox"), "{found:?}");
     assert_eq!(hazards(&by_path).await, [(HazardKind::OtherTables, true)]);
     assert_eq!(hazards(&named).await, [(HazardKind::OtherTables, false)]);
     owner(&old).await;

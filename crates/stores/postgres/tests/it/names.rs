@@ -9,7 +9,7 @@ use queuebox_core::{
         history::{Direction, HistoryFilter},
         lanes::Take,
         outbox::PruneRule,
-        schema::{MigrateOptions, Purpose, Schema},
+        schema::{Level, MigrateOptions, Purpose, Schema},
     },
 };
 use queuebox_postgres::{CATALOG, PostgresConfig, PostgresStore};
@@ -200,7 +200,7 @@ async fn a_worker_whose_role_owns_nothing_can_work() {
     let gone =
         queuebox_conformance::store::cleanup::pass(&store, Scope::Outbox, State::Sent, PruneRule::Beyond(0)).await;
     assert_eq!(gone, 1);
-    assert!(store.examine().await.unwrap().iter().all(|finding| finding.level != "error"));
+    assert!(store.examine().await.unwrap().iter().all(|finding| finding.level != Level::Error));
     store.retire(&worker, LaneSet::EMPTY).await.unwrap();
     store.close().await;
     h.execute(&format!("DROP OWNED BY {role}")).await;

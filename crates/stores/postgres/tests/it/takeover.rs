@@ -6,7 +6,10 @@ use queuebox_conformance::store::{
     StoreHarness, World,
     takeover::{Case, is_taken_over, script},
 };
-use queuebox_core::{Uuid, ports::schema::Purpose};
+use queuebox_core::{
+    Uuid,
+    ports::schema::{Level, Purpose},
+};
 use queuebox_postgres::PostgresStore;
 
 use crate::harness::PostgresHarness;
@@ -154,7 +157,7 @@ async fn doctor_names_the_index_that_a_statement_lacks() {
         let finding = plans().await;
         assert!(finding.detail.ends_with(": the messages of a key (no index on outbox.entity)"), "{finding:?}");
         w.h.execute(finding.fix.unwrap().split_once('\n').unwrap().1).await;
-        assert_eq!(plans().await.level, "ok");
+        assert_eq!(plans().await.level, Level::Ok);
 
         // Dead letters by key, for destinations that hold keys.
         let rest = script(&w, None).await.unwrap();

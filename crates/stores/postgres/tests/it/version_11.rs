@@ -5,7 +5,7 @@ use queuebox_core::{
     Class, Uuid,
     ports::{
         Lanes, Outbox, Scope,
-        schema::{MigrateOptions, Schema},
+        schema::{Level, MigrateOptions, Schema},
     },
 };
 use queuebox_testkit::{classic_history, classic_tables};
@@ -51,7 +51,10 @@ async fn an_older_schema_is_refused() {
         }
         let findings = store.examine().await.unwrap();
         let tables = findings.iter().find(|finding| finding.check == "tables").unwrap();
-        assert!(tables.level == "error" && tables.fix.as_ref().unwrap().contains("queuebox migrate"), "{tables:?}");
+        assert!(
+            tables.level == Level::Error && tables.fix.as_ref().unwrap().contains("queuebox migrate"),
+            "{tables:?}"
+        );
         classic(&mut h.connect().await, version, next).await;
     }
     let baseline = MigrateOptions { baseline: Some(13), ..MigrateOptions::default() };

@@ -6,7 +6,7 @@ use queuebox_conformance::store::{
     Setup, StoreHarness, World,
     takeover::{Case, is_taken_over, script},
 };
-use queuebox_core::ports::schema::Schema as _;
+use queuebox_core::ports::schema::{Level, Schema as _};
 use queuebox_sql::{Names, Quote, TableNames};
 use queuebox_sqlite::{SqliteConfig, open};
 
@@ -41,7 +41,7 @@ async fn an_integer_id_and_key_and_a_time_of_another_form() {
     let finding = plans().await;
     assert!(finding.detail.ends_with(": the messages of a key (no index on outbox.entity)"), "{finding:?}");
     w.h.execute(finding.fix.unwrap().split_once('\n').unwrap().1).await;
-    assert_eq!(plans().await.level, "ok");
+    assert_eq!(plans().await.level, Level::Ok);
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use queuebox_core::{
         endpoints::EndpointTable,
         history::{Direction, HistoryCursor, HistoryFilter},
         pauses::Pauses,
-        schema::{MigrateOptions, Purpose, Schema},
+        schema::{Level, MigrateOptions, Purpose, Schema},
     },
 };
 use queuebox_sql::{ForwardedAttempts, Names, Quote};
@@ -332,8 +332,11 @@ async fn policies_and_masks_on_endpoints_are_named() {
     let table = EndpointTable { name: "hooks".to_owned(), ..EndpointTable::default() };
     let findings = store.endpoints().unwrap().examine_access(&table).await;
     // The user may unmask the URL, so only the secret counts.
-    let expected =
-        [("warning", "by_tenant on hooks"), ("warning", "cannot see"), ("error", "secret of hooks is masked")];
+    let expected = [
+        (Level::Warning, "by_tenant on hooks"),
+        (Level::Warning, "cannot see"),
+        (Level::Error, "secret of hooks is masked"),
+    ];
     assert_eq!(findings.len(), expected.len(), "{findings:?}");
     for (finding, (level, part)) in findings.iter().zip(expected) {
         assert!(finding.level == level && finding.detail.contains(part), "{finding:?}");
