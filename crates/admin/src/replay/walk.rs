@@ -365,59 +365,76 @@ impl<'a> Walk<'a> {
                 rows.iter().filter(is_undecided).filter(|row| self.matcher.matches_columns(row)).cloned().collect();
             self.rerouting.evaluate(self.history, &undecided).await?;
         }
-        rows.retain(|row| {
-            let matches = match self.verb {
-                Verb::Replay if self.request.to.is_none() => {
-                    let matches = self.matcher.matches_replay(row, self.rerouting.routed_to(row));
-                    self.without_route += u64::from(!matches && !row.is_copied() && self.matcher.matches(row));
-                    matches
-                }
-                Verb::Cancel => self.cancels(row),
-                _ => self.matcher.matches(row),
-            };
-            matches && !self.stays_rejected(row) && !self.stays_unwanted(row) && !self.lacks_route(row)
-        });
-        Ok(Some(rows))
-    }
-
-    /// Whether a cancellation takes this row. Counts the row if it is meant, but cannot be stopped.
-    fn cancels(&mut self, row: &HistoryRow) -> bool {
-        let matches = self.matcher.matches_waiting(row, self.rerouting.routed_to(row));
-        self.not_stopped.without_copies += u64::from(self.matcher.may_match_once_copied(row));
-        self.not_stopped.dead_letters += u64::from(matches && has_failed(row));
-        matches && !has_failed(row)
-    }
-
-    /// The row contains a body that was never accepted, and the request does not include such rows (contract 11, rule
-    /// 7).
-    fn stays_rejected(&mut self, row: &HistoryRow) -> bool {
-        let rejected = self.table == Scope::Inbox
-            && self.verb == Verb::Replay
-            && row.state == State::Dead
-            && matches!(row.code(), Some(DeadCode::NotJson | DeadCode::Rejected));
-        let stays = rejected && !self.request.include_rejected;
-        self.left_rejected += u64::from(stays);
-        stays
-    }
-
-    /// Whether the message was stopped on purpose, and the replay names neither its code nor its id.
-    fn stays_unwanted(&mut self, row: &HistoryRow) -> bool {
-        let is_named = self.request.filter.code.is_some() || !self.request.filter.ids.is_empty();
-        let is_unwanted = row.state == State::Dead && has_stopped_code(row);
-        let stays = self.verb == Verb::Replay && is_unwanted && !is_named;
-        self.skipped += u64::from(stays);
-        if stays && is_expired_holder(row, self.matcher.routes) {
-            self.held_keys.add(row);
+        let mut taken = Vec::new();
+        for row in rows {
+            if self.verb == Verb::Cancel && self.matcher.may_match_once_copied(&row) {
+                self.not_stopped.without_copies += 1;
+            }
+            match self.why_left(&row) {
+                Some(reason) => self.count_left(reason, &row),
+                None => taken.push(row),
+            }
         }
-        stays
+        Ok(Some(taken))
     }
 
-    /// A worker would make a dead letter of the row, because its topic has no route to the requested destination.
-    fn lacks_route(&mut self, row: &HistoryRow) -> bool {
-        let lacks = self.request.to.as_ref().is_some_and(|to| !can_have_copy(row, self.matcher.routes, to));
-        self.without_route += u64::from(lacks);
-        lacks
+    /// The first reason for which the request leaves a row as it is.
+    fn why_left(&self, row: &HistoryRow) -> Option<LeftBecause> {
+        let Self { matcher, request, .. } = self;
+        let routed_to = self.rerouting.routed_to(row);
+        let follows_routes = self.verb == Verb::Replay && request.to.is_none();
+        let matches = match self.verb {
+            Verb::Cancel => matcher.matches_waiting(row, routed_to),
+            _ if follows_routes => matcher.matches_replay(row, routed_to),
+            _ => matcher.matches(row),
+        };
+        if !matches {
+            let has_lost_route = follows_routes && !row.is_copied() && matcher.matches(row);
+            return Some(if has_lost_route { LeftBecause::NoRoute } else { LeftBecause::NoMatch });
+        }
+        if self.verb == Verb::Cancel && has_failed(row) {
+            return Some(LeftBecause::Failed);
+        }
+        if self.verb == Verb::Replay && row.state == State::Dead {
+            let is_rejected =
+                self.table == Scope::Inbox && matches!(row.code(), Some(DeadCode::NotJson | DeadCode::Rejected));
+            if is_rejected && !request.include_rejected {
+                return Some(LeftBecause::Rejected);
+            }
+            if has_stopped_code(row) && request.filter.code.is_none() && request.filter.ids.is_empty() {
+                return Some(LeftBecause::Stopped);
+            }
+        }
+        let lacks_route = request.to.as_ref().is_some_and(|to| !can_have_copy(row, matcher.routes, to));
+        lacks_route.then_some(LeftBecause::NoRoute)
     }
+
+    fn count_left(&mut self, reason: LeftBecause, row: &HistoryRow) {
+        match reason {
+            LeftBecause::NoMatch => {}
+            LeftBecause::NoRoute => self.without_route += 1,
+            LeftBecause::Failed => self.not_stopped.dead_letters += 1,
+            LeftBecause::Rejected => self.left_rejected += 1,
+            LeftBecause::Stopped => {
+                self.skipped += 1;
+                if is_expired_holder(row, self.matcher.routes) {
+                    self.held_keys.add(row);
+                }
+            }
+        }
+    }
+}
+
+enum LeftBecause {
+    NoMatch,
+    /// A worker would make a dead letter of the row, because its topic has no route to the requested destination.
+    NoRoute,
+    /// A cancellation has met a dead letter.
+    Failed,
+    /// The body was never accepted, and the request does not include such rows (contract 11, rule 7).
+    Rejected,
+    /// The message was stopped on purpose, and the replay names neither its code nor its id.
+    Stopped,
 }
 
 /// Adds the copies of the messages among `ids` (rule 6). A parent may be deleted before its children are.
