@@ -6,20 +6,17 @@ use queuebox_core::{
     Uuid,
     message::State,
     ports::{
-        MessageHistory, Scope,
+        Scope,
         history::{HistoryRow, Search},
         waiting::{ROWS_MAX, WaitingQuery},
     },
 };
-use serde_json::Value;
 
-use super::{Diagnosis, Explainer, is_pull, own_reason, table_of};
-use crate::replay::{self, Entry, RequestError};
+use super::{Diagnosis, Explainer, forwarded, own_reason, table_of};
+use crate::replay::{self, RequestError};
 
 /// No index has the keys of finished messages, so only this many of the newest rows of each table are searched.
 pub const FINISHED_SEARCHED: u32 = 2_000;
-/// Rows among which the outbox row of a received message is looked for.
-const FORWARDED_WINDOW: u32 = 10_000;
 /// The most messages of a key that are explained.
 const EXPLAINED_MAX: usize = 10;
 
@@ -94,40 +91,4 @@ impl Explainer<'_> {
         let of_key = rows.filter(|row| row.key.as_deref() == Some(key) && !row.is_copied());
         Ok(of_key.min_by_key(|row| Reverse(row.created_at_us)))
     }
-}
-
-/// Looks for the outbox rows of a received message, which have its id in a header. Also returns whether none was found
-/// because only a part of the table was read.
-pub(crate) async fn forwarded(
-    history: &dyn MessageHistory,
-    received: &HistoryRow,
-) -> Result<(Vec<Entry>, bool), RequestError> {
-    let mut entries = Vec::new();
-    if received.state != State::Processed || is_pull(received) {
-        return Ok((entries, false));
-    }
-    // A message that is stuck soon falls behind the newest rows.
-    for states in [Vec::new(), vec![State::Pending, State::Processing], vec![State::Dead]] {
-        let search =
-            Search { text: received.id.to_string(), states, window: FORWARDED_WINDOW, limit: 10, ..Search::default() };
-        let found = history.search(Scope::Outbox, &search).await?;
-        // The copies have that header too, and may be so many that their original is not among the results.
-        let mut originals: Vec<Uuid> = found.rows.iter().map(|it| it.parent_id.unwrap_or(it.id)).collect();
-        let mut seen = HashSet::new();
-        originals.retain(|id| seen.insert(*id));
-        for id in originals {
-            let original = replay::show(history, Scope::Outbox, id).await?;
-            entries.extend(original.filter(|it| it.entry.row.parent_id.is_none() && inbox_id(it) == Some(received.id)));
-        }
-        if !entries.is_empty() || (search.states.is_empty() && found.next.is_none()) {
-            return Ok((entries, false));
-        }
-    }
-    Ok((entries, true))
-}
-
-/// The inbox row that an outbox row was made of.
-pub(crate) fn inbox_id(entry: &Entry) -> Option<Uuid> {
-    let headers: Value = serde_json::from_str(&entry.entry.headers).ok()?;
-    Uuid::parse_str(headers.get("x-inbox-id")?.as_str()?).ok()
 }

@@ -6,6 +6,7 @@
 //! The tables show the queues. Only workers know most [`Obstacles`]. No read grows with the size of a table.
 
 mod find;
+pub mod follow;
 mod obstacles;
 mod queue;
 mod sentences;
@@ -29,7 +30,7 @@ pub use self::{
     obstacles::Obstacles,
 };
 pub(crate) use self::{
-    find::{forwarded, inbox_id},
+    follow::{forwarded, inbox_id},
     obstacles::{DESTINATION_HOLDS, stops_forwarding, stops_outbox},
     queue::queue_of,
     sentences::public_error,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
+use queuebox_admin::explain::follow::{Found, is_forwarded, mentions};
 use queuebox_catalog::open_store_to_read;
 use queuebox_core::{
     Uuid,
@@ -23,10 +24,6 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 /// The database may be out of reach from where the command runs.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Rows that one search looks at. A store may stop earlier.
-const WINDOW: u32 = 10_000;
-/// A busy table takes at most this many searches to get back to the time of the webhook.
-const SEARCHES_MAX: usize = 20;
 /// A row may seem this much older than its webhook, because databases round their times.
 const CLOCK_MARGIN: Duration = Duration::from_secs(2);
 /// A batch or a fan-out may have more messages than anybody wants to read.
@@ -38,14 +35,6 @@ pub enum Mark {
     Id(Uuid),
     /// The response has no id, but the stored headers have this value.
     CorrelationId(Uuid),
-}
-
-/// What the tables have of a webhook.
-#[derive(Debug, Default)]
-pub struct Found {
-    pub rows: Vec<HistoryRow>,
-    /// Not all rows were read that may belong to it.
-    pub is_cut: bool,
 }
 
 /// The inbox rows of the webhook, each followed by its deliveries. Waits a moment for those that were not tried yet.
@@ -72,19 +61,21 @@ pub async fn rows(loaded: &Loaded, mark: Mark, sent_at: Instant) -> anyhow::Resu
 }
 
 async fn read(history: &dyn MessageHistory, mark: Mark, since_us: i64) -> anyhow::Result<Found> {
+    let search = |table: Scope, id: Uuid| {
+        mentions(history, table, id, Search { limit: ROWS_MAX, ..Search::default() }, Some(since_us))
+    };
     let received = match mark {
         Mark::Id(id) => {
             let entry = history.entry(Scope::Inbox, id).await?;
             Found { rows: Vec::from_iter(entry.map(|entry| entry.row)), is_cut: false }
         }
-        Mark::CorrelationId(id) => search(history, Scope::Inbox, id, since_us).await?,
+        Mark::CorrelationId(id) => search(Scope::Inbox, id).await?,
     };
     let mut found = Found { rows: Vec::new(), is_cut: received.is_cut };
     // A search lists the newest row first.
     for row in received.rows.into_iter().rev() {
         // The outbox row and its copies have the id in a header.
-        let forwarded =
-            if is_forwarded(&row) { search(history, Scope::Outbox, row.id, since_us).await? } else { Found::default() };
+        let forwarded = if is_forwarded(&row) { search(Scope::Outbox, row.id).await? } else { Found::default() };
         found.rows.push(row);
         found.rows.extend(forwarded.rows.into_iter().filter(|row| !row.is_copied()));
         found.is_cut |= forwarded.is_cut;
@@ -92,32 +83,9 @@ async fn read(history: &dyn MessageHistory, mark: Mark, since_us: i64) -> anyhow
     Ok(found)
 }
 
-/// The rows that mention an id, from the newest back to the time `since_us`.
-async fn search(history: &dyn MessageHistory, table: Scope, id: Uuid, since_us: i64) -> anyhow::Result<Found> {
-    let mut search = Search { text: id.to_string(), window: WINDOW, limit: ROWS_MAX, ..Search::default() };
-    let mut rows = Vec::new();
-    for _ in 0..SEARCHES_MAX {
-        let result = history.search(table, &search).await?;
-        rows.extend(result.rows);
-        let Some((place, _)) = result.next.filter(|(_, created_at_us)| *created_at_us >= since_us) else {
-            return Ok(Found { rows, is_cut: result.is_unordered && result.next.is_some() });
-        };
-        if rows.len() >= ROWS_MAX as usize {
-            break;
-        }
-        search.after = Some(place);
-    }
-    Ok(Found { rows, is_cut: true })
-}
-
 /// Whether a worker has yet to act on the row.
 fn is_untried(row: &HistoryRow) -> bool {
     row.ending().is_none() && row.last_error.is_none() && row.consumption != Some(Consumption::Pull)
-}
-
-/// Whether the row is one of the inbox that has moved on to the outbox.
-pub fn is_forwarded(row: &HistoryRow) -> bool {
-    row.state == State::Processed && row.consumption == Some(Consumption::Push)
 }
 
 /// What has become of a row of either table.

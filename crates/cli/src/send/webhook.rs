@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
-use queuebox_admin::replay::Item;
+use queuebox_admin::{explain::follow::is_forwarded, replay::Item};
 use queuebox_api::{
     checked::{Relay, Source, SourceConnector},
     connectors::http::HttpSource,
@@ -172,7 +172,7 @@ fn print_text(response: &Response, outcome: Outcome, rows: Option<&[HistoryRow]>
         (Outcome::Duplicate, Some(_)) => outln!("A duplicate: the Source has this event already."),
         (Outcome::Filtered, _) => outln!("Not stored: it does not pass the filter of the Source."),
     }
-    if relay.outbox.on_sent == OnSent::Delete && rows.into_iter().flatten().any(follow::is_forwarded) {
+    if relay.outbox.on_sent == OnSent::Delete && rows.into_iter().flatten().any(is_forwarded) {
         outln!("With outbox.onSent: Delete, no row shows whether it was delivered or dropped. `queuebox tail` does.");
     }
 }
