@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::support::{Kind, OutboxRow, PATIENCE, World};
 
 /// Blocks of a page: first line after the fence, and text.
-fn blocks(page: &str) -> Vec<(&str, String)> {
+pub fn blocks(page: &str) -> Vec<(&str, String)> {
     let mut blocks: Vec<(&str, String)> = Vec::new();
     let mut open = false;
     for line in page.lines() {

@@ -9,20 +9,7 @@ use super::{
     node::{HOST, Node, PATIENCE, note, output},
     plugin::is_fine,
 };
-use crate::chart;
-
-/// Language and text of the fenced blocks of a page.
-fn blocks(page: &str) -> Vec<(String, String)> {
-    let fenced = page.split("\n```").collect::<Vec<_>>();
-    fenced
-        .chunks(2)
-        .filter_map(|pair| pair.get(1))
-        .map(|block| {
-            let (language, text) = block.split_once('\n').unwrap();
-            (language.to_owned(), text.to_owned())
-        })
-        .collect()
-}
+use crate::{chart, docs::blocks};
 
 /// `docker build -t NAME .` and `docker push NAME`, on a machine without Docker and a node without a registry.
 fn docker(folder: &Path, node: &Node) {
@@ -73,7 +60,7 @@ async fn the_kubernetes_page_word_by_word() {
     let page = std::fs::read_to_string(testkit::workspace_root().join("docs/guide/kubernetes.md")).unwrap();
     let mut seen = String::new();
     for (language, text) in blocks(&page) {
-        match language.as_str() {
+        match language {
             "sql" if text.contains("CREATE ROLE") => {
                 for statement in text.lines() {
                     postgres.psql("postgres", statement).await;

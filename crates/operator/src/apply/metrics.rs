@@ -107,35 +107,33 @@ fn encoded(registry: &Registry) -> String {
     String::from_utf8(text).unwrap_or_default()
 }
 
+/// Encodes a gauge that has the value 1 for each of these lists of label values.
+fn ones<const N: usize>(options: Opts, labels: [&str; N], series: impl IntoIterator<Item = [String; N]>) -> String {
+    let registry = Registry::new();
+    if let Ok(gauge) = IntGaugeVec::new(options, &labels)
+        && registry.register(Box::new(gauge.clone())).is_ok()
+    {
+        series.into_iter().for_each(|values| gauge.with_label_values(&values).set(1));
+    }
+    encoded(&registry)
+}
+
 /// `queuebox_condition`: one series for each condition, with its current status and reason.
 pub fn conditions(objects: impl Iterator<Item = (Kind, ObjectView)>) -> String {
     let options = Opts::new("queuebox_condition", "Always 1. A current condition of a Relay, Destination or Source");
-    let labels = ["kind", "namespace", "name", "type", "status", "reason"];
-    let registry = Registry::new();
-    let Ok(gauge) = IntGaugeVec::new(options, &labels) else { return String::new() };
-    if registry.register(Box::new(gauge.clone())).is_err() {
-        return String::new();
-    }
+    let mut series = Vec::new();
     for (kind, object) in objects {
-        for condition in object.conditions() {
-            let (namespace, name) = (object.namespace(), object.name());
-            let values = [kind.as_str(), namespace, name, &condition.type_, &condition.status, &condition.reason];
-            gauge.with_label_values(&values).set(1);
+        for Condition { type_, status, reason, .. } in object.conditions() {
+            series.push([kind.to_string(), object.namespace().into(), object.name().into(), type_, status, reason]);
         }
     }
-    encoded(&registry)
+    ones(options, ["kind", "namespace", "name", "type", "status", "reason"], series)
 }
 
 /// `queuebox_operator_namespace_unreadable`: one series for each of these namespaces.
 pub fn unreadable(namespaces: &[String]) -> String {
     let help = "Always 1. A namespace that the operator is told to watch, but may not read";
-    let registry = Registry::new();
-    if let Ok(gauge) = IntGaugeVec::new(Opts::new("queuebox_operator_namespace_unreadable", help), &["name"])
-        && registry.register(Box::new(gauge.clone())).is_ok()
-    {
-        namespaces.iter().for_each(|name| gauge.with_label_values(&[name]).set(1));
-    }
-    encoded(&registry)
+    ones(Opts::new("queuebox_operator_namespace_unreadable", help), ["name"], namespaces.iter().map(|it| [it.clone()]))
 }
 
 /// A metric as the documentation shows it.

@@ -13,7 +13,6 @@ use queuebox_core::{
     message::OutboxRow,
     ports::endpoints::{By, Endpoint, Endpoints, FailingEndpoint, LIST_MAX, NoticeStage, Recipient},
 };
-use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 
 use super::{CACHED_FOR, Directory, failure_time::micros, notices::Notice};
@@ -52,7 +51,7 @@ struct Failures {
 type Disabling<'a> = (&'a str, &'a str);
 
 fn url_digest(endpoint: &Endpoint) -> String {
-    Sha256::digest(&endpoint.url).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    super::witnesses::digest::<8>(&endpoint.url).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 pub(super) fn id_of(record: &FailingEndpoint) -> &str {
