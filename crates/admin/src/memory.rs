@@ -102,7 +102,7 @@ impl Memory {
             headers: "{}".to_owned(),
             trace_parent: None,
             failed_attempts: None,
-            aggregate_type: None,
+            attributes: Default::default(),
             headers_with_columns: None,
         };
         self.rows.lock().unwrap().push((table, entry));

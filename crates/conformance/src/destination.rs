@@ -19,6 +19,7 @@ use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use queuebox_core::{
     Class, Fault, Uuid,
     ports::{Delivery, Destination, destination::Freshness},
+    tables::Attributes,
 };
 
 /// The time-out that the harness gives its destinations: short, so that cases with a silent peer end soon.
@@ -142,7 +143,7 @@ pub fn delivery(n: usize) -> Delivery {
         id: Uuid::new_v4(),
         topic: "order.created".into(),
         key: Some(format!("key-{n}")),
-        aggregate_type: Some("order".into()),
+        attributes: Attributes::read::<()>(|column| Ok((column == "aggregate_type").then(|| "order".into()))).unwrap(),
         payload: Bytes::from(format!(r#"{{"n":{n}}}"#)),
         data: None,
         format: Default::default(),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use crate::lane::Lane;
+use crate::{lane::Lane, tables::Attributes};
 
 /// States of both tables. `processed` is the inbox's word for finished, `sent` the outbox's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
@@ -332,8 +332,8 @@ pub struct OutboxRow {
     pub format: Format,
     /// JSON text of the `headers` column, unchecked.
     pub headers: String,
-    /// For address templates.
-    pub aggregate_type: Option<String>,
+    /// Further columns of the outbox, such as `aggregate_type`.
+    pub attributes: Attributes,
     /// W3C trace context, if stored.
     pub trace_parent: Option<String>,
     /// Failed attempts so far.
@@ -364,7 +364,7 @@ impl OutboxRow {
             payload: Payload::Loaded(payload),
             format: Format::Json,
             headers: "{}".to_owned(),
-            aggregate_type: None,
+            attributes: Default::default(),
             trace_parent: None,
             attempt: 0,
             max_attempts: None,

@@ -192,7 +192,7 @@ impl<'a> From<&'a Delivery> for TemplateContext<'a> {
             headers: &delivery.headers,
             topic: &delivery.topic,
             key: delivery.key.as_deref(),
-            aggregate_type: delivery.aggregate_type.as_deref(),
+            aggregate_type: delivery.attributes.get("aggregate_type"),
             payload: delivery.data.as_ref().unwrap_or(&delivery.payload),
             ..Self::default()
         }

@@ -153,7 +153,7 @@ mod tests {
             id: Uuid::nil(),
             topic: "order.created".to_owned(),
             key: None,
-            aggregate_type: None,
+            attributes: Default::default(),
             payload: payload.to_owned().into(),
             data: None,
             format,

@@ -1,5 +1,6 @@
 //! Section U: whatever keeps messages from moving is named, with its reason and for how long, by `explain`, `status` and `/health/ready`.
 
+use queuebox_core::tables::newest_version;
 use queuebox_testkit::{self as testkit, Answer};
 use serde_json::json;
 
@@ -45,7 +46,7 @@ async fn stopped_database_is_named_each_time() {
         let explained = said(&world, &worker, "explain", &["Connection refused"]).await;
         assert!(explained.starts_with("1. Database postgres unavailable for "), "{explained}");
         assert!(!explained.contains("poolSize"), "{explained}");
-        let status = said(&world, &worker, "status", &["schema 20: unavailable"]).await;
+        let status = said(&world, &worker, "status", &[&format!("schema {}: unavailable", newest_version())]).await;
         assert!(status.starts_with("Database postgres unavailable for "), "{status}");
         worker.process.wait_output("messages wait: Database postgres unavailable", PATIENCE).await;
         server.start().await;

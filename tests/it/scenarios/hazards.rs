@@ -11,11 +11,11 @@ async fn a_policy_that_hides_messages_is_named() {
     let role = queuebox_testkit::unique("relay_");
     let setup = format!(
         "CREATE ROLE {role} LOGIN PASSWORD 'w'; GRANT ALL ON ALL TABLES IN SCHEMA public TO {role};
-         ALTER TABLE outbox ADD tenant text, ENABLE ROW LEVEL SECURITY;
-         CREATE POLICY own ON outbox USING (tenant = current_setting('app.tenant', true))"
+         ALTER TABLE outbox ADD shop_owner text, ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY own ON outbox USING (shop_owner = current_setting('app.tenant', true))"
     );
     world.db.execute(&setup).await;
-    let id = world.db.insert(OutboxRow::new("order", 1).set("tenant", "'acme'")).await;
+    let id = world.db.insert(OutboxRow::new("order", 1).set("shop_owner", "'acme'")).await;
     let url = world.db.address.clone();
     let (head, tail) = (url.find("://").unwrap() + 3, url.find('@').unwrap());
     let world = world.env("DATABASE_URL", &format!("{}{role}:w{}", &url[..head], &url[tail..]));

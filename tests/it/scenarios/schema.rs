@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, process::ExitStatus};
 
+use queuebox_core::tables::{camel_case, newest_version};
 use queuebox_testkit as testkit;
 use serde_json::{Value, json};
 
@@ -110,13 +111,6 @@ async fn columns(db: &Db, table: &str) -> Vec<String> {
     };
     assert_eq!(rows.len(), if table == "outbox" { 25 } else { 23 });
     rows.iter().map(|row| text(row, "name").to_owned()).collect()
-}
-
-/// `max_attempts` as a key of `columnMapping`.
-fn camel_case(column: &str) -> String {
-    let mut words = column.split('_');
-    let first = words.next().unwrap().to_owned();
-    words.fold(first, |key, word| key + &word[..1].to_uppercase() + &word[1..])
 }
 
 /// A worker on the tables `Letters` and `mail`, every column of which has another name.
@@ -229,7 +223,10 @@ mod migrate_command {
         world.db.execute("SELECT count(*) FROM inbox; ALTER TABLE inbox ADD trace_parent VARCHAR(64)").await;
         let (status, said) = migrate(&world, &["--baseline", "14"]).await;
         assert_eq!(status.code(), Some(0), "{said}");
-        assert_eq!(world.db.count("SELECT max(version) AS n FROM queuebox_schema_history").await, 20);
+        assert_eq!(
+            world.db.count("SELECT max(version) AS n FROM queuebox_schema_history").await,
+            i64::from(newest_version())
+        );
         world.start().await;
         let id = world.db.insert(OutboxRow::new("order", 1)).await;
         world.db.wait_outbox(&id, "sent").await;
@@ -250,7 +247,11 @@ mod migrate_command {
         }
         let applied = all.iter().filter(|(_, said)| said.lines().any(|line| line.starts_with("Applied"))).count();
         assert_eq!(applied, 1, "{all:?}");
-        assert_eq!(world.db.count("SELECT count(*) AS n FROM queuebox_schema_history").await, 7, "14 to 20");
+        assert_eq!(
+            world.db.count("SELECT count(*) AS n FROM queuebox_schema_history").await,
+            i64::from(newest_version()) - 13,
+            "14 and each later one"
+        );
         world.finish().await;
     }
 
@@ -377,7 +378,7 @@ async fn classic_history_is_adopted(kind: Kind) {
     db.wait_outbox(&waiting, "sent").await;
     let rows = db.rows("SELECT version, checksum FROM queuebox_schema_history ORDER BY version").await;
     let versions: Vec<i64> = rows.iter().map(|row| number(row, "version")).collect();
-    assert_eq!(versions.iter().max(), Some(&20));
+    assert_eq!(versions.iter().max(), Some(&newest_version().into()));
     assert!(rows.iter().filter(|row| number(row, "version") <= 11).all(|row| text(row, "checksum").is_empty()));
     assert_eq!(db.rows("SELECT * FROM flyway_schema_history ORDER BY installed_rank").await, before);
     world.finish().await;

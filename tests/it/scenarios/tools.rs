@@ -6,6 +6,7 @@ use opentelemetry_proto::tonic::{
     collector::trace::v1::ExportTraceServiceRequest, common::v1::any_value, trace::v1::Span,
 };
 use prost::Message as _;
+use queuebox_core::tables::newest_version;
 use queuebox_testkit::{self as testkit, Answer, CANARY, Process, Recorder};
 use serde_json::{Value, json};
 
@@ -144,7 +145,7 @@ async fn commands_print_json_and_exit_codes_on_mysql() {
             it["route"] == 0 && it["destinations"][0]["kind"] == "http"
         }),
         (&["check", "-f", f, "--explain", "nowhere"], 1, |it| it["route"].is_null()),
-        (&["migrate", "-f", f], 0, |it| it["to"] == 20 && it["applied"] == json!([])),
+        (&["migrate", "-f", f], 0, |it| it["to"] == newest_version() && it["applied"] == json!([])),
         (&["migrate", "-f", f, "--print-grants", "worker"], 0, are_grants),
         (&["migrate", "-f", f, "--baseline", "14"], 1, Value::is_null),
         (&["doctor", "-f", f], 0, |it| it.as_array().is_some_and(|findings| findings.len() > 3)),

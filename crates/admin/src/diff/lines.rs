@@ -6,6 +6,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use queuebox_core::{
     Uuid,
     message::{Format, OutboxRow},
+    tables::{Attributes, camel_case},
 };
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -93,7 +94,7 @@ impl Lines {
             key: fields.text("key")?.filter(|key| !key.is_empty()),
             format,
             headers: headers.starts_with('{').then(|| headers.to_owned()).ok_or("headers: must be an object")?,
-            aggregate_type: fields.text("aggregateType")?,
+            attributes: Attributes::read(|column| fields.text(&camel_case(column)))?,
             trace_parent: fields.text("traceParent")?,
             created_at_us: created_at.map_err(|_| "createdAt: must be ISO 8601 with an offset")?.as_microsecond(),
             ..OutboxRow::unstored(id, topic, payload.into())

@@ -13,6 +13,7 @@ use queuebox_core::{
         history::{Direction, HistoryEntry, HistoryFilter, HistoryRow},
     },
     redact::redact,
+    tables::camel_case,
 };
 use queuebox_engine::transform::iso_8601;
 use serde::{
@@ -291,8 +292,8 @@ impl Serialize for Entry {
             Err(_) => map.serialize_entry("payload", &self.entry.payload)?,
         }
         map.serialize_entry("headers", &shown_headers(&self.entry.headers))?;
-        if let Some(aggregate_type) = &self.entry.aggregate_type {
-            map.serialize_entry("aggregateType", aggregate_type)?;
+        for (column, value) in self.entry.attributes.iter() {
+            map.serialize_entry(&camel_case(column), value)?;
         }
         if let Some(trace_parent) = &self.entry.trace_parent {
             map.serialize_entry("traceParent", trace_parent)?;

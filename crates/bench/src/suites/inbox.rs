@@ -154,7 +154,7 @@ async fn fill(connector: Arc<dyn Destination>, count: u64, keys: u64) -> anyhow:
                 id: Uuid::new_v4(),
                 topic: "bench".to_owned(),
                 key: Some(format!("k{}", number % keys)),
-                aggregate_type: None,
+                attributes: Default::default(),
                 payload: traffic::body(number).into(),
                 data: None,
                 format: Default::default(),

@@ -42,7 +42,7 @@ pub async fn a_queue_is_in_order_and_whole<H: StoreHarness>() {
     assert_eq!((row.topic.as_str(), row.key.as_deref()), ("order.é🚀", Some("k-1")));
     assert_eq!(json(&row.payload)["text"], "Grüße 🚀 it's");
     assert_eq!(serde_json::from_str::<serde_json::Value>(&row.headers).unwrap()["a"], "1");
-    assert_eq!(row.aggregate_type.as_deref(), Some("order"));
+    assert_eq!(row.attributes.get("aggregate_type"), Some("order"));
     assert_eq!(row.trace_parent.as_deref(), Some(trace));
     assert_eq!((row.attempt, row.max_attempts, row.crashes), (0, Some(7), 0));
     assert_eq!((row.destination.as_deref(), row.parent_id), (None, None));

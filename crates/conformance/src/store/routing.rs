@@ -84,7 +84,7 @@ pub async fn a_parent_is_expanded_once<H: StoreHarness>() {
         assert_eq!(copy.parent_id, Some(parent));
         assert_eq!((copy.sequence, copy.lane, &copy.topic, &copy.key), (row.sequence, row.lane, &row.topic, &row.key));
         assert_eq!((json(&copy.payload), &copy.headers), (json(&row.payload), &row.headers));
-        assert_eq!((&copy.aggregate_type, &copy.trace_parent), (&row.aggregate_type, &row.trace_parent));
+        assert_eq!((&copy.attributes, &copy.trace_parent), (&row.attributes, &row.trace_parent));
         assert_eq!((copy.attempt, copy.max_attempts, copy.crashes), (0, Some(3), 0));
         assert_eq!((copy.scheduled_at, copy.created_at_us), (row.scheduled_at, row.created_at_us));
     }

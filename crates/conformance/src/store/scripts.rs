@@ -13,6 +13,7 @@ use queuebox_core::{
         Store,
         schema::{Level, MigrateOptions, Takeover},
     },
+    tables::{OUTBOX, Role},
 };
 
 use super::{Setup, StoreHarness};
@@ -123,7 +124,7 @@ impl Transcript {
         let is_about_tables = |note: &String| !note.contains("works without TLS");
         let notes = store.check().await.map(|report| report.notes.into_iter().filter(is_about_tables));
         self.add_result(format!("{title}: check"), notes.map(|notes| Vec::from_iter(notes).join("\n")));
-        for column in ["payload_bytes", "content_type", "failed_attempts", "first_due_at"] {
+        for column in OUTBOX.columns.iter().filter(|it| matches!(it.role, Role::Optional(_))).map(|it| it.name) {
             for table in ["outbox", "inbox"].into_iter().filter(|_| store.version().is_some()) {
                 self.add(format!("{title}: {table}.{column}"), store.lack(table, column).unwrap_or_default());
             }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::endpoints::Endpoint;
-use crate::{Fault, message::Format, template::Template};
+use crate::{Fault, message::Format, tables::Attributes, template::Template};
 
 /// One message on its way out. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -19,8 +19,8 @@ pub struct Delivery {
     pub topic: String,
     /// The row's key, never empty.
     pub key: Option<String>,
-    /// For address templates.
-    pub aggregate_type: Option<String>,
+    /// Further columns of the outbox, such as `aggregate_type`.
+    pub attributes: Attributes,
     /// The body, after the transforms.
     pub payload: Bytes,
     /// What the body is; [`Format::sent_as`] gives its content type.

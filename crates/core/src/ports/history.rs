@@ -15,6 +15,7 @@ use super::{
 use crate::{
     Fault,
     message::{Consumption, Format, OutboxRow, State},
+    tables::Attributes,
 };
 
 /// What the database itself filters by. Patterns and routes are applied by the caller on the rows of a page.
@@ -152,8 +153,8 @@ pub struct HistoryEntry {
     pub trace_parent: Option<String>,
     /// The column [`failed_attempts`](crate::attempts), empty for NULL. `None`: the table has no such column.
     pub failed_attempts: Option<String>,
-    /// Outbox: `aggregate_type`.
-    pub aggregate_type: Option<String>,
+    /// Further columns of the outbox, such as `aggregate_type`.
+    pub attributes: Attributes,
     /// Outbox: `headers` together with the columns that are sent as headers, if those are not in it already.
     pub headers_with_columns: Option<String>,
 }
@@ -166,7 +167,7 @@ impl HistoryEntry {
             key: self.row.key.filter(|key| !key.is_empty()),
             format: self.format,
             headers: self.headers_with_columns.unwrap_or(self.headers),
-            aggregate_type: self.aggregate_type,
+            attributes: self.attributes,
             trace_parent: self.trace_parent,
             created_at_us: self.row.created_at_us,
             ..OutboxRow::unstored(

@@ -72,7 +72,7 @@ struct KnownRow {
 /// Changes with everything that decides whether, where and how a row is sent.
 fn digest(row: &OutboxRow) -> u64 {
     let payload = if let Payload::Loaded(bytes) = &row.payload { Some(bytes) } else { None };
-    let address = (&row.topic, &row.key, &row.destination, &row.aggregate_type);
+    let address = (&row.topic, &row.key, &row.destination, &row.attributes);
     FixedState::default().hash_one((row.id, row.attempt, row.scheduled_at, address, &row.headers, payload))
 }
 

@@ -411,7 +411,7 @@ impl Database {
             payload: Payload::Loaded(self.payload()),
             format: Default::default(),
             headers: "{}".to_owned(),
-            aggregate_type: None,
+            attributes: Default::default(),
             trace_parent: None,
             attempt: row.attempt,
             max_attempts: row.max_attempts,

@@ -1,20 +1,18 @@
 //! The columns of the two tables, and the lists of them that statements share.
 
+pub use queuebox_core::tables::{ATTRIBUTES, placeholder};
+
 use crate::{
     Condition,
     optional::{OUTBOX_BYTES, OUTBOX_CONTENT_TYPE, columns_of},
-    tables::{INBOX, OUTBOX},
+    tables::{INBOX, OUTBOX, Selection, find},
 };
 
 /// The columns of the outbox that workers need on every database.
-pub const OUTBOX_COLUMNS: [&str; OUTBOX.count_required()] = OUTBOX.required_names();
+pub const OUTBOX_COLUMNS: [&str; OUTBOX.count(Selection::Required)] = OUTBOX.names(Selection::Required);
 
 /// The columns of the inbox that workers need on every database.
-pub const INBOX_COLUMNS: [&str; INBOX.count_required()] = INBOX.required_names();
-
-/// The texts that an application may give a message. Polls read them in this order, see [`crate::rows::Content`].
-/// The list of tables says whether workers need the column of each.
-pub const ATTRIBUTES: [&str; 1] = ["aggregate_type"];
+pub const INBOX_COLUMNS: [&str; INBOX.count(Selection::Required)] = INBOX.names(Selection::Required);
 
 /// What a row for one destination takes over from its parent, besides its headers and its place in the order.
 const CONTENT: [&[&str]; 3] = [&["topic", "key", "payload"], &ATTRIBUTES, &["max_attempts", "trace_parent"]];
@@ -31,46 +29,43 @@ pub const OWN_COLUMNS: [(&str, &str); 7] = [
 ];
 
 /// The columns by which tables without a history show their version, and which `--baseline` looks for.
-pub const INTRODUCED: [(u32, &str, &str); 26] = [
-    (1, "outbox", "topic"),
-    (1, "outbox", "max_attempts"),
-    (2, "inbox", "source"),
-    (2, "inbox", "idempotency_key"),
-    (3, "outbox", "claimed_at"),
-    (3, "inbox", "claimed_at"),
-    (4, "outbox", "last_error"),
-    (5, "inbox", "correlation_id"),
-    (6, "outbox", "claim_token"),
-    (6, "outbox", "lease_expires_at"),
-    (6, "inbox", "claim_token"),
-    (6, "inbox", "consumption"),
-    (6, "inbox", "scheduled_at"),
-    (9, "outbox", "aggregate_type"),
-    (10, "inbox", "headers"),
-    (11, "outbox", "sequence"),
-    (11, "outbox", "id"),
-    (12, "outbox", "destination"),
-    (12, "outbox", "parent_id"),
-    (12, "outbox", "trace_parent"),
-    (12, "outbox", "crashes"),
-    (12, "inbox", "trace_parent"),
-    (12, "inbox", "crashes"),
-    (12, "inbox", "topic"),
-    (14, "worker", "token"),
-    (14, "lane", "term"),
-];
+/// Each comes with that version and its table, the oldest first.
+pub fn introduced() -> Vec<(u32, &'static str, &'static str)> {
+    const SIGNS: [(&str, &[&str]); 6] = [
+        ("outbox", &["topic", "max_attempts", "claimed_at", "last_error", "claim_token", "lease_expires_at"]),
+        ("outbox", &["aggregate_type", "sequence", "destination", "parent_id", "trace_parent", "crashes"]),
+        ("inbox", &["source", "idempotency_key", "claimed_at", "correlation_id", "claim_token", "consumption"]),
+        ("inbox", &["scheduled_at", "headers", "trace_parent", "crashes", "topic"]),
+        ("worker", &["token"]),
+        ("lane", &["term"]),
+    ];
+    let mut all = Vec::new();
+    for (table, names) in SIGNS {
+        all.extend(names.iter().filter_map(|name| Some((find(table)?.column(name)?.since, table, *name))));
+    }
+    // An outbox with an id counts as one of the original QueueBox, at least.
+    all.push((11, "outbox", "id"));
+    all.sort_by_key(|(version, ..)| *version);
+    all
+}
 
 /// Fills the placeholders `{attributes PATTERN}` and `{content PATTERN}`: the pattern once for each column, with its name for `*`.
+/// `{erased TABLE}` sets the columns to NULL that an erasure clears.
 /// `conditions` name the [optional columns](crate::optional) that are there.
 pub fn list(conditions: &[Condition], name: &str, pattern: &str) -> Option<String> {
     let items: Vec<String> = match name {
         "attributes" => ATTRIBUTES.into_iter().map(|column| attribute(conditions, column, pattern)).collect(),
         "content" => {
-            let columns = CONTENT.concat().into_iter().filter(|column| !is_missing(conditions, column));
+            let columns = CONTENT.concat().into_iter().filter(|column| !is_missing(conditions, "outbox", column));
             let bytes = conditions.contains(&OUTBOX_BYTES).then_some("payload_bytes");
             let has_type = conditions.contains(&OUTBOX_CONTENT_TYPE) || conditions.contains(&Condition::TypedText);
             let columns = columns.chain(bytes).chain(has_type.then_some("content_type"));
             columns.map(|column| pattern.replace('*', column)).collect()
+        }
+        "erased" => {
+            let table = find(pattern)?;
+            let erased = table.columns.iter().filter(|it| it.is_erased && !is_missing(conditions, table.key, it.name));
+            erased.map(|column| format!("{} = NULL", table.reference(column))).collect()
         }
         _ => return None,
     };
@@ -80,19 +75,13 @@ pub fn list(conditions: &[Condition], name: &str, pattern: &str) -> Option<Strin
 /// Fills the pattern for one attribute. An optional column that is missing keeps its place in the row, and is read as NULL.
 fn attribute(conditions: &[Condition], column: &'static str, pattern: &str) -> String {
     // Every database takes this NULL for a text.
-    let value = if is_missing(conditions, column) { "NULLIF('', '')" } else { "o.{o.*}" };
+    let value = if is_missing(conditions, "outbox", column) { "NULLIF('', '')" } else { "o.{o.*}" };
     pattern.replace("o.{o.*}", value).replace('*', column)
 }
 
-/// Whether `name` is an optional column of the outbox that statements cannot use.
-fn is_missing(conditions: &[Condition], name: &'static str) -> bool {
-    columns_of("outbox").any(|optional| optional == name)
-        && !conditions.contains(&Condition::Column { table: "outbox", name })
-}
-
-/// The placeholder for the name of a column of `outbox` or `inbox`.
-pub fn placeholder(table: &str, column: &str) -> String {
-    format!("{{{}.{column}}}", if table == "outbox" { "o" } else { "i" })
+/// Whether `name` is an optional column that statements cannot use.
+fn is_missing(conditions: &[Condition], table: &'static str, name: &'static str) -> bool {
+    columns_of(table).any(|optional| optional == name) && !conditions.contains(&Condition::Column { table, name })
 }
 
 #[cfg(test)]

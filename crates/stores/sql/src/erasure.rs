@@ -19,12 +19,9 @@ use crate::{
 /// The state comes last, since on MySQL each assignment sees those before it. A delivered row keeps the time of its delivery.
 const OUTBOX: &str = "
 UPDATE {outbox} {by_ids o}
-   SET {o.headers} = '{}', {o.trace_parent} = NULL,
+   SET {o.headers} = '{}', {erased outbox},
        {o.payload} = '{}', --unless binary_payload
        {o.payload} = {as_bytes '{}'}, --if binary_payload
-       {o.payload_bytes} = NULL, --if o.payload_bytes
-       {o.content_type} = NULL, --if o.content_type
-       {o.failed_attempts} = NULL, --if o.failed_attempts
        {o.last_error} = CASE WHEN {o.state} = {word sent} THEN {?} ELSE {?} END,
        {o.updated_at} = CASE WHEN {o.state} = {word sent} THEN {o.updated_at} ELSE {now} END,
        {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL, {o.state} = {word sent}
@@ -34,8 +31,7 @@ const OUTBOX_DELETE: &str = "DELETE FROM {outbox} WHERE {o.id}";
 
 const INBOX: &str = "
 UPDATE {inbox} {by_ids i}
-   SET {i.payload} = '{}', {i.headers} = {only_member {i.headers} | {digest}}, {i.trace_parent} = NULL, {i.correlation_id} = NULL,
-       {i.payload_bytes} = NULL, {i.content_type} = NULL, --if i.payload_bytes
+   SET {i.payload} = '{}', {i.headers} = {only_member {i.headers} | {digest}}, {erased inbox},
        {i.last_error} = CASE WHEN {i.state} = {word processed} THEN {?} ELSE {?} END,
        {i.processed_at} = CASE WHEN {i.state} = {word processed} THEN {i.processed_at} ELSE {now} END,
        {i.claimed_at} = NULL, {i.claim_token} = NULL, {i.lease_expires_at} = NULL, {i.state} = {word processed}

@@ -28,7 +28,6 @@ pub mod conditions;
 pub mod connection_string;
 pub mod constraints;
 pub mod dead_keys;
-mod dialect;
 pub mod digests;
 pub mod distributed;
 pub mod endpoints;
@@ -75,10 +74,10 @@ use std::sync::Arc;
 
 pub use admission::Admission;
 pub use conditions::Condition;
-pub use dialect::Dialect;
 pub use forwarded_attempts::ForwardedAttempts;
 pub use migrations::{Applied, Catalog, Found, Migration, Plan, PlanError, Step, plan};
 pub use names::{ColumnMapping, NameError, Names, Quote, TableNames};
+pub use tables::Dialect;
 
 /// Declares SQL text safe to run. The only use of `AssertSqlSafe` in the stores.
 ///

@@ -9,7 +9,7 @@ use std::{fmt, time::Duration};
 use queuebox_core::{FaultCode, ports::schema::Migrated, retry::Backoff};
 use sha2::{Digest, Sha256};
 
-use crate::{Names, columns::INTRODUCED, errors::Misconfigured, schema::Note, snapshot::Checked};
+use crate::{Names, columns::introduced, errors::Misconfigured, schema::Note, snapshot::Checked};
 
 /// While a migration waits for a table, the application's statements wait behind it. So it soon gives up, and tries again after
 /// these pauses.
@@ -279,7 +279,7 @@ const CLASSIC_NEWEST: u32 = 14;
 pub fn classic_version(named: u32, has: impl Fn(&str, &str) -> bool) -> Option<u32> {
     let version = named.min(CLASSIC_SHARED);
     let is_theirs = (1..=CLASSIC_NEWEST).contains(&named) && (named == version || has("inbox", "updated_at"));
-    (is_theirs && check_baseline(version, &INTRODUCED, has).is_ok()).then_some(version)
+    (is_theirs && check_baseline(version, &introduced(), has).is_ok()).then_some(version)
 }
 
 /// Why nothing may be run.

@@ -8,40 +8,20 @@
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use queuebox_core::ports::Scope;
+pub use queuebox_core::tables::{Quote, camel_case};
 use sha2::{Digest as _, Sha256};
 
 pub use crate::columns::{INBOX_COLUMNS, OUTBOX_COLUMNS};
 use crate::{
     conditions::{Condition, UnknownCondition, select_lines},
     optional,
+    tables::Table,
 };
 
 /// The column of the inbox that only tables of the original QueueBox 0.9 have. It may be renamed, but is never required.
 const INBOX_UPDATED_AT: &str = "updated_at";
 
 const NAME_MAX: usize = 63;
-
-/// How a database quotes a name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Quote {
-    /// `"name"`: PostgreSQL, SQLite.
-    Double,
-    /// `` `name` ``: MySQL, MariaDB.
-    Backtick,
-    /// `[name]`: SQL Server.
-    Bracket,
-}
-
-impl Quote {
-    /// Quotes `name`, which needs no escaping because it was checked.
-    pub fn apply(self, name: &str) -> String {
-        match self {
-            Self::Double => format!("\"{name}\""),
-            Self::Backtick => format!("`{name}`"),
-            Self::Bracket => format!("[{name}]"),
-        }
-    }
-}
 
 /// Renamed columns: camel-case key of contract 2.6 to the column's name. Omitted keys keep their default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -128,23 +108,6 @@ pub fn is_schema_name(name: &str) -> bool {
         && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_' || it == '-')
 }
 
-/// `scheduled_at` to `scheduledAt`.
-pub fn camel_case(column: &str) -> String {
-    let mut camel = String::with_capacity(column.len());
-    let mut upper = false;
-    for c in column.chars() {
-        match c {
-            '_' => upper = true,
-            c if upper => {
-                camel.push(c.to_ascii_uppercase());
-                upper = false;
-            }
-            c => camel.push(c),
-        }
-    }
-    camel
-}
-
 /// Checked names of one database, ready to be rendered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Names {
@@ -224,6 +187,20 @@ impl Names {
     /// The schema, if one is named.
     pub fn schema(&self) -> Option<&str> {
         self.schema.as_deref()
+    }
+
+    /// Returns the name of a table in the database, not quoted.
+    pub fn of_table(&self, table: &Table) -> &str {
+        match table.key {
+            "outbox" => self.outbox(),
+            "inbox" => self.inbox(),
+            _ => table.name,
+        }
+    }
+
+    /// Names an index or a constraint, such as `pk_outbox`, after the name of its table in the database.
+    pub fn after_table(&self, table: &Table, usual: &str) -> String {
+        if table.holds_messages() { usual.replacen(table.key, self.of_table(table), 1) } else { usual.to_owned() }
     }
 
     /// Name of the outbox, not quoted: the scope of its lanes.

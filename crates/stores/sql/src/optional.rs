@@ -8,6 +8,7 @@
 //! - `{payload_format T}`, `{payload_bytes T}` and `{payload_text T}` read a payload for [`crate::payload`]. `T` is `o` or `i`,
 //!   or `o | ALIAS` if the table has another alias.
 
+pub use queuebox_core::tables::Kind;
 use queuebox_core::{
     FaultCode,
     message::{Format, NewInboxRow},
@@ -22,21 +23,6 @@ use crate::{
     schema::Tables,
     tables::{Column, OF_MESSAGES, Role, Table, changes::Change},
 };
-
-/// What a column holds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    /// Bytes.
-    Binary,
-    /// A text that may be limited to 255 characters.
-    Text,
-    /// A text of at least 16,000 characters.
-    LongText,
-    /// A time.
-    Time,
-    /// Anything else.
-    Other,
-}
 
 pub(crate) const OUTBOX_BYTES: Condition = Condition::Column { table: "outbox", name: "payload_bytes" };
 pub(crate) const OUTBOX_CONTENT_TYPE: Condition = Condition::Column { table: "outbox", name: "content_type" };
@@ -174,7 +160,9 @@ impl OptionalColumns {
 
     /// Whether statements use all of them that hold content.
     pub(crate) fn is_complete(&self) -> bool {
-        all().all(|(table, column, kind)| kind == Kind::Time || self.has(condition_of(table, column)))
+        all().all(|(table, column, _)| {
+            !(column.is_erased || column.is_attribute) || self.has(condition_of(table, column))
+        })
     }
 
     /// Whether statements use an optional column, or read the payload in one of its other forms.

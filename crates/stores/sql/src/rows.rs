@@ -10,6 +10,7 @@ use queuebox_core::{
         inbox::StoredMessage,
         outbox::{DeadLetter, FoundRow},
     },
+    tables::Attributes,
 };
 
 use crate::{Applied, errors::Misconfigured, header_columns, payload, unreadable::Flaw};
@@ -55,7 +56,7 @@ pub trait Cells {
 
 /// The texts of an outbox row that a poll reads to publish it.
 pub struct Content {
-    aggregate_type: Option<String>,
+    attributes: Attributes,
     headers: String,
     trace_parent: Option<String>,
     format: Format,
@@ -67,7 +68,7 @@ impl Content {
     /// of the columns before.
     pub fn read<C: Cells>(cells: &mut C, mut flaw: Flaw) -> Result<Self, C::Error> {
         Ok(Self {
-            aggregate_type: cells.checked_text("aggregate type", &mut flaw)?,
+            attributes: Attributes::read(|column| cells.checked_text(&column.replace('_', " "), &mut flaw))?,
             headers: headers(cells, &mut flaw)?,
             trace_parent: cells.checked_text("trace context", &mut flaw)?,
             format: payload::declared(cells.checked_text("content type", &mut flaw)?),
@@ -96,7 +97,7 @@ impl Content {
             payload,
             format,
             headers: header_columns::join(self.headers, more_headers),
-            aggregate_type: self.aggregate_type,
+            attributes: self.attributes,
             trace_parent: self.trace_parent,
             attempt: found.version.attempt,
             max_attempts,
@@ -216,7 +217,7 @@ pub fn history_row<C: Cells>(cells: &mut C) -> Result<HistoryRow, C::Error> {
 }
 
 /// The columns of [`history_row`], then `{payload_format}`, `{payload_bytes}`, `{payload_text}`, `headers`, `trace_parent`,
-/// `failed_attempts`, `aggregate_type` and `{copied_headers}`.
+/// `failed_attempts`, the attributes and `{copied_headers}`.
 pub fn history_entry<C: Cells>(cells: &mut C) -> Result<HistoryEntry, C::Error> {
     let row = history_row(cells)?;
     let (declared, bytes, text) = (payload::declared(cells.text()?), cells.binary()?, cells.text()?);
@@ -235,7 +236,7 @@ pub fn history_entry<C: Cells>(cells: &mut C) -> Result<HistoryEntry, C::Error> 
         headers: cells.text()?.unwrap_or_else(|| "{}".to_owned()),
         trace_parent: cells.text()?,
         failed_attempts: cells.text()?,
-        aggregate_type: cells.text()?,
+        attributes: Attributes::read(|_| cells.text())?,
         // A copy has the columns of its parent in its headers, and only defaults in its own columns.
         headers_with_columns: cells.text()?.filter(|_| row.parent_id.is_none()),
         row,

@@ -11,7 +11,7 @@ use queuebox_core::{FaultCode, ports::schema::SchemaReport};
 use crate::{
     Applied, Catalog, Found, Names, Plan, PlanError,
     adaptations::{Adaptations, Capacity},
-    columns::{INBOX_COLUMNS, INTRODUCED, OUTBOX_COLUMNS, OWN_COLUMNS},
+    columns::{INBOX_COLUMNS, OUTBOX_COLUMNS, OWN_COLUMNS, introduced},
     errors::Misconfigured,
     header_columns::{self, HeaderColumn},
     migrations::{check_baseline, plan, verify},
@@ -183,8 +183,8 @@ impl<C> Tables<C> {
         if let Some(history) = history.filter(|history| !history.is_empty()) {
             return verify(catalog, history);
         }
-        let there = INTRODUCED.iter().filter(|(_, table, column)| self.has_column(names, table, column));
-        Ok(there.map(|(version, ..)| *version).max().unwrap_or(0))
+        let there = introduced().into_iter().filter(|(_, table, column)| self.has_column(names, table, column));
+        Ok(there.map(|(version, ..)| version).max().unwrap_or(0))
     }
 
     /// Refuses tables that migrations have yet to bring to the base version.
@@ -282,7 +282,7 @@ impl<C> Tables<C> {
         let classic = classic.and_then(|named| crate::migrations::classic_version(named, has));
         let found = Found { history, tables: self.has("outbox") || self.has("inbox"), classic, is_complete };
         let plan = plan(catalog, &found, baseline)?;
-        baseline.map_or(Ok(()), |given| check_baseline(given, &INTRODUCED, has))?;
+        baseline.map_or(Ok(()), |given| check_baseline(given, &introduced(), has))?;
         Ok(plan)
     }
 }

@@ -55,7 +55,7 @@ impl Inspection for ActualSchema {
 
     /// A file has each name of an index once, so migrations and takeovers name an index after its table.
     fn has_index(&self, names: &Names, table: &Table, index: &Index) -> bool {
-        let known = [index.name, &names.with_own_indexes(index.name), &table.own_name(names, index.name)];
+        let known = [index.name, &names.with_own_indexes(index.name), &names.after_table(table, index.name)];
         known.into_iter().any(|name| self.has_index_named(table.key, name))
     }
 }
@@ -122,7 +122,7 @@ impl SqliteStore {
     pub(crate) async fn read_schema(&self, connection: &mut SqliteConnection) -> Result<ActualSchema, sqlx::Error> {
         let mut actual = ActualSchema::default();
         for table in tables::ALL {
-            actual.read_table(connection, table.key, table.name_in(self.names())).await?;
+            actual.read_table(connection, table.key, self.names().of_table(table)).await?;
         }
         actual.read_table(connection, "history", "queuebox_schema_history").await?;
         Ok(actual)

@@ -71,7 +71,7 @@ impl SqliteStore {
     /// Names what a change adds.
     fn describe(&self, change: Change) -> String {
         let names = self.names();
-        let title = change.table().name_in(names);
+        let title = names.of_table(change.table());
         match change {
             Change::CreateTable(_) => format!("table {title}"),
             Change::AddColumn(_, column) if is_outdated_table(change) => format!(
@@ -85,7 +85,7 @@ impl SqliteStore {
                 let columns: Vec<&str> = unique.columns.iter().map(|column| names.column(table.key, column)).collect();
                 format!("{} UNIQUE ({}) on {title}", names.with_own_indexes(unique.name), columns.join(", "))
             }
-            Change::AddIndex(table, index) => format!("index {}", table.own_name(names, index.name)),
+            Change::AddIndex(table, index) => format!("index {}", names.after_table(table, index.name)),
         }
     }
 
@@ -126,7 +126,7 @@ impl SqliteStore {
 
     fn index_creation(&self, table: &Table, index: &Index) -> Option<String> {
         let definition = index.definition(Dialect::Sqlite, CATALOG.newest())?;
-        let name = table.own_name(self.names(), index.name);
+        let name = self.names().after_table(table, index.name);
         Some(format!("CREATE INDEX IF NOT EXISTS {name} ON {{{}}} {definition}", table.key))
     }
 

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use queuebox_core::settings::TlsMode;
+use queuebox_core::{
+    settings::TlsMode,
+    tables::{Column, INBOX, OUTBOX, Role, Table, camel_case},
+};
 
 use queuebox_core::settings::auth::{GoogleToken, OutboundAuth};
 
@@ -16,8 +19,8 @@ use crate::{
     spec::{
         common::{KeyRef, SecretRef},
         relay::{
-            DatabaseSpec, DatabaseTlsSpec, InboxColumns, MigrateMode, OutboxColumns, ServerSpec, WakeUpConnectionSpec,
-            WakeUpMode, WakeUpSpec,
+            ColumnNames, DatabaseSpec, DatabaseTlsSpec, MigrateMode, ServerSpec, WakeUpConnectionSpec, WakeUpMode,
+            WakeUpSpec,
         },
     },
 };
@@ -37,7 +40,10 @@ pub(super) fn database(checker: &Checker<'_>, spec: Option<&DatabaseSpec>) -> Op
         checker.error("spec.database.pooler", "supported only on PostgreSQL");
     }
     let inbox_columns = spec.column_mapping.as_ref().and_then(|mapping| mapping.inbox.as_ref());
-    if inbox_columns.is_some_and(|it| it.updated_at.is_some()) && spec.postgres.is_none() && spec.sqlserver.is_none() {
+    if inbox_columns.is_some_and(|it| it.get("updatedAt").is_some_and(Option::is_some))
+        && spec.postgres.is_none()
+        && spec.sqlserver.is_none()
+    {
         checker.error("spec.database.columnMapping.inbox.updatedAt", "supported only on PostgreSQL and SQL Server");
     }
     // A block that says other things only leaves the database itself at its default.
@@ -133,8 +139,8 @@ fn local_sqlite() -> DatabaseServer {
 
 fn with_defaults(server: DatabaseServer, spec: &DatabaseSpec) -> Database {
     let mapping = spec.column_mapping.clone().unwrap_or_default();
-    let renamed = |entries: Vec<(&'static str, Option<&str>)>| -> BTreeMap<String, String> {
-        let renamed = entries.into_iter().filter_map(|(column, name)| Some((column, name?)));
+    let renamed = |table: &Table, names: Option<&ColumnNames>| -> BTreeMap<String, String> {
+        let renamed = table.mappable_columns().filter_map(|column| Some((column.name, new_name(names, column)?)));
         // Naming one of these two says what the content type describes, even if the name is the default.
         renamed
             .filter(|(column, name)| column != name || matches!(*column, "content_type" | "payload_bytes"))
@@ -150,11 +156,15 @@ fn with_defaults(server: DatabaseServer, spec: &DatabaseSpec) -> Database {
         startup_timeout: duration(spec.startup_timeout, SECOND * 60),
         outbox_table: spec.outbox_table_name.clone().unwrap_or_else(|| "outbox".to_owned()),
         inbox_table: spec.inbox_table_name.clone().unwrap_or_else(|| "inbox".to_owned()),
-        outbox_columns: mapping.outbox.as_ref().map(|it| renamed(it.entries())).unwrap_or_default(),
+        outbox_columns: renamed(&OUTBOX, mapping.outbox.as_ref()),
         header_columns: spec.header_columns.clone().unwrap_or_default(),
         moved_from: spec.moved_from.clone(),
-        inbox_columns: mapping.inbox.as_ref().map(|it| renamed(it.entries())).unwrap_or_default(),
+        inbox_columns: renamed(&INBOX, mapping.inbox.as_ref()),
     }
+}
+
+fn new_name<'n>(names: Option<&'n ColumnNames>, column: &Column) -> Option<&'n str> {
+    names?.get(&camel_case(column.name))?.as_deref()
 }
 
 /// Other names exclude migrations (contract 2.6).
@@ -180,20 +190,16 @@ fn check_tables(checker: &Checker<'_>, spec: &DatabaseSpec) {
     renamed.extend((database.inbox_table != "inbox").then(|| "inboxTableName".to_owned()));
     let mapping = spec.column_mapping.clone().unwrap_or_default();
     let tables = [
-        ("outbox", mapping.outbox.as_ref().map(OutboxColumns::entries), &database.outbox_columns),
-        ("inbox", mapping.inbox.as_ref().map(InboxColumns::entries), &database.inbox_columns),
+        (&OUTBOX, mapping.outbox.as_ref(), &database.outbox_columns),
+        (&INBOX, mapping.inbox.as_ref(), &database.inbox_columns),
     ];
-    for (table, entries, columns) in tables {
+    for (listed, new_names, columns) in tables {
+        let table = listed.key;
         let changed = columns.iter().filter(|(column, name)| column != name);
         renamed.extend(changed.map(|(column, _)| format!("columnMapping.{table}.{}", camel_case(column))));
-        // Only the inbox of the original QueueBox 0.9 has `updated_at`. Elsewhere another column may have that name.
-        // The same holds for the columns that workers can run without.
-        let is_optional = |column: &str| {
-            (table, column) == ("inbox", "updated_at")
-                || matches!(column, "payload_bytes" | "content_type" | "failed_attempts" | "first_due_at")
-        };
-        let entries = entries.into_iter().flatten().filter(|(column, name)| name.is_some() || !is_optional(column));
-        let names: Vec<(&str, &str)> = entries.map(|(column, name)| (column, name.unwrap_or(column))).collect();
+        // Another column may have the default name of one that workers can run without.
+        let name_of = |it: &Column| new_name(new_names, it).or((it.role == Role::Required).then_some(it.name));
+        let names = Vec::from_iter(listed.mappable_columns().filter_map(|it| Some((it.name, name_of(it)?))));
         for (index, (column, name)) in names.iter().enumerate() {
             if let Some((other, _)) = names[..index].iter().find(|(_, earlier)| earlier.eq_ignore_ascii_case(name)) {
                 let at = format!("spec.database.columnMapping.{table}.{}", camel_case(column));
@@ -208,22 +214,6 @@ fn check_tables(checker: &Checker<'_>, spec: &DatabaseSpec) {
             "set migrate: Manual and change the tables yourself",
         );
     }
-}
-
-/// `max_attempts` → `maxAttempts`.
-fn camel_case(column: &str) -> String {
-    let mut out = String::new();
-    for (index, word) in column.split('_').enumerate() {
-        let mut letters = word.chars();
-        match letters.next() {
-            Some(first) if index > 0 => {
-                out.push(first.to_ascii_uppercase());
-                out.push_str(letters.as_str());
-            }
-            _ => out.push_str(word),
-        }
-    }
-    out
 }
 
 fn server(checker: &Checker<'_>, at: &str, spec: &ServerSpec, port: u16, mode: TlsMode) -> Server {

@@ -2,9 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use queuebox_core::settings::{Pooler, TlsMode};
+use queuebox_core::{
+    settings::{Pooler, TlsMode},
+    tables::{INBOX, OUTBOX, Table, camel_case},
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use serde_with::skip_serializing_none;
 
 use crate::{
@@ -184,48 +188,24 @@ pub struct SqliteSpec {
 #[serde(rename_all = "camelCase")]
 pub struct ColumnMappingSpec {
     /// Columns of the outbox.
-    pub outbox: Option<OutboxColumns>,
+    #[schemars(transform = columns_of(&OUTBOX))]
+    pub outbox: Option<ColumnNames>,
     /// Columns of the inbox.
-    pub inbox: Option<InboxColumns>,
+    #[schemars(transform = columns_of(&INBOX))]
+    pub inbox: Option<ColumnNames>,
 }
 
-macro_rules! columns {
-    ($(#[$doc:meta])* $name:ident { $($field:ident),+ $(,)? }) => {
-        $(#[$doc])*
-        #[skip_serializing_none]
-        #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
-        #[serde(rename_all = "camelCase")]
-        pub struct $name {
-            $(
-                #[schemars(length(min = 1, max = 63), regex(pattern = "^[A-Za-z_][A-Za-z0-9_]*$"))]
-                pub $field: Option<String>,
-            )+
-        }
+/// New names of columns, by their default names in camel case.
+pub type ColumnNames = BTreeMap<String, Option<String>>;
 
-        impl $name {
-            /// The columns in the order of the contract, each with its new name.
-            pub fn entries(&self) -> Vec<(&'static str, Option<&str>)> {
-                vec![$((stringify!($field), self.$field.as_deref())),+]
-            }
-        }
-    };
-}
-
-columns! {
-    /// New names of the columns of the outbox (contract 2.1).
-    OutboxColumns {
-        id, topic, key, payload, headers, aggregate_type, state, attempt, max_attempts, scheduled_at, created_at,
-        updated_at, claimed_at, lease_expires_at, claim_token, last_error, sequence, destination, parent_id,
-        trace_parent, crashes, payload_bytes, content_type, failed_attempts, first_due_at,
-    }
-}
-
-columns! {
-    /// New names of the columns of the inbox (contract 2.2).
-    InboxColumns {
-        id, source, idempotency_key, aggregate_id, event_type, payload, headers, correlation_id, consumption, state,
-        created_at, processed_at, scheduled_at, attempt, last_error, claimed_at, lease_expires_at, claim_token,
-        trace_parent, crashes, topic, updated_at, payload_bytes, content_type,
+/// Gives the schema of [`ColumnNames`] a field for each column of a table, and no others.
+fn columns_of(table: &'static Table) -> impl FnMut(&mut schemars::Schema) {
+    |schema| {
+        let name =
+            json!({"type": ["string", "null"], "minLength": 1, "maxLength": 63, "pattern": "^[A-Za-z_][A-Za-z0-9_]*$"});
+        let fields = table.mappable_columns().map(|column| (camel_case(column.name), name.clone()));
+        schema.insert("properties".to_owned(), fields.collect());
+        schema.remove("additionalProperties");
     }
 }
 

@@ -166,7 +166,7 @@ mod tests {
             id: uuid::Uuid::nil(),
             topic: "order.created".to_owned(),
             key: key.map(str::to_owned),
-            aggregate_type: None,
+            attributes: Default::default(),
             payload: bytes::Bytes::from_static(b"{}"),
             data: None,
             format: Default::default(),

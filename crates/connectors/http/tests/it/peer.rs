@@ -141,7 +141,7 @@ pub fn delivery() -> Delivery {
         id: Uuid::new_v4(),
         topic: "order.created".to_owned(),
         key: Some("o-1".to_owned()),
-        aggregate_type: None,
+        attributes: Default::default(),
         payload: Bytes::from_static(br#"{"n":1}"#),
         data: None,
         format: Default::default(),

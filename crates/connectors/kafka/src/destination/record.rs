@@ -124,7 +124,7 @@ mod tests {
             id: Uuid::nil(),
             topic: "order.created".into(),
             key: Some("k1".into()),
-            aggregate_type: None,
+            attributes: Default::default(),
             payload: Bytes::from_static(br#"{"region":"eu"}"#),
             data: None,
             format: Default::default(),

@@ -37,7 +37,7 @@ fn delivery() -> Delivery {
         id: Uuid::from_u128(7),
         topic: "order.created".to_owned(),
         key: Some("k".to_owned()),
-        aggregate_type: None,
+        attributes: Default::default(),
         payload: Bytes::from_static(br#"{"a":1}"#),
         data: None,
         format: Default::default(),

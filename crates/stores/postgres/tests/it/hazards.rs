@@ -51,18 +51,18 @@ async fn policies_that_can_hide_rows_are_named() {
     let h = PostgresHarness::start(Setup::default()).await;
     let (store, role) = (worker_role(&h).await, &h.database);
     assert_eq!(hazards(&store).await, []);
-    h.execute("ALTER TABLE outbox ADD tenant text, ENABLE ROW LEVEL SECURITY").await;
+    h.execute("ALTER TABLE outbox ADD shop_owner text, ENABLE ROW LEVEL SECURITY").await;
     assert_eq!(hazards(&store).await, HIDDEN, "without a policy no row is seen");
     assert_eq!(hazards(&h.open()).await, [], "the owner sees all");
 
-    h.execute("CREATE POLICY own ON outbox USING (tenant = current_setting('app.tenant', true))").await;
+    h.execute("CREATE POLICY own ON outbox USING (shop_owner = current_setting('app.tenant', true))").await;
     h.execute(&format!("CREATE POLICY reads ON outbox FOR SELECT TO {role} USING (true)")).await;
     let found = finding(&store, "policies").await.unwrap();
     assert!(found.level == Level::Error && found.detail.contains("policy own"), "{found:?}");
     h.execute(statement(&found)).await;
     assert_eq!((hazards(&store).await, finding(&store, "policies").await), (vec![], None));
 
-    h.execute("CREATE POLICY narrow ON outbox AS RESTRICTIVE USING (tenant IS NOT NULL)").await;
+    h.execute("CREATE POLICY narrow ON outbox AS RESTRICTIVE USING (shop_owner IS NOT NULL)").await;
     assert_eq!(hazards(&store).await, HIDDEN);
     h.execute("ALTER POLICY narrow ON outbox TO pg_monitor; ALTER TABLE inbox ENABLE ROW LEVEL SECURITY").await;
     let found = store.hazards().await.unwrap();

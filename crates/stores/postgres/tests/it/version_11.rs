@@ -7,6 +7,7 @@ use queuebox_core::{
         Lanes, Outbox, Scope,
         schema::{Level, MigrateOptions, Schema},
     },
+    tables::newest_version,
 };
 use queuebox_testkit::{classic_history, classic_tables};
 use sqlx::{AssertSqlSafe, Executor, PgConnection};
@@ -61,7 +62,7 @@ async fn an_older_schema_is_refused() {
     for statement in store.migration_statements(baseline).await.unwrap() {
         h.execute(&statement).await;
     }
-    assert_eq!(store.check().await.unwrap().version, 20);
+    assert_eq!(store.check().await.unwrap().version, newest_version());
 }
 
 #[tokio::test]
@@ -80,10 +81,10 @@ async fn version_11_is_upgraded_and_keeps_its_indexes() {
 
     let store = h.open();
     let migrated = store.migrate(MigrateOptions::default()).await.unwrap();
-    assert_eq!((migrated.from, migrated.to, migrated.adopted), (Some(11), 20, Some(11)));
+    assert_eq!((migrated.from, migrated.to, migrated.adopted), (Some(11), newest_version(), Some(11)));
     assert_eq!(migrated.applied.len(), 9, "{:?}", migrated.applied);
     let report = store.check().await.unwrap();
-    assert_eq!((report.version, report.notes.len()), (20, 1), "{:?}", report.notes);
+    assert_eq!((report.version, report.notes.len()), (newest_version(), 1), "{:?}", report.notes);
     let note = &report.notes[0];
     assert!(note.contains("default 5 for max_attempts") && note.contains("\"max_attempts\" DROP DEFAULT"), "{note}");
     let after = h.column_of("SELECT indexname::text FROM pg_indexes WHERE schemaname = 'public' ORDER BY 1").await;

@@ -6,7 +6,7 @@ use queuebox_core::{
     ports::{endpoints::EndpointTable, schema::Finding},
 };
 
-use super::Dialect;
+use super::{Dialect, table_name};
 use crate::{
     findings::{ANONYMOUS, failure, ok, warning},
     portable::{Portable, texts},
@@ -75,7 +75,7 @@ pub(super) async fn examine<P: Portable>(store: &P, dialect: Dialect, table: &En
 }
 
 fn for_table(query: &str, dialect: Dialect, table: &EndpointTable) -> String {
-    fill(query, &[("table", &dialect.table(&table.name))])
+    fill(query, &[("table", &table_name(dialect, &table.name))])
 }
 
 async fn roles<P: Portable>(store: &P, table: &EndpointTable) -> Result<Vec<Finding>, Fault> {
@@ -130,7 +130,7 @@ async fn masks<P: Portable>(store: &P, table: &EndpointTable) -> Result<Vec<Find
     for column in COLUMNS.into_iter().chain(table.headers_column.as_deref()) {
         let query = fill(
             SQL_SERVER_SHOWN,
-            &[("column", &dialect.quote().apply(column)), ("table", &dialect.table(&table.name))],
+            &[("column", &dialect.quote().apply(column)), ("table", &table_name(dialect, &table.name))],
         );
         let detail = format!("the column {column} of {} is masked, so workers read wrong values", table.name);
         match texts(store, &query, &[]).await?.pop() {

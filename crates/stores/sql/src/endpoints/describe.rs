@@ -5,7 +5,7 @@ use queuebox_core::{
     ports::endpoints::{EndpointTable, KeyType},
 };
 
-use super::Dialect;
+use super::{Dialect, table_name};
 use crate::{
     portable::{Portable, texts},
     template::fill,
@@ -120,7 +120,7 @@ pub(super) async fn describe<P: Portable>(
     name: &str,
     headers_column: Option<&str>,
 ) -> Result<EndpointTable, Fault> {
-    let for_table = |query| fill(query, &[("table", &dialect.table(name))]);
+    let for_table = |query| fill(query, &[("table", &table_name(dialect, name))]);
     let types = for_table(match dialect {
         Dialect::Postgres => POSTGRES_TYPES,
         Dialect::Mysql => MYSQL_TYPES,

@@ -79,46 +79,48 @@ const RETRY_NOW: &str = "
 UPDATE {outbox} SET {o.scheduled_at} = {now}, {o.updated_at} = {now}
  WHERE CASE WHEN {o.state} = {word pending} AND {o.scheduled_at} > {now} THEN 1 END = 1 AND {o.id}";
 
-impl Dialect {
-    /// A table without a schema is in that of the outbox.
-    fn table(self, name: &str) -> String {
-        match name.split_once('.') {
-            Some((schema, name)) => format!("{}.{}", self.quote().apply(schema), self.quote().apply(name)),
-            None => format!("{{schema}}{}", self.quote().apply(name)),
-        }
+/// A table without a schema is in that of the outbox.
+fn table_name(dialect: Dialect, name: &str) -> String {
+    match name.split_once('.') {
+        Some((schema, name)) => format!("{}.{}", dialect.quote().apply(schema), dialect.quote().apply(name)),
+        None => format!("{{schema}}{}", dialect.quote().apply(name)),
     }
+}
 
-    /// Reads a column of any type as text.
-    fn text(self, column: &str) -> String {
-        match self {
-            Self::Postgres | Self::Mysql => format!("{{readable {column}}}"),
-            Self::SqlServer => format!("CONVERT(NVARCHAR(MAX), {column})"),
-            Self::Sqlite => format!("CAST({column} AS TEXT)"),
-        }
+/// Reads a column of any type as text.
+fn as_text(dialect: Dialect, column: &str) -> String {
+    match dialect {
+        Dialect::Postgres | Dialect::Mysql => format!("{{readable {column}}}"),
+        Dialect::SqlServer => format!("CONVERT(NVARCHAR(MAX), {column})"),
+        Dialect::Sqlite => format!("CAST({column} AS TEXT)"),
     }
+}
 
-    /// Reads `id` or `tenant` as text.
-    fn key(self, column: &str, key_type: KeyType) -> String {
-        if key_type == KeyType::BinaryUuid { self.text(&format!("HEX({column})")) } else { self.text(column) }
-    }
+/// Reads `id` or `tenant` as text.
+fn key_as_text(dialect: Dialect, column: &str, key_type: KeyType) -> String {
+    if key_type == KeyType::BinaryUuid { as_text(dialect, &format!("HEX({column})")) } else { as_text(dialect, column) }
+}
 
-    fn topics(self, table: &EndpointTable) -> String {
-        self.text(if table.has_array_of_topics { "to_json(topics)" } else { "topics" })
-    }
+fn topics_as_text(dialect: Dialect, table: &EndpointTable) -> String {
+    as_text(dialect, if table.has_array_of_topics { "to_json(topics)" } else { "topics" })
+}
 
-    /// The columns for [`EndpointRows`].
-    fn columns(self, table: &EndpointTable) -> String {
-        let (id, tenant, topics) = (self.key("id", table.id), self.key("tenant", table.tenant), self.topics(table));
-        let mut texts = ["url", "secret", "previous_secret"].map(|column| self.text(column)).to_vec();
-        // SQLite would take an unknown name in double quotes for a text.
-        let quote = if self == Self::Sqlite { Quote::Backtick } else { self.quote() };
-        texts.extend(table.headers_column.as_ref().map(|name| self.text(&quote.apply(name))));
-        let texts = texts.join(", ");
-        // SQL Server prints its older types with the name of the month.
-        let is_converted = self == Self::SqlServer && table.has_plain_time;
-        let disabled_at = self.text(if is_converted { "CONVERT(DATETIME2, disabled_at)" } else { "disabled_at" });
-        format!("{id}, {tenant}, {texts}, {topics}, {disabled_at}, {{as_time {{now}}}}")
-    }
+/// The columns for [`EndpointRows`].
+fn endpoint_columns(dialect: Dialect, table: &EndpointTable) -> String {
+    let (id, tenant, topics) = (
+        key_as_text(dialect, "id", table.id),
+        key_as_text(dialect, "tenant", table.tenant),
+        topics_as_text(dialect, table),
+    );
+    let mut texts = ["url", "secret", "previous_secret"].map(|column| as_text(dialect, column)).to_vec();
+    // SQLite would take an unknown name in double quotes for a text.
+    let quote = if dialect == Dialect::Sqlite { Quote::Backtick } else { dialect.quote() };
+    texts.extend(table.headers_column.as_ref().map(|name| as_text(dialect, &quote.apply(name))));
+    let texts = texts.join(", ");
+    // SQL Server prints its older types with the name of the month.
+    let is_converted = dialect == Dialect::SqlServer && table.has_plain_time;
+    let disabled_at = as_text(dialect, if is_converted { "CONVERT(DATETIME2, disabled_at)" } else { "disabled_at" });
+    format!("{id}, {tenant}, {texts}, {topics}, {disabled_at}, {{as_time {{now}}}}")
 }
 
 /// The endpoints in the database of a store.
@@ -163,7 +165,7 @@ impl<P: Portable> EndpointTables<'_, P> {
             }
             Dialect::Postgres => {
                 // With NULL instead of a row of NULLs, the domains of all other columns would be checked.
-                let empty = format!("ROW((NULL::{0}).*)::{0}", self.1.table(&table.name));
+                let empty = format!("ROW((NULL::{0}).*)::{0}", table_name(self.1, &table.name));
                 let records: serde_json::Value = values.iter().map(|value| json!({ column: value })).collect();
                 let typed = format!("SELECT v.{column} FROM json_populate_recordset({empty}, {{?}}::text::json) v");
                 statement.push::<P>(&format!("{column} = ANY (ARRAY({typed}))"), [Value::Text(records.to_string())]);
@@ -205,8 +207,9 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
             Dialect::Mysql => "RAND()",
             Dialect::SqlServer => "NEWID()",
         };
-        let (url, topics, name) = (self.1.text("url"), self.1.topics(table), self.1.table(&table.name));
-        let id = self.1.key("id", table.id);
+        let (url, topics, name) =
+            (as_text(self.1, "url"), topics_as_text(self.1, table), table_name(self.1, &table.name));
+        let id = key_as_text(self.1, "id", table.id);
         let query = format!(
             "SELECT {id}, {url}, COALESCE({topics}, '**') FROM {name} WHERE disabled_at IS NULL ORDER BY {random} {{limit {LIST_MAX}}}"
         );
@@ -219,10 +222,10 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
 
     async fn find(&self, table: &EndpointTable, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault> {
         let select = |columns: &str| {
-            let text = format!("SELECT {columns} FROM {} WHERE ", self.1.table(&table.name));
+            let text = format!("SELECT {columns} FROM {} WHERE ", table_name(self.1, &table.name));
             self.with_lookup(Self::statement(&text, Vec::new()), table, by, values)
         };
-        let fault = match self.0.rows(EndpointRows(table), select(&self.1.columns(table))).await {
+        let fault = match self.0.rows(EndpointRows(table), select(&endpoint_columns(self.1, table))).await {
             Ok(rows) => return Ok(rows),
             Err(fault) => fault,
         };
@@ -237,7 +240,7 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
     }
 
     async fn disable(&self, table: &EndpointTable, endpoint: &Endpoint) -> Result<(), Fault> {
-        let name = self.1.table(&table.name);
+        let name = table_name(self.1, &table.name);
         let text = format!(
             "UPDATE {name} SET disabled_at = {{now}} WHERE disabled_at IS NULL AND COALESCE({{key url}}, '') = {{?}} AND "
         );
@@ -247,7 +250,7 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
     }
 
     async fn disabled(&self, table: &EndpointTable, limit: usize) -> Result<Vec<String>, Fault> {
-        let (id, name) = (self.1.key("id", table.id), self.1.table(&table.name));
+        let (id, name) = (key_as_text(self.1, "id", table.id), table_name(self.1, &table.name));
         let query = format!(
             "SELECT {id} FROM {name} WHERE disabled_at IS NOT NULL ORDER BY disabled_at DESC {{limit {limit}}}"
         );

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Dialect;
+use super::{Dialect, table_name};
 use crate::{Catalog, Names, tables::ENDPOINT, template::fill};
 
 const TABLE: &str = "-- The endpoints. This table belongs to your application, which may add columns.
@@ -43,7 +43,7 @@ pub fn script(
     for (name, columns) in tables {
         let headers: Vec<_> =
             columns.iter().map(|it| format!("\n    {:15} {json} NULL,", dialect.quote().apply(it))).collect();
-        let (table, index) = (dialect.table(name), index(name, "tenant"));
+        let (table, index) = (table_name(dialect, name), index(name, "tenant"));
         parts.push(fill(
             TABLE,
             &[

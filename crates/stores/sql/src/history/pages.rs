@@ -40,14 +40,14 @@ const OUTBOX_CONTENT: &str = "
        {readable o.{o.trace_parent}},
        COALESCE({document o.{o.failed_attempts}}, ''), --if o.failed_attempts
        NULL, --unless o.failed_attempts
-       {readable o.{o.aggregate_type}},
+       {attributes {readable o.{o.*}}},
        {document ({copied_headers o})} --if header_columns
        NULL --unless header_columns
 ";
 
 const INBOX_CONTENT: &str = "
        {readable {payload_format i}}, {binary {payload_bytes i}}, {document {payload_text i}}, {document i.{i.headers}},
-       {readable i.{i.trace_parent}}, NULL, NULL, NULL
+       {readable i.{i.trace_parent}}, NULL, {attributes NULL}, NULL
 ";
 
 /// Returns the columns of [`history_row`] as a template for this store.

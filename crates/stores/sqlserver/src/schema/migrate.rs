@@ -190,7 +190,7 @@ impl SqlServerStore {
         let table = if sql.contains("{outbox}") { &OUTBOX } else { &INBOX };
         let named = table.constraints.iter().filter_map(|constraint| constraint.name);
         named.fold(sql.to_owned(), |sql, name| {
-            sql.replace(&format!("CONSTRAINT {name} "), &format!("CONSTRAINT {} ", table.own_name(&self.names, name)))
+            sql.replace(&format!("CONSTRAINT {name} "), &format!("CONSTRAINT {} ", self.names.after_table(table, name)))
         })
     }
 

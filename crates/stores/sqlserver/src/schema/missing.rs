@@ -96,7 +96,7 @@ impl SqlServerStore {
                 vec![format!("ALTER TABLE {{{}}} ALTER COLUMN {name} {} NULL", table.key, column.addition(DIALECT))]
             }
             Change::AddUnique(table, unique) => {
-                let name = table.own_name(&self.names, unique.name);
+                let name = self.names.after_table(table, unique.name);
                 vec![format!(
                     "ALTER TABLE {{{}}} ADD CONSTRAINT {name} UNIQUE ({})",
                     table.key,
@@ -121,7 +121,7 @@ fn step(names: &Names, table: &Table, version: u32) -> Vec<String> {
     let mut statements = Vec::new();
     if is_new {
         // The names of constraints are unique in a schema.
-        statements.push(table.creation(DIALECT, version, |name| Some(table.own_name(names, name))));
+        statements.push(table.creation(DIALECT, version, |name| Some(names.after_table(table, name))));
         statements.extend(table.sqlserver_storage.iter().map(|sql| (*sql).to_owned()));
     }
     let indexes = table.indexes.iter().filter(|index| index.since(DIALECT) == Some(version));

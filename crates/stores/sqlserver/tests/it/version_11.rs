@@ -5,6 +5,7 @@ use queuebox_core::{
     Class, Uuid,
     message::{Forward, State},
     ports::{Scope, schema::MigrateOptions},
+    tables::newest_version,
 };
 
 use crate::harness::{SqlServerHarness, received};
@@ -46,7 +47,10 @@ async fn the_original_tables_are_taken_over() {
     let fault = w.store.check().await.unwrap_err();
     assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Misconfigured, "schema_version"), "{fault}");
     let migrated = w.store.migrate(MigrateOptions::default()).await.unwrap();
-    assert_eq!((migrated.adopted, migrated.to, migrated.applied.len()), (Some(11), 20, 9));
+    assert_eq!(
+        (migrated.adopted, migrated.to, migrated.applied.len()),
+        (Some(11), newest_version(), newest_version() as usize - 11)
+    );
     let notes = w.store.check().await.unwrap().notes;
     assert!(notes.len() == 1 && notes[0].contains("outbox.key"), "{notes:?}");
     let fence = w.owner().await;

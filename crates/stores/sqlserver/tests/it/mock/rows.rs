@@ -8,6 +8,7 @@ use queuebox_core::{
         Inbox, Outbox,
         outbox::{DueScan, Read},
     },
+    tables::ATTRIBUTES,
 };
 use queuebox_sqlserver::SqlServerStore;
 
@@ -32,8 +33,8 @@ fn cut(start: &str) -> Value {
 /// A row of the queue at `place`.
 fn row(place: i64, sequence: i64, key: Value, payload: Value) -> Vec<Value> {
     let found = [id(sequence), Number(sequence), Number(0), text("t"), key, Null, Null, Number(0), Number(0)];
-    let rest = [Time(0), Time(0), Null, Null, text("{}"), Null, Null, Number(2), payload, Null, Null];
-    [&[Number(place)][..], &found, &rest].concat()
+    let rest = [text("{}"), Null, Null, Number(2), payload, Null, Null];
+    [&[Number(place)][..], &found, &[Time(0), Time(0), Null], &ATTRIBUTES.map(|_| Null), &rest].concat()
 }
 
 /// The same rows as a look without locks shows them.
@@ -69,7 +70,8 @@ async fn half_a_surrogate_pair_in_a_payload_stops_nothing() {
 async fn a_null_harms_only_its_row() {
     let mut rows: Rows = (1..=4).map(|sequence| row(0, sequence, text("a"), text("1"))).collect();
     // The size and the payload, the topic, the attempt.
-    (rows[0][17], rows[0][18], rows[1][4], rows[3][8]) = (Null, Null, Null, Null);
+    let size = 16 + ATTRIBUTES.len();
+    (rows[0][size], rows[0][size + 1], rows[1][4], rows[3][8]) = (Null, Null, Null, Null);
     let (mock, queues) = read(&["a"], vec![rows.clone(), peeked(&rows)]).await;
     let payloads: Vec<_> = queues[0].iter().map(|row| row.payload.clone()).collect();
     let unreadable = |reason: &str| Payload::Unreadable(reason.to_owned());

@@ -11,6 +11,7 @@ use queuebox_core::{
         pauses::Pauses,
         schema::{Level, MigrateOptions, Purpose, Schema},
     },
+    tables::newest_version,
 };
 use queuebox_sql::{ForwardedAttempts, Names, Quote};
 use queuebox_sqlserver::{SqlServerStore, as_script, creation_statements};
@@ -56,7 +57,7 @@ async fn workers_run_on_version_14_and_migration_15_adds_an_index() {
     let notes = store.check().await.unwrap().notes;
     assert!(notes.len() == 1 && notes[0].contains("pending migrations: 15"), "{notes:?}");
     assert_eq!(
-        store.migrate(MigrateOptions::default()).await.unwrap().applied,
+        store.migrate(MigrateOptions::default()).await.unwrap().applied[..6],
         [
             "15 dead_letter_index",
             "16 bytes_and_attempts",
@@ -193,7 +194,10 @@ async fn the_original_0_9_is_taken_over() {
     let (_, store) =
         original.with("classic", "version", "nvarchar").with("inbox", "updated_at", "datetime2").open(|_| {});
     let migrated = store.migrate(MigrateOptions::default()).await.unwrap();
-    assert_eq!((migrated.adopted, migrated.to, migrated.applied.len()), (Some(11), 20, 9));
+    assert_eq!(
+        (migrated.adopted, migrated.to, migrated.applied.len()),
+        (Some(11), newest_version(), newest_version() as usize - 11)
+    );
 }
 
 async fn forward(store: &SqlServerStore) {

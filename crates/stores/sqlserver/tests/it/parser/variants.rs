@@ -1,6 +1,9 @@
 //! The servers, tables and settings for which the store writes different statements.
 
-use queuebox_core::Uuid;
+use queuebox_core::{
+    Uuid,
+    tables::{Kind, OF_MESSAGES, Role},
+};
 use queuebox_sql::ForwardedAttempts;
 use queuebox_sqlserver::{SqlServerConfig, SqlServerStore};
 
@@ -85,14 +88,19 @@ pub fn incomplete() -> Vec<Variant> {
     ]
 }
 
-fn with_optional_columns(database: Database) -> Database {
+fn with_optional_columns(mut database: Database) -> Database {
+    for table in OF_MESSAGES {
+        for column in table.columns {
+            let type_name = match column.role {
+                Role::Optional(Kind::Binary) => "varbinary",
+                Role::Optional(Kind::Time) => "datetime2",
+                Role::Optional(_) => "nvarchar",
+                _ => continue,
+            };
+            database = database.with(table.key, column.name, type_name);
+        }
+    }
     database
-        .with("outbox", "payload_bytes", "varbinary")
-        .with("outbox", "content_type", "nvarchar")
-        .with("outbox", "failed_attempts", "nvarchar")
-        .with("outbox", "first_due_at", "datetime2")
-        .with("inbox", "payload_bytes", "varbinary")
-        .with("inbox", "content_type", "nvarchar")
 }
 
 /// Describes tables that differ from QueueBox's own wherever workers can adapt.

@@ -1,7 +1,5 @@
 //! The databases that QueueBox supports.
 
-use crate::Quote;
-
 /// The database that a statement is written for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
@@ -22,6 +20,28 @@ impl Dialect {
             Self::Postgres | Self::Sqlite => Quote::Double,
             Self::Mysql => Quote::Backtick,
             Self::SqlServer => Quote::Bracket,
+        }
+    }
+}
+
+/// How a database quotes a name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Quote {
+    /// `"name"`: PostgreSQL, SQLite.
+    Double,
+    /// `` `name` ``: MySQL, MariaDB.
+    Backtick,
+    /// `[name]`: SQL Server.
+    Bracket,
+}
+
+impl Quote {
+    /// Quotes `name`, which needs no escaping because it was checked.
+    pub fn apply(self, name: &str) -> String {
+        match self {
+            Self::Double => format!("\"{name}\""),
+            Self::Backtick => format!("`{name}`"),
+            Self::Bracket => format!("[{name}]"),
         }
     }
 }

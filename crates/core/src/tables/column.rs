@@ -1,7 +1,6 @@
 //! A column of the list.
 
-use super::Definitions;
-use crate::{Dialect, optional::Kind};
+use super::{Definitions, Dialect};
 
 /// A column of one of QueueBox's tables.
 #[derive(Debug)]
@@ -17,6 +16,10 @@ pub struct Column {
     /// For `outbox` and `inbox` on SQLite this is what `ALTER TABLE` accepts. The migration that creates these tables also has
     /// computed defaults and checks.
     pub definitions: Definitions,
+    /// The column is one of the [attributes](super::Attributes) of a message.
+    pub is_attribute: bool,
+    /// Erasing a message sets the column to NULL.
+    pub is_erased: bool,
     /// The definition for a table of PostgreSQL that has rows, if that differs.
     postgres_addition: Option<&'static str>,
 }
@@ -26,7 +29,7 @@ pub struct Column {
 pub enum Role {
     /// Workers don't start without the column.
     Required,
-    /// Workers use the column if it is there and holds this kind of value. See [`crate::optional`].
+    /// Workers use the column if it is there and holds this kind of value.
     Optional(Kind),
     /// One database needs the column for something that the others can do without it. Users cannot rename it.
     Helper {
@@ -39,7 +42,7 @@ pub enum Role {
 
 impl Column {
     pub(super) const fn new(name: &'static str, since: u32, role: Role, definitions: Definitions) -> Self {
-        Self { name, since, role, definitions, postgres_addition: None }
+        Self { name, since, role, definitions, is_attribute: false, is_erased: false, postgres_addition: None }
     }
 
     pub(super) const fn required(name: &'static str, since: u32, definitions: Definitions) -> Self {
@@ -48,6 +51,14 @@ impl Column {
 
     pub(super) const fn optional(name: &'static str, since: u32, kind: Kind, definitions: Definitions) -> Self {
         Self::new(name, since, Role::Optional(kind), definitions)
+    }
+
+    pub(super) const fn attribute(self) -> Self {
+        Self { is_attribute: true, ..self }
+    }
+
+    pub(super) const fn erased(self) -> Self {
+        Self { is_erased: true, ..self }
     }
 
     pub(super) const fn added_on_postgres_as(self, definition: &'static str) -> Self {
@@ -59,4 +70,41 @@ impl Column {
         let for_rows = self.postgres_addition.filter(|_| dialect == Dialect::Postgres);
         for_rows.or(self.definitions.of(dialect)).unwrap_or_default()
     }
+}
+
+/// What a column holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// Bytes.
+    Binary,
+    /// A text that may be limited to 255 characters.
+    Text,
+    /// A text of at least 16,000 characters.
+    LongText,
+    /// A time.
+    Time,
+    /// Anything else.
+    Other,
+}
+
+/// `scheduled_at` to `scheduledAt`.
+pub fn camel_case(column: &str) -> String {
+    let mut camel = String::with_capacity(column.len());
+    let mut upper = false;
+    for c in column.chars() {
+        match c {
+            '_' => upper = true,
+            c if upper => {
+                camel.push(c.to_ascii_uppercase());
+                upper = false;
+            }
+            c => camel.push(c),
+        }
+    }
+    camel
+}
+
+/// The placeholder for the name of a column of `outbox` or `inbox`.
+pub fn placeholder(table: &str, column: &str) -> String {
+    format!("{{{}.{column}}}", if table == "outbox" { "o" } else { "i" })
 }

@@ -1,6 +1,6 @@
 //! An index of the list.
 
-use crate::Dialect;
+use super::Dialect;
 
 /// An index of `outbox` or `inbox`. Workers run without any of them, but large tables are slow then.
 #[derive(Debug)]

@@ -1,7 +1,6 @@
 //! A table of the list, and the statements that all databases write alike.
 
-use super::{Column, Definitions, Index, Role};
-use crate::{Dialect, Names, columns::placeholder};
+use super::{Column, Definitions, Dialect, Index, Role, placeholder};
 
 /// One of QueueBox's tables.
 #[derive(Debug)]
@@ -56,20 +55,6 @@ impl Table {
     /// Whether the table is `outbox` or `inbox`. All Relays of a schema share the other tables.
     pub fn holds_messages(&self) -> bool {
         matches!(self.key, "outbox" | "inbox")
-    }
-
-    /// Returns the name of the table in the database, not quoted.
-    pub fn name_in<'n>(&self, names: &'n Names) -> &'n str {
-        match self.key {
-            "outbox" => names.outbox(),
-            "inbox" => names.inbox(),
-            _ => self.name,
-        }
-    }
-
-    /// Names an index or a constraint, such as `pk_outbox`, after the name of the table in the database.
-    pub fn own_name(&self, names: &Names, usual: &str) -> String {
-        if self.holds_messages() { usual.replacen(self.key, self.name_in(names), 1) } else { usual.to_owned() }
     }
 
     /// Finds a column by QueueBox's name for it.
@@ -142,31 +127,47 @@ impl Table {
         format!("ALTER TABLE {{{}}} {verb} {} {definition}", self.key, self.reference(column))
     }
 
-    /// Counts the columns that workers need on every database.
-    pub(crate) const fn count_required(&self) -> usize {
-        let mut count = 0;
-        let mut rest = self.columns;
-        while let [column, later @ ..] = rest {
-            if matches!(column.role, Role::Required) {
-                count += 1;
-            }
-            rest = later;
-        }
-        count
+    /// Lists the columns that `columnMapping` can rename.
+    pub fn mappable_columns(&self) -> impl Iterator<Item = &'static Column> + use<> {
+        self.columns.iter().filter(|column| !matches!(column.role, Role::Helper { .. }))
     }
 
-    /// Lists the names of the columns that workers need on every database. `N` is their number.
-    pub(crate) const fn required_names<const N: usize>(&self) -> [&'static str; N] {
+    /// Counts the columns of a selection.
+    pub const fn count(&self, selection: Selection) -> usize {
+        self.select::<0>(selection).1
+    }
+
+    /// Lists the names of the columns of a selection. `N` is their [number](Self::count).
+    pub const fn names<const N: usize>(&self, selection: Selection) -> [&'static str; N] {
+        self.select(selection).0
+    }
+
+    /// Returns the first `N` names of a selection, and the number of all.
+    const fn select<const N: usize>(&self, selection: Selection) -> ([&'static str; N], usize) {
         let mut names = [""; N];
         let mut count = 0;
         let mut rest = self.columns;
         while let [column, later @ ..] = rest {
-            if matches!(column.role, Role::Required) {
-                names[count] = column.name;
+            let is_selected = match selection {
+                Selection::Required => matches!(column.role, Role::Required),
+                Selection::Attributes => column.is_attribute,
+            };
+            if is_selected {
+                if count < N {
+                    names[count] = column.name;
+                }
                 count += 1;
             }
             rest = later;
         }
-        names
+        (names, count)
     }
+}
+
+/// Columns whose names are needed as a constant.
+#[derive(Debug, Clone, Copy)]
+pub enum Selection {
+    /// Those that workers need on every database.
+    Required,
+    Attributes,
 }

@@ -1,14 +1,13 @@
 //! The inbox (contract 2.2).
 
 use super::{
-    Column, Constraint, Definitions, Index, Purpose, Role, Table, Unique,
+    Column, Constraint, Definitions, Index, Kind, Purpose, Role, Table, Unique,
     definitions::{
         BYTES, COUNTER, EXACT_TEXT, HEADERS, LONG_TEXT, MYSQL_OPTIONS, PAYLOAD, REQUIRED_EXACT_TEXT, STATE, TEXT, TIME,
         TIME_OF_INSERT, TRACE_PARENT, UUID,
     },
     index::{mysql, postgres, sqlite, sqlserver},
 };
-use crate::optional::Kind;
 
 /// The messages that Sources have received.
 pub const INBOX: Table = Table {
@@ -45,7 +44,7 @@ const COLUMNS: &[Column] = &[
     Column::required("event_type", 2, TEXT),
     Column::required("payload", 2, PAYLOAD).added_on_postgres_as("JSONB NOT NULL DEFAULT 'null'"),
     Column::required("headers", 10, HEADERS),
-    Column::required("correlation_id", 5, CORRELATION_ID),
+    Column::required("correlation_id", 5, CORRELATION_ID).erased(),
     Column::required("consumption", 6, CONSUMPTION),
     Column::required("state", 2, CHECKED_STATE).added_on_postgres_as(STATE.postgres),
     Column::required("created_at", 2, TIME_OF_INSERT),
@@ -56,11 +55,11 @@ const COLUMNS: &[Column] = &[
     Column::required("claimed_at", 3, TIME),
     Column::required("lease_expires_at", 6, TIME),
     Column::required("claim_token", 6, UUID),
-    Column::required("trace_parent", 12, TRACE_PARENT),
+    Column::required("trace_parent", 12, TRACE_PARENT).erased(),
     Column::required("crashes", 12, COUNTER),
     Column::required("topic", 12, TEXT),
-    Column::optional("payload_bytes", 16, Kind::Binary, BYTES),
-    Column::optional("content_type", 16, Kind::Text, TEXT),
+    Column::optional("payload_bytes", 16, Kind::Binary, BYTES).erased(),
+    Column::optional("content_type", 16, Kind::Text, TEXT).erased(),
     // The original QueueBox has this column, and supports only these two databases.
     Column::new("updated_at", 0, Role::IfMapped, Definitions { mysql: "", sqlite: "", ..TIME_OF_INSERT }),
 ];

@@ -1,10 +1,9 @@
 //! The tables that all Relays of a schema share (contract 2.7). Their names are fixed.
 
 use super::{
-    Column, Constraint, Definitions, Table,
+    Column, Constraint, Definitions, Kind, Table,
     definitions::{EXACT_TEXT, LONG_TEXT, MYSQL_OPTIONS, REQUIRED_EXACT_TEXT, REQUIRED_TEXT, REQUIRED_TIME},
 };
-use crate::optional::Kind;
 
 /// The workers and their leases.
 pub const WORKER: Table = Table {

@@ -1,6 +1,6 @@
 //! A piece of SQL for each database, and the definitions that several columns have.
 
-use crate::{Dialect, template::expand};
+use super::Dialect;
 
 /// How each database writes one thing. The text is empty for a database that does not have it.
 #[derive(Debug, Clone, Copy)]
@@ -34,14 +34,6 @@ impl Definitions {
         };
         Some(sql).filter(|sql| !sql.is_empty())
     }
-}
-
-/// Fills the placeholders `{mysql A | mariadb B}` of a template.
-pub fn for_server(template: &str, is_mariadb: bool) -> String {
-    expand(template, &|name, argument| {
-        let (of_mysql, of_mariadb) = argument.split_once(" | mariadb ").filter(|_| name == "mysql")?;
-        Some(if is_mariadb { of_mariadb } else { of_mysql }.to_owned())
-    })
 }
 
 /// MySQL compares the texts of such a table by their bytes.
