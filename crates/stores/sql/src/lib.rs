@@ -44,6 +44,7 @@ pub mod health_column;
 pub mod history;
 mod insert;
 pub mod loaded;
+mod migration_files;
 pub mod migrations;
 pub mod names;
 pub mod optional;

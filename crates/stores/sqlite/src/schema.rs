@@ -15,12 +15,13 @@ use queuebox_core::{
     ports::schema::{Finding, Hazard, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
 };
 use queuebox_sql::{
-    Applied, Catalog, Found, Migration, Names, Plan, Step, findings,
+    Applied, Catalog, Found, Names, Plan, Step, findings, migration,
     migrations::accepting_shared_tables,
     own_tables, plan,
     refresh::Refresh as _,
     rows::applied,
     schema::{Note, report},
+    steps,
     tables::{
         PAUSE,
         changes::{Change, compare},
@@ -38,45 +39,8 @@ use crate::{
 
 /// SQLite begins with the file of number 14; 1 to 13 exist on PostgreSQL and SQL Server only (contract 2.5).
 pub static CATALOG: Catalog = Catalog {
-    fresh: Migration {
-        version: 14,
-        name: "create",
-        sql: include_str!("../migrations/0014_create.sql"),
-        min_reader: 14,
-    },
-    steps: &[
-        Migration {
-            version: 15,
-            name: "pauses_and_indexes",
-            sql: include_str!("../migrations/0015_pauses_and_indexes.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 16,
-            name: "bytes_and_attempts",
-            sql: include_str!("../migrations/0016_bytes_and_attempts.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 17,
-            name: "pull_aggregates",
-            sql: include_str!("../migrations/0017_pull_aggregates.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 18,
-            name: "expiry_and_health",
-            sql: include_str!("../migrations/0018_expiry_and_health.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 19,
-            name: "failure_times",
-            sql: include_str!("../migrations/0019_failure_times.sql"),
-            min_reader: 14,
-        },
-        Migration { version: 20, name: "notices", sql: include_str!("../migrations/0020_notices.sql"), min_reader: 14 },
-    ],
+    fresh: migration!("0014", "create", 14),
+    steps: steps![migration!("0015", "pauses_and_indexes", 14)],
     earlier_checksums: &[(14, "create", "490e2fb68bab15f12306614b73de14fe4a5b74d7fab635d4fec6169064f1b7ca")],
 };
 

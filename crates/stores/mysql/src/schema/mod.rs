@@ -18,10 +18,11 @@ use queuebox_core::{
     },
 };
 use queuebox_sql::{
-    Catalog, Migration,
+    Catalog, migration,
     migrations::verify,
     refresh::Refresh as _,
     schema::{Note, report},
+    steps,
     tables::{OUTBOX, outbox::DEAD_CREATED},
 };
 use sqlx::Row;
@@ -36,50 +37,8 @@ use crate::{
 
 /// The migrations of MySQL and MariaDB. They begin with the file of number 14 (contract 2.5).
 pub static CATALOG: Catalog = Catalog {
-    fresh: Migration {
-        version: 14,
-        name: "create",
-        sql: include_str!("../../migrations/0014_create.sql"),
-        min_reader: 14,
-    },
-    steps: &[
-        Migration {
-            version: 15,
-            name: "indexes",
-            sql: include_str!("../../migrations/0015_indexes.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 16,
-            name: "bytes_and_attempts",
-            sql: include_str!("../../migrations/0016_bytes_and_attempts.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 17,
-            name: "pull_aggregates",
-            sql: include_str!("../../migrations/0017_pull_aggregates.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 18,
-            name: "expiry_and_health",
-            sql: include_str!("../../migrations/0018_expiry_and_health.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 19,
-            name: "failure_times",
-            sql: include_str!("../../migrations/0019_failure_times.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 20,
-            name: "notices",
-            sql: include_str!("../../migrations/0020_notices.sql"),
-            min_reader: 14,
-        },
-    ],
+    fresh: migration!("0014", "create", 14),
+    steps: steps![migration!("0015", "indexes", 14)],
     earlier_checksums: &[],
 };
 

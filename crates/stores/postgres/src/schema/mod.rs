@@ -24,9 +24,10 @@ use queuebox_core::{
     },
 };
 use queuebox_sql::{
-    Catalog, Migration,
+    Catalog, migration,
     refresh::Refresh as _,
     schema::{Note, report},
+    steps,
 };
 
 pub(crate) use self::actual::ActualSchema;
@@ -41,44 +42,26 @@ use crate::{
     layout::Layout,
 };
 
-macro_rules! migration {
-    ($version:literal, $name:literal, $file:literal, $min_reader:literal) => {
-        Migration {
-            version: $version,
-            name: $name,
-            sql: include_str!(concat!("../../migrations/", $file)),
-            min_reader: $min_reader,
-        }
-    };
-}
-
-static STEPS: [Migration; 20] = [
-    migration!(1, "outbox", "0001_outbox.sql", 1),
-    migration!(2, "inbox", "0002_inbox.sql", 1),
-    migration!(3, "claimed_at", "0003_claimed_at.sql", 1),
-    migration!(4, "outbox_last_error", "0004_outbox_last_error.sql", 1),
-    migration!(5, "inbox_correlation_id", "0005_inbox_correlation_id.sql", 1),
-    migration!(6, "leases_and_consumption", "0006_leases_and_consumption.sql", 6),
-    migration!(7, "capture_state", "0007_capture_state.sql", 6),
-    migration!(8, "pull_claims", "0008_pull_claims.sql", 6),
-    migration!(9, "outbox_aggregate_type", "0009_outbox_aggregate_type.sql", 6),
-    migration!(10, "inbox_headers", "0010_inbox_headers.sql", 6),
-    migration!(11, "outbox_sequence", "0011_outbox_sequence.sql", 11),
-    migration!(12, "fan_out_crashes_trace_topic", "0012_fan_out_crashes_trace_topic.sql", 11),
-    migration!(13, "indexes", "0013_indexes.sql", 11),
-    migration!(14, "workers_and_lanes", "0014_workers_and_lanes.sql", 11),
-    migration!(15, "pauses_indexes_updated_at", "0015_pauses_indexes_updated_at.sql", 14),
-    migration!(16, "bytes_and_attempts", "0016_bytes_and_attempts.sql", 14),
-    migration!(17, "pull_aggregates", "0017_pull_aggregates.sql", 14),
-    migration!(18, "expiry_and_health", "0018_expiry_and_health.sql", 14),
-    migration!(19, "failure_times", "0019_failure_times.sql", 14),
-    migration!(20, "notices", "0020_notices.sql", 14),
-];
-
 /// The migrations of PostgreSQL.
 pub static CATALOG: Catalog = Catalog {
-    fresh: migration!(14, "create", "0014_create.sql", 11),
-    steps: &STEPS,
+    fresh: migration!("0014", "create", 11),
+    steps: steps![
+        migration!("0001", "outbox", 1),
+        migration!("0002", "inbox", 1),
+        migration!("0003", "claimed_at", 1),
+        migration!("0004", "outbox_last_error", 1),
+        migration!("0005", "inbox_correlation_id", 1),
+        migration!("0006", "leases_and_consumption", 6),
+        migration!("0007", "capture_state", 6),
+        migration!("0008", "pull_claims", 6),
+        migration!("0009", "outbox_aggregate_type", 6),
+        migration!("0010", "inbox_headers", 6),
+        migration!("0011", "outbox_sequence", 11),
+        migration!("0012", "fan_out_crashes_trace_topic", 11),
+        migration!("0013", "indexes", 11),
+        migration!("0014", "workers_and_lanes", 11),
+        migration!("0015", "pauses_indexes_updated_at", 14)
+    ],
     earlier_checksums: &[
         (14, "create", "6ada4c75cce3a4c5dee3916a7c0a615dad37bc29c0be5206db8c0be884659ff7"),
         (14, "workers_and_lanes", "6de49b64690a5d271b5979dfb79f64c7e1beb51f497b8567e6428062bef086f0"),

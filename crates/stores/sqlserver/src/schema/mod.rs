@@ -14,9 +14,10 @@ use queuebox_core::{
     },
 };
 use queuebox_sql::{
-    Catalog, Dialect, Migration,
+    Catalog, Dialect, migration,
     refresh::Refresh as _,
     schema::{Note, report},
+    steps,
     tables::{PAUSE, changes::Change, outbox::DEAD_KEY},
 };
 
@@ -24,54 +25,14 @@ pub(crate) use self::actual::{ActualSchema, Server};
 pub use self::migrate::{as_script, creation_statements};
 use crate::{SqlServerStore, error::Error, template::Features};
 
-/// A migration that works on what version 11 left behind.
-const fn step(version: u32, name: &'static str, sql: &'static str) -> Migration {
-    Migration { version, name, sql, min_reader: 11 }
-}
-
 /// The migrations of SQL Server. Those up to version 11 belong to the original QueueBox.
 pub static CATALOG: Catalog = Catalog {
-    fresh: step(14, "create", include_str!("../../migrations/0014_create.sql")),
-    steps: &[
-        step(12, "fan_out_crashes_trace_topic", include_str!("../../migrations/0012_fan_out_crashes_trace_topic.sql")),
-        step(13, "indexes", include_str!("../../migrations/0013_indexes.sql")),
-        step(14, "workers_and_lanes", include_str!("../../migrations/0014_workers_and_lanes.sql")),
-        Migration {
-            version: 15,
-            name: "dead_letter_index",
-            sql: include_str!("../../migrations/0015_dead_letter_index.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 16,
-            name: "bytes_and_attempts",
-            sql: include_str!("../../migrations/0016_bytes_and_attempts.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 17,
-            name: "pull_aggregates",
-            sql: include_str!("../../migrations/0017_pull_aggregates.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 18,
-            name: "expiry_and_health",
-            sql: include_str!("../../migrations/0018_expiry_and_health.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 19,
-            name: "failure_times",
-            sql: include_str!("../../migrations/0019_failure_times.sql"),
-            min_reader: 14,
-        },
-        Migration {
-            version: 20,
-            name: "notices",
-            sql: include_str!("../../migrations/0020_notices.sql"),
-            min_reader: 14,
-        },
+    fresh: migration!("0014", "create", 11),
+    steps: steps![
+        migration!("0012", "fan_out_crashes_trace_topic", 11),
+        migration!("0013", "indexes", 11),
+        migration!("0014", "workers_and_lanes", 11),
+        migration!("0015", "dead_letter_index", 14)
     ],
     earlier_checksums: &[],
 };
