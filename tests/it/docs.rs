@@ -128,3 +128,19 @@ async fn compose_service_delivers() {
     assert_eq!((requests[0].header("x-topic"), requests[0].json()), ("order.created", json!({ "order": 7 })));
     assert!(worker.terminate(PATIENCE).await.success());
 }
+
+#[test]
+fn the_reference_lists_each_standard_header_where_it_is_sent() {
+    use queuebox_core::standard_headers::{ALL, Protocol::*};
+    let page =
+        std::fs::read_to_string(testkit::workspace_root().join("docs/reference/messages.md")).unwrap().to_lowercase();
+    let table = page.split("\n\n").find(|it| it.starts_with("| value | http | rabbitmq | kafka | nats")).unwrap();
+    for header in ALL {
+        let name = format!("`{}`", header.name);
+        let row = table.lines().find(|it| it.contains(&name)).unwrap_or_else(|| panic!("add {name} to messages.md"));
+        let cells: Vec<&str> = row.split('|').skip(2).collect();
+        for (cell, protocol) in [(0, Http), (1, RabbitMq), (2, Kafka), (3, Nats), (3, Aws), (3, PubSub)] {
+            assert_eq!(cells[cell].contains(&name), protocol.sets(header.name), "{name} for {protocol:?}");
+        }
+    }
+}

@@ -37,11 +37,6 @@ pub const RECEIVED_TYPE: &str = "x-received-type";
 /// The query of a webhook's URL, without `?` and without tokens.
 pub const RECEIVED_QUERY: &str = "x-received-query";
 
-/// Whether a header of HTTP is true only for the exact bytes of a body.
-pub fn is_digest(name: &str) -> bool {
-    ["Content-Digest", "Repr-Digest", "Digest", "Content-MD5"].iter().any(|it| it.eq_ignore_ascii_case(name))
-}
-
 /// Headers with a credential of the sender: never stored, and no origin of anything (contract 6.3).
 pub const SECRET_HEADERS: [&str; 3] = ["Authorization", "Proxy-Authorization", "Cookie"];
 

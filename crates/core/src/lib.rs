@@ -33,6 +33,7 @@ pub mod secret;
 pub mod senders;
 pub mod settings;
 pub mod signature;
+pub mod standard_headers;
 pub mod tables;
 pub mod template;
 

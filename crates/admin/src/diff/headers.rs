@@ -1,7 +1,7 @@
 //! Finds the headers that a destination would send, without reading any secret.
 
 use queuebox_api::checked::{Destination, DestinationConnector, OutboundAuth};
-use queuebox_core::signature::Signatures;
+use queuebox_core::{signature::Signatures, standard_headers::Protocol};
 use queuebox_engine::outbox::preview::Forecast;
 
 /// A request has these headers whether or not the manifest names them.
@@ -29,7 +29,12 @@ pub(super) fn names(destination: &Destination, forecast: &Forecast) -> Vec<Strin
     // A request with a batch has no header of any one message.
     if destination.shared_body().is_none() {
         names.extend(forecast.header_names.iter().filter(|name| omitted.lets_pass(name)).cloned());
-        added = standard(&destination.connector, forecast);
+        let protocol = destination.connector.protocol();
+        added.extend(forecast.standard_headers.iter().copied().filter(|name| protocol.sets(name)));
+        // RabbitMQ has a property for it.
+        if forecast.has_content_type && protocol != Protocol::RabbitMq {
+            added.push("content-type");
+        }
     }
     match &destination.connector {
         DestinationConnector::Http(_) => added.push("user-agent"),
@@ -51,28 +56,5 @@ pub(super) fn names(destination: &Destination, forecast: &Forecast) -> Vec<Strin
     names.retain(|name| !ALWAYS_SENT.contains(&name.as_str()));
     let column = destination.endpoints().and_then(|from| from.headers_column.as_ref());
     names.extend(column.map(|column| format!("(those in the column {column})")));
-    names
-}
-
-/// The headers that a connector adds to a message.
-fn standard(connector: &DestinationConnector, forecast: &Forecast) -> Vec<&'static str> {
-    let mut names = vec!["x-topic", "x-attempt"];
-    let has_key_header = match connector {
-        // RabbitMQ has properties for the rest.
-        DestinationConnector::RabbitMq(_) => return names,
-        DestinationConnector::Kafka(_) => false,
-        DestinationConnector::Http(_)
-        | DestinationConnector::Nats(_)
-        | DestinationConnector::PubSub(_)
-        | DestinationConnector::Sqs(_)
-        | DestinationConnector::Sns(_) => true,
-    };
-    names.push("x-message-id");
-    if forecast.has_content_type {
-        names.push("content-type");
-    }
-    if forecast.has_key && has_key_header {
-        names.push("x-message-key");
-    }
     names
 }

@@ -68,15 +68,12 @@ fn misses_content_type_property(name: &str, value: &str, spec: &DestinationSpec)
 
 fn why_not_sent(name: &str, spec: &DestinationSpec, connector: &DestinationConnector) -> Option<&'static str> {
     let is = |names: &[&str]| names.iter().any(|it| it.eq_ignore_ascii_case(name));
-    let is_own = |names: &[&str]| is(names) && !omitted_headers::of(spec).contains(name);
     let of_connection = is_hop_by_hop(name).then_some("headers about the connection are not sent");
     match connector {
-        _ if is_own(&["x-topic", "x-attempt"]) => Some(OWN),
+        _ if connector.protocol().sets(name) && !omitted_headers::of(spec).contains(name) => Some(OWN),
         DestinationConnector::RabbitMq(_) if is(&["cc", "bcc"]) => Some("RabbitMQ reserves this header"),
         DestinationConnector::RabbitMq(_) => of_connection,
-        _ if is_own(&["x-message-id"]) => Some(OWN),
         DestinationConnector::Kafka(_) => None,
-        _ if is_own(&["x-message-key"]) => Some(OWN),
         DestinationConnector::Nats(_) if has_prefix(name, "nats-") => Some("NATS reserves this header"),
         _ if connector.aws().is_some_and(|aws| !aws.sends(name)) => Some("messageAttributes does not list it"),
         DestinationConnector::PubSub(pubsub) if !pubsub.sends(name) => Some("messageAttributes does not list it"),

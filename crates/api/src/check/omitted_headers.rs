@@ -7,6 +7,7 @@ use queuebox_core::{
     headers::{has_prefix, is_hop_by_hop},
     settings::BatchElement,
     signature::Part,
+    standard_headers::MESSAGE_ID,
 };
 
 use super::{Checker, http::is_token, ignored};
@@ -51,7 +52,7 @@ fn why_needed(name: &str, spec: &DestinationSpec, connector: &DestinationConnect
         _ if spec.cloud_events.is_some() && is_of_event => Some("it is a part of the CloudEvent"),
         DestinationConnector::Nats(_) if has_prefix(name, "nats-") => Some("NATS reserves this header"),
         DestinationConnector::Http(http) => why_needed_by_http(name, spec, http),
-        DestinationConnector::PubSub(_) if name == "x-message-id" && !is_replaced(name, spec) => {
+        DestinationConnector::PubSub(_) if name == MESSAGE_ID && !is_replaced(name, spec) => {
             Some("Pub/Sub drops no repeats, so subscribers need it")
         }
         DestinationConnector::PubSub(it)
@@ -95,9 +96,7 @@ fn warning(name: &str, spec: &DestinationSpec, connector: &DestinationConnector)
         }
         // The elements of a batch have all headers of their messages.
         DestinationConnector::Http(_) if spec.batch.is_some() => None,
-        DestinationConnector::RabbitMq(_) if name == "x-message-id" => {
-            Some("does not leave out the property message_id")
-        }
+        DestinationConnector::RabbitMq(_) if name == MESSAGE_ID => Some("does not leave out the property message_id"),
         _ if is_hop_by_hop(name) => Some("has no effect: headers about the connection are not sent"),
         _ => None,
     }

@@ -13,6 +13,8 @@ pub mod nats;
 pub mod pubsub;
 pub mod rabbitmq;
 
+use queuebox_core::standard_headers::Protocol;
+
 use self::definition::{destinations, sources};
 
 destinations! {
@@ -48,6 +50,18 @@ sources! {
 }
 
 impl DestinationConnector {
+    /// Decides which standard headers its messages get.
+    pub fn protocol(&self) -> Protocol {
+        match self {
+            Self::Http(_) => Protocol::Http,
+            Self::RabbitMq(_) => Protocol::RabbitMq,
+            Self::Kafka(_) => Protocol::Kafka,
+            Self::Nats(_) => Protocol::Nats,
+            Self::Sqs(_) | Self::Sns(_) => Protocol::Aws,
+            Self::PubSub(_) => Protocol::PubSub,
+        }
+    }
+
     /// After this time it gives up a delivery.
     pub fn timeout(&self) -> std::time::Duration {
         match self {

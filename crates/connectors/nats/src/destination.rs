@@ -1,6 +1,6 @@
 //! NATS as a destination: one JetStream acknowledgement per message (contract 7.3 to 7.5).
 
-use std::{sync::Arc, time::Duration};
+use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use async_nats::{
     HeaderMap,
@@ -16,6 +16,7 @@ use queuebox_core::{
     Fault, headers,
     message::Format,
     ports::{Delivery, Destination, destination::Outgoing, endpoints::Endpoint},
+    standard_headers::Protocol,
     template::{Address, TemplateContext},
 };
 use tokio::time::{Instant, timeout_at};
@@ -222,8 +223,6 @@ fn header_map(
     delivery: &Delivery,
     message_id: Option<&str>,
 ) -> Result<(HeaderMap, usize), Error> {
-    let id = delivery.id.to_string();
-    let attempt = delivery.attempt.to_string();
     let given = config
         .headers
         .iter()
@@ -231,17 +230,12 @@ fn header_map(
         .filter(|(name, _)| !is_kept_back(name));
     let given =
         given.filter(|(name, _)| delivery.format != Format::Absent || !name.eq_ignore_ascii_case("content-type"));
-    let standard = [
-        delivery.format.content_type().map(|content_type| ("Content-Type", content_type)),
-        Some(("x-message-id", id.as_str())),
-        Some(("x-topic", &delivery.topic)),
-        Some(("x-attempt", &attempt)),
-        delivery.key.as_deref().map(|key| ("x-message-key", key)),
-        message_id.map(|id| ("Nats-Msg-Id", id)),
-    ];
-    let given = given.map(|(name, value)| (name.as_str(), value.as_str()));
-    let standard = standard.into_iter().flatten().filter(|(name, _)| !config.omitted_headers.contains(name));
-    let all = headers::merge(given.chain(standard));
+    let given = given.map(|(name, value)| (name.as_str(), Cow::from(value)));
+    let content_type = delivery.format.content_type().map(|value| ("Content-Type", value.into()));
+    let content_type = content_type.filter(|(name, _)| !config.omitted_headers.contains(name));
+    let standard = Protocol::Nats.values(delivery, &config.omitted_headers);
+    let message_id = message_id.map(|id| ("Nats-Msg-Id", id.into()));
+    let all = headers::merge(given.chain(content_type).chain(standard).chain(message_id));
     let mut map = HeaderMap::new();
     // "NATS/1.0", the line ends and the separators.
     let mut bytes = 12;

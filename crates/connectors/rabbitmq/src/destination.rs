@@ -30,6 +30,7 @@ use queuebox_core::{
         destination::{Outgoing, Unrouted},
         endpoints::Endpoint,
     },
+    standard_headers::{Protocol, Value},
     template::TemplateContext,
 };
 use tokio::{
@@ -368,8 +369,10 @@ fn header_table(config: &DestinationConfig, delivery: &Delivery) -> Result<(Fiel
         .chain(config.omitted_headers.filter(&delivery.headers))
         .filter(|(name, _)| !is_kept_back(name));
     let given = given.map(|(name, value)| (name.as_str(), text(value)));
-    let standard = [("x-topic", text(&delivery.topic)), ("x-attempt", AMQPValue::LongInt(delivery.attempt))];
-    let standard = standard.into_iter().filter(|(name, _)| !config.omitted_headers.contains(name));
+    let standard = Protocol::RabbitMq.values(delivery, &config.omitted_headers).map(|(name, value)| match value {
+        Value::Text(value) => (name, text(&value)),
+        Value::Number(value) => (name, AMQPValue::LongInt(value)),
+    });
     let mut table = FieldTable::default();
     let mut bytes = 0;
     for (name, value) in headers::merge(given.chain(standard)) {

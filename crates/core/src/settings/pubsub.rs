@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::standard_headers::MESSAGE_ID;
+
 /// The limits of Pub/Sub for the attributes of a message.
 pub const ATTRIBUTES_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 256;
@@ -34,7 +36,7 @@ impl DestinationSettings {
     /// Whether a header of this name becomes an attribute.
     pub fn sends(&self, name: &str) -> bool {
         let is_listed = |names: &Vec<String>| names.iter().any(|it| it.eq_ignore_ascii_case(name));
-        self.message_attributes.as_ref().is_none_or(is_listed) || name.eq_ignore_ascii_case("x-message-id")
+        self.message_attributes.as_ref().is_none_or(is_listed) || name.eq_ignore_ascii_case(MESSAGE_ID)
     }
 }
 

@@ -9,6 +9,7 @@ use queuebox_core::{
     ending::Ending,
     message::{DeadCode, OutboxRow, Payload},
     ports::{Store, destination::Outgoing, endpoints::Endpoint},
+    standard_headers,
 };
 
 use super::{
@@ -65,8 +66,8 @@ pub struct Forecast {
     pub sent: Vec<Outgoing>,
     /// The names of the headers that the connector would get with the message.
     pub header_names: Vec<String>,
-    /// Whether the message has a key.
-    pub has_key: bool,
+    /// The standard headers for which the message has a value.
+    pub standard_headers: Vec<&'static str>,
     /// Whether its payload has a content type of its own.
     pub has_content_type: bool,
     /// Why the message, or its copy for an endpoint, would not be sent.
@@ -158,7 +159,8 @@ impl Preview {
         }
         let delivery = publisher.prepare(Box::new(row.clone()), route).await.map_err(Stop::of)?;
         forecast.header_names = delivery.headers.iter().map(|(name, _)| name.clone()).collect();
-        forecast.has_key = delivery.key.is_some();
+        let filled = standard_headers::ALL.iter().filter(|it| (it.value)(&delivery).is_some());
+        forecast.standard_headers = filled.map(|it| it.name).collect();
         forecast.has_content_type = delivery.format.content_type().is_some();
         for endpoint in endpoints {
             let result = match endpoint.map(|it| choose([&it].into_iter(), Some(&row.topic))).transpose() {

@@ -7,6 +7,7 @@ use queuebox_core::{
     Class, Fault, FaultCode, cloud_events, headers,
     message::{DeadCode, Format, OutboxRow, Payload},
     ports::{Delivery, destination::Freshness, outbox::FRESH_FOR},
+    standard_headers::is_stale_digest,
     template::{Template, TemplateContext},
 };
 use tokio::time::Instant;
@@ -304,8 +305,9 @@ impl Publisher {
         if let Some(trace) = row.trace_parent {
             headers::set(&mut headers, "traceparent", trace);
         }
-        // A received message may have a digest of its body, which a receiver would compare with the new body.
-        let digested = has_received_digest(&headers).then(|| payload.clone());
+        let named = || self.destination.settings.header_templates.iter().map(|(name, _)| name);
+        let has_digest = headers.iter().any(|(name, _)| is_stale_digest(name, named()));
+        let received_body = (has_digest && headers::last(&headers, "x-inbox-id").is_some()).then(|| payload.clone());
         for stage in [&route.transform, &self.destination.transform].into_iter().flatten() {
             format.demand_json("the transform").map_err(|why| Failure::Dead(DeadCode::Transform, why))?;
             let variables = transform::variables(id, &row.topic, row.attempt, row.created_at_us)
@@ -348,8 +350,8 @@ impl Publisher {
             events.apply(&mut delivery).map_err(Failure::Attempt)?;
         }
         self.hide_from_customers(&mut delivery, |name| cloud_events::attribute(name, "").is_none());
-        if digested.is_some_and(|original| original != delivery.payload) {
-            self.remove_headers(&mut delivery, headers::is_digest);
+        if received_body.is_some_and(|original| original != delivery.payload) {
+            delivery.headers.retain(|(name, _)| !is_stale_digest(name, named()));
         }
         Ok(delivery)
     }
@@ -357,19 +359,10 @@ impl Publisher {
     /// Removes the matching headers on the way to an endpoint, except those of `headerTemplates`.
     fn hide_from_customers(&self, delivery: &mut Delivery, matches: fn(&str) -> bool) {
         if self.destination.endpoints.is_some() {
-            self.remove_headers(delivery, matches);
+            let is_named = |name: &str| self.destination.settings.header_templates.iter().any(|(it, _)| it == name);
+            delivery.headers.retain(|(name, _)| !matches(name) || is_named(name));
         }
     }
-
-    /// Removes the matching headers, except those of `headerTemplates`.
-    fn remove_headers(&self, delivery: &mut Delivery, matches: fn(&str) -> bool) {
-        let is_named = |name: &str| self.destination.settings.header_templates.iter().any(|(named, _)| named == name);
-        delivery.headers.retain(|(name, _)| !matches(name) || is_named(name));
-    }
-}
-
-fn has_received_digest(headers: &[(String, String)]) -> bool {
-    headers.iter().any(|(name, _)| headers::is_digest(name)) && headers::last(headers, "x-inbox-id").is_some()
 }
 
 /// `headerTemplates`. Each reads the headers as the message has them, not the results of the others.

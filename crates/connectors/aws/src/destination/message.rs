@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use queuebox_connect::message_attributes;
-use queuebox_core::{headers, ports::Delivery};
+use queuebox_core::{headers, ports::Delivery, standard_headers::Protocol};
 use sha2::{Digest, Sha256};
 
 use crate::{
@@ -16,8 +16,8 @@ use crate::{
 /// No queue or topic takes more. AWS judges whether this one has a lower limit.
 const BYTES_MAX: usize = 1024 * 1024;
 const ATTRIBUTES_MAX: usize = 10;
-/// These stay attributes when not all headers can.
-const PREFERRED: [&str; 6] = ["x-message-id", "x-topic", "x-attempt", "x-message-key", "content-type", "traceparent"];
+/// These and the standard headers stay attributes when not all headers can.
+const PREFERRED: [&str; 2] = ["content-type", "traceparent"];
 const NAME_MAX: usize = 256;
 const GROUP_MAX: usize = 128;
 
@@ -77,7 +77,7 @@ fn check_characters(text: &str) -> Result<(), String> {
 
 /// Returns the headers that are sent. Those that AWS would refuse are packed into one attribute.
 fn attributes(config: &DestinationConfig, delivery: &Delivery) -> Vec<(String, String)> {
-    let headers = message_attributes(&config.headers, &config.omitted_headers, delivery);
+    let headers = message_attributes(Protocol::Aws, &config.headers, &config.omitted_headers, delivery);
     let mut all = Vec::from_iter(headers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     let is_wanted = |name: &str| {
         config
@@ -92,7 +92,7 @@ fn attributes(config: &DestinationConfig, delivery: &Delivery) -> Vec<(String, S
     if all.len() <= ATTRIBUTES_MAX && all.iter().all(is_allowed) {
         return all.into_iter().map(owned).collect();
     }
-    all.sort_by_key(|(name, _)| !PREFERRED.iter().any(|it| it.eq_ignore_ascii_case(name)));
+    all.sort_by_key(|(name, _)| !Protocol::Aws.sets(name) && !PREFERRED.iter().any(|it| it.eq_ignore_ascii_case(name)));
     let (mut kept, mut packed): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|it| is_allowed(it) && it.0 != overflow::NAME);
     packed.extend(kept.split_off(kept.len().min(ATTRIBUTES_MAX - 1)));

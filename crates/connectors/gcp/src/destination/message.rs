@@ -8,6 +8,7 @@ use queuebox_connect::message_attributes;
 use queuebox_core::{
     ports::Delivery,
     settings::pubsub::{ATTRIBUTES_MAX, MESSAGES_MAX, attribute_problem},
+    standard_headers::Protocol,
 };
 use serde::Serialize;
 
@@ -74,7 +75,7 @@ fn encode(config: &DestinationConfig, delivery: &Delivery) -> Result<String, Str
     if let Some(key) = ordering_key.filter(|key| key.len() > KEY_BYTES_MAX) {
         return Err(format!("its key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len()));
     }
-    let mut attributes = message_attributes(&config.headers, &config.omitted_headers, delivery);
+    let mut attributes = message_attributes(Protocol::PubSub, &config.headers, &config.omitted_headers, delivery);
     attributes.retain(|(name, _)| config.settings.sends(name));
     if attributes.len() > ATTRIBUTES_MAX {
         return Err(format!("it has {} attributes, and the limit is {ATTRIBUTES_MAX}; {HINT}", attributes.len()));

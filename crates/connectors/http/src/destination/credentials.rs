@@ -12,6 +12,7 @@ use queuebox_core::{
     ports::endpoints::Endpoint,
     settings::Encoding,
     signature::{Part, Signatures},
+    standard_headers::Protocol,
 };
 use url::Url;
 
@@ -107,7 +108,8 @@ pub fn examine_endpoint(signatures: &Signatures, taken: &[&str], row: &Endpoint)
                 .push("the secret is not base64, so libraries of Standard Webhooks need it as a raw key".to_owned());
         }
     }
-    let ours = [&["x-message-id", "x-message-key", "x-topic", "x-attempt"], taken, &signatures.headers()].concat();
+    let standard = Vec::from_iter(Protocol::Http.headers().map(|it| it.name));
+    let ours = [&standard, taken, &signatures.headers()].concat();
     let is_ours = |name: &String| is_hop_by_hop(name) || ours.iter().any(|it| it.eq_ignore_ascii_case(name));
     let own = column(row).inspect_err(|fault| warnings.push(fault.detail.clone())).unwrap_or_default();
     for name in own.iter().map(|(name, _)| name.to_lowercase()).filter(is_ours) {

@@ -2,13 +2,16 @@
 //! standard ones, which win unless they are omitted (contract 7.4). A row's header cannot choose `Content-Type`: that of
 //! a forwarded webhook describes a body that may have been transformed since.
 
-use http::{HeaderMap, HeaderName, HeaderValue, header};
-use queuebox_core::{OmittedHeaders, message::Format, ports::Delivery};
+use std::borrow::Cow;
 
-const MESSAGE_ID: HeaderName = HeaderName::from_static("x-message-id");
-const TOPIC: HeaderName = HeaderName::from_static("x-topic");
-const ATTEMPT: HeaderName = HeaderName::from_static("x-attempt");
-const MESSAGE_KEY: HeaderName = HeaderName::from_static("x-message-key");
+use http::{HeaderMap, HeaderName, HeaderValue, header};
+use queuebox_core::{
+    OmittedHeaders,
+    message::Format,
+    ports::Delivery,
+    standard_headers::{Protocol, StandardHeader},
+};
+
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("queuebox/", env!("CARGO_PKG_VERSION")));
 
@@ -16,8 +19,8 @@ const USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("queuebox/", en
 /// 24,577.
 const HEADERS_MAX: usize = 1_000;
 
-/// The standard headers, the credential and `Content-Length`.
-const ADDED_HEADERS: usize = 6;
+/// The credential and `Content-Length`.
+const ADDED_HEADERS: usize = 2;
 
 /// A header that HTTP does not allow. Contains its name, never its value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -43,6 +46,8 @@ pub(super) struct Base {
     /// `Content-Type` of the destination, if it has one.
     content_type: Option<String>,
     omitted: OmittedHeaders,
+    /// The standard headers that are not omitted.
+    standard: Vec<(HeaderName, &'static StandardHeader)>,
 }
 
 impl Base {
@@ -64,7 +69,9 @@ impl Base {
                 headers.insert(name, value);
             }
         }
+        let standard = Protocol::Http.headers().filter(|it| !omitted.contains(it.name));
         Ok(Self {
+            standard: standard.map(|it| (HeaderName::from_static(it.name), it)).collect(),
             headers,
             content_type: queuebox_core::headers::last(configured, "content-type").map(str::to_owned),
             omitted: omitted.clone(),
@@ -89,7 +96,8 @@ impl Base {
             return Err(HeaderError::TooMany(delivery.headers.len()));
         }
         // A clone would have no room, and grow twice.
-        let mut headers = HeaderMap::with_capacity(self.headers.len() + delivery.headers.len() + ADDED_HEADERS);
+        let count = self.headers.len() + delivery.headers.len() + self.standard.len() + ADDED_HEADERS;
+        let mut headers = HeaderMap::with_capacity(count);
         for (name, value) in &self.headers {
             headers.insert(name, value.clone());
         }
@@ -109,31 +117,15 @@ impl Base {
         if let Some((name, value)) = credential {
             headers.insert(name, value.clone());
         }
-        standard(&mut headers, delivery, &self.omitted)?;
+        for (name, header) in &self.standard {
+            match (header.value)(delivery) {
+                Some(value) => headers.insert(name, column(header.column, &Cow::from(value))?),
+                // A forwarded webhook may have a header of this name.
+                None => headers.remove(name),
+            };
+        }
         Ok(headers)
     }
-}
-
-fn standard(headers: &mut HeaderMap, delivery: &Delivery, omitted: &OmittedHeaders) -> Result<(), HeaderError> {
-    let mut id = uuid::Uuid::encode_buffer();
-    let id = delivery.id.hyphenated().encode_lower(&mut id);
-    if !omitted.contains(MESSAGE_ID.as_str()) {
-        headers.insert(MESSAGE_ID, value(MESSAGE_ID.as_str(), id)?);
-    }
-    if !omitted.contains(TOPIC.as_str()) {
-        headers.insert(TOPIC, column("topic", &delivery.topic)?);
-    }
-    if !omitted.contains(ATTEMPT.as_str()) {
-        headers.insert(ATTEMPT, HeaderValue::from(delivery.attempt));
-    }
-    if !omitted.contains(MESSAGE_KEY.as_str()) {
-        match &delivery.key {
-            Some(key) => headers.insert(MESSAGE_KEY, column("key", key)?),
-            // A forwarded webhook may contain this header. Without a key the request has none.
-            None => headers.remove(MESSAGE_KEY),
-        };
-    }
-    Ok(())
 }
 
 pub(super) fn parse(name: &str, text: &str) -> Result<(HeaderName, HeaderValue), HeaderError> {

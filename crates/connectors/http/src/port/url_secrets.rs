@@ -5,9 +5,10 @@
 
 use percent_encoding::percent_decode_str;
 use queuebox_core::{
-    headers::{RECEIVED_QUERY, is_digest},
+    headers::RECEIVED_QUERY,
     ports::Received,
     signature::{BODY_DIGEST_PARAMETER, Scheme},
+    standard_headers::is_stale_digest,
 };
 use url::form_urlencoded;
 
@@ -101,6 +102,6 @@ fn replace(received: &mut Received, secret: &str, masked: &str) {
             body.extend_from_slice(chunk.invalid());
         }
         received.body = body.into();
-        received.headers.retain(|(name, _)| !is_digest(name));
+        received.headers.retain(|(name, _)| !is_stale_digest(name, []));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use queuebox_core::{headers, message::Format, ports::Delivery, template::TemplateContext};
+use queuebox_core::{headers, message::Format, ports::Delivery, standard_headers::Protocol, template::TemplateContext};
 use rdkafka::message::{Header, OwnedHeaders};
 
 use crate::{config::DestinationConfig, fault::KafkaFault};
@@ -66,19 +66,13 @@ impl<'a> Record<'a> {
 /// In the order of contract 7.4: the destination's headers, the row's, the standard ones. A later one replaces an
 /// earlier one of the same name in any case.
 fn headers_of<'a>(config: &'a DestinationConfig, delivery: &'a Delivery) -> Vec<(&'a str, Cow<'a, str>)> {
-    let attempt = if delivery.attempt == 0 { "0".into() } else { delivery.attempt.to_string().into() };
-    let standard: [(&'a str, Cow<'a, str>); 3] = [
-        ("x-message-id", delivery.id.to_string().into()),
-        ("x-topic", delivery.topic.as_str().into()),
-        ("x-attempt", attempt),
-    ];
     let given = config.omitted_headers.filter(&delivery.headers).filter(|(name, _)| !headers::is_hop_by_hop(name));
     let given = config.headers.iter().chain(given).map(|(name, value)| (name.as_str(), value.as_str().into()));
     let given =
         given.filter(|(name, _)| delivery.format != Format::Absent || !name.eq_ignore_ascii_case("content-type"));
     let content_type = delivery.format.content_type().map(|value| ("content-type", value.into()));
-    let added = content_type.into_iter().chain(standard).filter(|(name, _)| !config.omitted_headers.contains(name));
-    headers::merge(given.chain(added))
+    let content_type = content_type.filter(|(name, _)| !config.omitted_headers.contains(name));
+    headers::merge(given.chain(content_type).chain(Protocol::Kafka.values(delivery, &config.omitted_headers)))
 }
 
 /// Kafka's own rule for topic names.

@@ -9,6 +9,7 @@ use queuebox_core::{
     message::{Consumption, DeadCode, Format, NewInboxRow},
     ports::{Admission, Received, source::Refusal},
     settings::{BodyMode, RepeatRule},
+    standard_headers::is_stale_digest,
     template::{Template, TemplateContext},
 };
 use serde_json::{Map, Value};
@@ -272,8 +273,8 @@ pub(super) fn is_stored(config: &SourceConfig, received: &Received, name: &str) 
             return true;
         }
         let keeps_bytes = config.settings.body_mode == BodyMode::Bytes && !received.was_compressed;
-        if !keeps_bytes && headers::is_digest(name) {
-            return config.settings.stored_headers.iter().flatten().any(|entry| entry.eq_ignore_ascii_case(name));
+        if !keeps_bytes && is_stale_digest(name, config.settings.stored_headers.iter().flatten()) {
+            return false;
         }
     }
     let Some(entries) = &config.settings.stored_headers else { return true };
