@@ -7,16 +7,14 @@ use std::time::Duration;
 use serde_json::Value;
 
 mod database;
-mod mysql;
-mod postgres;
-mod sqlite;
-mod sqlserver;
+mod rows;
 mod statement;
 mod worker;
 mod world;
 
 pub use database::{Db, Kind, OutboxRow, Tx};
-pub use statement::{Bound, Statement};
+pub use queuebox_sql_client::Bound;
+pub use statement::Statement;
 pub use worker::{Answered, Worker};
 pub use world::World;
 

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, Row};
+use anyhow::{Context, bail, ensure};
+use queuebox_sql_client::{Connection, Kind};
+use sqlx::{AssertSqlSafe, Executor, PgConnection, Row};
 use url::Url;
 
-use crate::{cpu, kind::Kind, mysql, rows::Rows, sqlite, sqlserver};
+use crate::{cpu, mysql, rows::Rows, sqlite, sqlserver};
 
 /// A database of its own on a given server.
 pub struct Database {
@@ -64,7 +65,7 @@ impl Database {
         let sql = "SELECT d.xact_commit + d.xact_rollback, \
                           (SELECT count(*) FROM pg_stat_activity WHERE datname = $1 AND backend_type = 'client backend') \
                      FROM pg_stat_database d WHERE d.datname = $1";
-        let row = sqlx::query(sql).bind(&self.name).fetch_one(&mut PgConnection::connect(&self.server).await?).await?;
+        let row = sqlx::query(sql).bind(&self.name).fetch_one(&mut connect_to_postgres(&self.server).await?).await?;
         Ok((row.get::<i64, _>(0).unsigned_abs(), row.get::<i64, _>(1).unsigned_abs()))
     }
 
@@ -73,7 +74,7 @@ impl Database {
     /// # Errors
     /// It cannot be reached.
     pub async fn connect(&self) -> anyhow::Result<PgConnection> {
-        PgConnection::connect(&self.url).await.context("cannot connect to the database of the suite")
+        connect_to_postgres(&self.url).await.context("cannot connect to the database of the suite")
     }
 
     /// Settings that make figures worthless.
@@ -151,40 +152,32 @@ impl Database {
 
     /// The number that a query gives.
     pub async fn count(&self, sql: &str) -> anyhow::Result<u64> {
-        let query = AssertSqlSafe(sql.to_owned());
-        let count: i64 = match self.kind {
-            Kind::Postgres => self.connect().await?.fetch_one(query).await?.get(0),
-            Kind::Mysql => mysql::connect(&self.url).await?.fetch_one(query).await?.try_get_unchecked(0)?,
-            Kind::SqlServer => sqlserver::number(&mut sqlserver::connect(&self.url).await?, sql).await?,
-            Kind::Sqlite => sqlite::connect(&self.url).await?.fetch_one(query).await?.get(0),
-        };
+        let count = Connection::open(&self.url).await?.number(sql).await?;
         Ok(u64::try_from(count).unwrap_or(0))
     }
 
     /// Drops it.
     pub async fn drop(self) {
-        let sql = format!("DROP DATABASE IF EXISTS {}", self.name);
-        match self.kind {
-            Kind::Postgres => {
-                let Ok(mut maintenance) = PgConnection::connect(&self.server).await else { return };
-                let _ = maintenance.execute(AssertSqlSafe(format!("{sql} WITH (FORCE)"))).await;
-            }
-            Kind::Mysql => {
-                let Ok(mut maintenance) = mysql::connect(&self.server).await else { return };
-                let _ = maintenance.execute(AssertSqlSafe(sql)).await;
-            }
-            Kind::SqlServer => {
-                let Ok(mut maintenance) = sqlserver::connect(&self.server).await else { return };
-                let _ = sqlserver::run(&mut maintenance, &sql).await;
-            }
-            Kind::Sqlite => sqlite::remove(&self.server, &self.name),
+        if self.kind == Kind::Sqlite {
+            return sqlite::remove(&self.server, &self.name);
         }
+        let force = if self.kind == Kind::Postgres { " WITH (FORCE)" } else { "" };
+        if let Ok(mut maintenance) = Connection::open(&self.server).await {
+            let _ = maintenance.run(&format!("DROP DATABASE IF EXISTS {}{force}", self.name)).await;
+        }
+    }
+}
+
+async fn connect_to_postgres(url: &str) -> anyhow::Result<PgConnection> {
+    match Connection::open(url).await? {
+        Connection::Postgres(connection) => Ok(connection),
+        _ => bail!("this suite needs PostgreSQL"),
     }
 }
 
 /// Returns the main process of the server, if it runs here.
 async fn make_postgres(server: &Url, name: &str) -> anyhow::Result<Option<u64>> {
-    let mut maintenance = PgConnection::connect(server.as_str()).await.context("cannot reach the database server")?;
+    let mut maintenance = connect_to_postgres(server.as_str()).await.context("cannot reach the database server")?;
     maintenance
         .execute(AssertSqlSafe(format!("CREATE DATABASE {name}")))
         .await

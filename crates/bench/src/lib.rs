@@ -12,7 +12,6 @@ mod database;
 mod debezium;
 #[cfg(feature = "servers")]
 mod distance;
-mod kind;
 mod model;
 mod mysql;
 mod process;

@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use anyhow::{Context, bail};
-use sqlx::{AssertSqlSafe, Connection, Executor, MySqlConnection, Row};
+use queuebox_sql_client::Connection;
+use sqlx::{AssertSqlSafe, Connection as _, Executor, MySqlConnection, Row};
 
 use crate::{cpu, report::Measured, rows::Rows};
 
@@ -11,9 +12,11 @@ use crate::{cpu, report::Measured, rows::Rows};
 const FILL_STEP: u64 = 100_000;
 
 /// A connection to the database of `url`.
-pub async fn connect(url: &str) -> anyhow::Result<MySqlConnection> {
-    let url = url.replacen("mariadb://", "mysql://", 1);
-    MySqlConnection::connect(&url).await.context("cannot reach the database server")
+async fn connect(url: &str) -> anyhow::Result<MySqlConnection> {
+    match Connection::open(url).await.context("cannot reach the database server")? {
+        Connection::Mysql(connection) => Ok(connection),
+        _ => bail!("not a URL of MySQL"),
+    }
 }
 
 /// Makes a database. Returns the process of the server, if it runs here.
@@ -63,13 +66,6 @@ pub async fn log_position(url: &str) -> anyhow::Result<i64> {
     let rows = connect(url).await?.fetch_all(AssertSqlSafe(sql)).await?;
     let text: String = rows.first().context("the server does not tell the size of its log")?.try_get_unchecked(1)?;
     text.parse().context("the size of the log is not a number")
-}
-
-/// Inserts one message with a number.
-pub async fn insert(app: &mut MySqlConnection, topic: &str, number: i64, keys: i64) -> anyhow::Result<()> {
-    let sql = "INSERT INTO outbox (topic, `key`, payload) VALUES (?, CONCAT('k', ? % ?), JSON_OBJECT('n', ?, 'fill', REPEAT('x', 470)))";
-    let query = sqlx::query(sql).bind(topic).bind(number).bind(keys).bind(number);
-    query.execute(app).await.context("cannot insert").map(drop)
 }
 
 /// Claims a batch, reads it, marks it, until nothing is left: the suites `naive` and `claim-batch`.

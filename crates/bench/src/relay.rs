@@ -10,10 +10,10 @@ use queuebox_engine::{
     metrics::Metrics,
     worker::{Worker, lease_manager::fresh_seed},
 };
+use queuebox_sql_client::Kind;
 use serde_json::{Value, json};
 
 use crate::{
-    kind::Kind,
     report::histogram_quantile,
     sink::{Seen, Sink},
 };

@@ -1,17 +1,12 @@
 //! The statements of the benchmarks for SQLite. A database is a file in a directory of its own.
 
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::{path::Path, time::Instant};
 
-use anyhow::{Context, ensure};
-use sqlx::{AssertSqlSafe, Connection, Row, SqliteConnection, sqlite::SqliteConnectOptions};
+use anyhow::{Context, bail, ensure};
+use queuebox_sql_client::Connection;
+use sqlx::Row;
 
 use crate::{report::Measured, rows::Rows};
-
-/// How long a statement waits for the worker, which writes the same file.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The path in `sqlite:PATH`.
 pub fn path(url: &str) -> &Path {
@@ -33,12 +28,6 @@ pub fn remove(parent: &str, name: &str) {
     let _ = std::fs::remove_dir_all(path(parent).join(name));
 }
 
-/// A connection to the file of `url`. It flushes its commits, which is SQLite's default.
-pub async fn connect(url: &str) -> anyhow::Result<SqliteConnection> {
-    let options = SqliteConnectOptions::new().filename(path(url)).busy_timeout(BUSY_TIMEOUT);
-    SqliteConnection::connect_with(&options).await.context("cannot open the database of the suite")
-}
-
 /// Inserts rows with payloads of about 512 bytes.
 pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
     let Rows { table, count, keys, key_prefix, topic } = rows;
@@ -48,17 +37,7 @@ pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
          SELECT '{topic}', '{key_prefix}' || (n % nullif({keys}, 0)), json_object('n', n, 'fill', hex(randomblob(224))) FROM s; \
          PRAGMA wal_checkpoint(TRUNCATE)"
     );
-    sqlx::raw_sql(AssertSqlSafe(sql))
-        .execute(&mut connect(url).await?)
-        .await
-        .context("cannot fill the outbox")
-        .map(drop)
-}
-
-/// Inserts one message with a number.
-pub async fn insert(app: &mut SqliteConnection, topic: &str, number: i64, keys: i64) -> anyhow::Result<()> {
-    let sql = "INSERT INTO outbox (topic, key, payload) VALUES (?1, 'k' || (?2 % ?3), json_object('n', ?2, 'fill', hex(zeroblob(235))))";
-    sqlx::query(sql).bind(topic).bind(number).bind(keys).execute(app).await.context("cannot insert").map(drop)
+    Connection::open(url).await?.run(&sql).await.context("cannot fill the outbox")
 }
 
 /// Claims a batch, reads it, marks it, until nothing is left: the suites `naive` and `claim-batch`.
@@ -68,7 +47,7 @@ pub async fn claim(url: &str, name: &str, batch: i64) -> anyhow::Result<Measured
                  RETURNING rowid, topic, key, payload, headers";
     let mark = "UPDATE claim_outbox SET state = 'sent', updated_at = strftime('%Y-%m-%dT%H:%M:%f000Z', 'now'), claimed_at = NULL \
                 WHERE rowid IN (SELECT value FROM json_each(?1))";
-    let mut app = connect(url).await?;
+    let Connection::Sqlite(mut app) = Connection::open(url).await? else { bail!("not a URL of SQLite") };
     let started = Instant::now();
     let (mut moved, mut took) = (0, Vec::new());
     loop {

@@ -2,43 +2,20 @@
 
 use std::time::Instant;
 
-use anyhow::{Context, anyhow, bail};
-use queuebox_sqlserver::{Connection, SqlServerConfig};
-use tiberius::ColumnData;
+use anyhow::{Context, bail};
+use queuebox_sql_client::Connection;
 
 use crate::{cpu, report::Measured, rows::Rows};
 
 /// Rows of one INSERT when a table is filled.
 const FILL_STEP: u64 = 100_000;
 
-/// A connection to the database of `url`.
-pub async fn connect(url: &str) -> anyhow::Result<Connection> {
-    let config = SqlServerConfig::from_url(url)?;
-    queuebox_sqlserver::connect(config).await.map_err(|fault| anyhow!("{}", fault.detail))
-}
-
-/// Runs statements without parameters.
-pub async fn run(app: &mut Connection, sql: &str) -> anyhow::Result<()> {
-    app.simple_query(sql).await?.into_results().await?;
-    Ok(())
-}
-
-/// The number that a query gives.
-pub async fn number(app: &mut Connection, sql: &str) -> anyhow::Result<i64> {
-    let row = app.simple_query(sql).await?.into_row().await?.context("no row")?;
-    match row.cells().next() {
-        Some((_, ColumnData::I32(number))) => Ok(i64::from(number.unwrap_or(0))),
-        Some((_, ColumnData::I64(number))) => Ok(number.unwrap_or(0)),
-        other => bail!("not a number: {other:?}"),
-    }
-}
-
 /// Makes a database. Returns the process of the server, if it runs here.
 pub async fn make(server: &str, name: &str) -> anyhow::Result<Option<u64>> {
-    let mut app = connect(server).await?;
-    let made = run(&mut app, &format!("CREATE DATABASE {name}")).await;
+    let mut app = Connection::open(server).await?;
+    let made = app.run(&format!("CREATE DATABASE {name}")).await;
     made.context("cannot create a database; the user of --database-url needs the role dbcreator")?;
-    let process = number(&mut app, "SELECT CONVERT(BIGINT, SERVERPROPERTY('ProcessID'))").await.unwrap_or(0);
+    let process = app.number("SELECT CONVERT(BIGINT, SERVERPROPERTY('ProcessID'))").await.unwrap_or(0);
     Ok(cpu::sqlserver(process))
 }
 
@@ -47,7 +24,7 @@ pub async fn doubts(url: &str) -> anyhow::Result<Vec<String>> {
     let delayed =
         "SELECT COUNT(*) FROM sys.databases WHERE database_id = DB_ID() AND delayed_durability_desc = N'FORCED'";
     let mut doubts = Vec::new();
-    if number(&mut connect(url).await?, delayed).await? != 0 {
+    if Connection::open(url).await?.number(delayed).await? != 0 {
         doubts.push(
             "the database has DELAYED_DURABILITY = FORCED: commits are not flushed, so figures mean little".to_owned(),
         );
@@ -58,7 +35,7 @@ pub async fn doubts(url: &str) -> anyhow::Result<Vec<String>> {
 /// Inserts rows with payloads of about 512 bytes.
 pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
     let Rows { table, count, keys, key_prefix, topic } = rows;
-    let mut app = connect(url).await?;
+    let mut app = Connection::open(url).await?;
     let mut from = 1;
     while from <= count {
         let to = (from + FILL_STEP - 1).min(count);
@@ -70,7 +47,7 @@ pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
              SELECT N'{topic}', N'{key_prefix}' + CAST(n % NULLIF({keys}, 0) AS nvarchar(20)), CONCAT(N'{{\"n\":', n, N',\"fill\":\"', REPLICATE(N'x', 470), N'\"}}') \
                FROM s WHERE n <= {to} ORDER BY n"
         );
-        run(&mut app, &sql).await.context("cannot fill the outbox")?;
+        app.run(&sql).await.context("cannot fill the outbox")?;
         from = to + 1;
     }
     Ok(())
@@ -79,21 +56,12 @@ pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
 /// Bytes written to the log of the database; 0 if the server doesn't say.
 pub async fn log_position(url: &str) -> anyhow::Result<i64> {
     let sql = "SELECT SUM(num_of_bytes_written) FROM sys.dm_io_virtual_file_stats(DB_ID(), 2)";
-    Ok(number(&mut connect(url).await?, sql).await.unwrap_or(0))
-}
-
-/// Inserts one message with a number.
-pub async fn insert(app: &mut Connection, topic: &str, number: i64, keys: i64) -> anyhow::Result<()> {
-    let sql = "INSERT INTO outbox (topic, [key], payload) \
-               VALUES (@P1, @P2, CONCAT(N'{\"n\":', @P3, N',\"fill\":\"', REPLICATE(N'x', 470), N'\"}'))";
-    let key = format!("k{}", number % keys);
-    let key = key.as_str();
-    app.execute(sql, &[&topic, &key, &number]).await.context("cannot insert").map(drop)
+    Ok(Connection::open(url).await?.number(sql).await.unwrap_or(0))
 }
 
 /// Claims a batch, reads it, marks it, until nothing is left: the suites `naive` and `claim-batch`.
 pub async fn claim(url: &str, name: &str, batch: i64) -> anyhow::Result<Measured> {
-    let mut app = connect(url).await?;
+    let Connection::SqlServer(mut app) = Connection::open(url).await? else { bail!("not a URL of SQL Server") };
     let claim = format!(
         "UPDATE o SET state = N'processing', claimed_at = SYSUTCDATETIME() \
          OUTPUT inserted.sequence, inserted.topic, inserted.[key], inserted.payload, inserted.headers \

@@ -15,7 +15,6 @@ mod database;
 mod random;
 mod run;
 mod shop;
-mod sqlserver;
 
 pub use self::{
     database::Database,

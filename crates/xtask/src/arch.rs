@@ -12,6 +12,7 @@ use serde::Deserialize;
 const STORES: [&str; 4] = ["queuebox-postgres", "queuebox-sqlite", "queuebox-mysql", "queuebox-sqlserver"];
 const CONNECTORS: [&str; 6] =
     ["queuebox-http", "queuebox-rabbitmq", "queuebox-kafka", "queuebox-nats", "queuebox-aws", "queuebox-gcp"];
+const SQL_CLIENT: &str = "queuebox-sql-client";
 const SUPERVISOR: &str = "queuebox-supervisor";
 
 /// What tests may use in addition, in every crate.
@@ -34,7 +35,7 @@ const OWNED: [(&str, &[&str]); 16] = [
     ("aws-sdk-sns", &["queuebox-aws"]),
     ("aws-sdk-sqs", &["queuebox-aws"]),
     ("google-cloud-auth", &["queuebox-gcp"]),
-    ("tiberius", &["queuebox-sqlserver", "queuebox-lab", "queuebox-bench", "queuebox-testkit"]),
+    ("tiberius", &["queuebox-sqlserver", SQL_CLIENT, "queuebox-testkit"]),
     (
         "sqlx",
         &[
@@ -43,7 +44,7 @@ const OWNED: [(&str, &[&str]); 16] = [
             "queuebox-sqlite",
             "queuebox-mysql",
             "queuebox-cli-base",
-            "queuebox-lab",
+            SQL_CLIENT,
             "queuebox-bench",
             "queuebox-inbox",
             "queuebox-inbox-contract",
@@ -55,7 +56,10 @@ const OWNED: [(&str, &[&str]); 16] = [
     ("k8s-openapi", &["queuebox-api", "queuebox-operator"]),
     ("jsonata-core", &["queuebox-api", "queuebox-engine"]),
     // Libraries have errors of their own, with classes; a program may be content with text.
-    ("anyhow", &["queuebox", "queuebox-cli-base", "queuebox-bench", "queuebox-lab", "queuebox-testkit", "xtask"]),
+    (
+        "anyhow",
+        &["queuebox", "queuebox-cli-base", "queuebox-bench", "queuebox-lab", SQL_CLIENT, "queuebox-testkit", "xtask"],
+    ),
     // One provider of cryptography: aws-lc through rustls.
     ("ring", &[]),
 ];
@@ -92,7 +96,8 @@ fn may_see(krate: &str) -> Option<BTreeSet<&'static str>> {
         // What users write is all that it knows of QueueBox: workers are seen through their management port.
         "queuebox-operator" => vec![SUPERVISOR, "queuebox-api", "queuebox-pages"],
         // The real engine on real databases, without manifests.
-        "queuebox-lab" => [&[core, "queuebox-engine"][..], &STORES].concat(),
+        "queuebox-lab" => [&[core, "queuebox-engine", SQL_CLIENT][..], &STORES].concat(),
+        SQL_CLIENT => vec!["queuebox-sqlserver"],
         _ => return None,
     };
     Some(seen.into_iter().collect())

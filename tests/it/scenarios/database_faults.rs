@@ -326,7 +326,11 @@ mod a_full_disk_is_survived {
                 Err(refused) => break refused,
             }
         };
-        assert_eq!(refused.as_database_error().and_then(|error| error.code()).as_deref(), Some("53100"), "{refused}");
+        assert_eq!(
+            refused.downcast_ref().and_then(sqlx::Error::as_database_error).and_then(|error| error.code()).as_deref(),
+            Some("53100"),
+            "{refused}"
+        );
         scene.world.receiver.answer_always(Answer::ok());
         scene.says(503, &["No space left on device"]).await;
         disk.make_room();

@@ -78,7 +78,7 @@ async fn a_printed_migration_steps_back_for_the_application(kind: Kind) {
         for sql in if kind == Kind::Postgres { statements } else { vec![statements.join(";\n")] } {
             world.db.try_execute(&sql).await?;
         }
-        Ok::<(), sqlx::Error>(())
+        anyhow::Ok(())
     };
     let mut report = world.db.begin().await;
     report.execute("SELECT count(*) FROM inbox").await;

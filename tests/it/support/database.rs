@@ -1,16 +1,13 @@
 //! A database of a test, as an application sees it.
-//!
-//! What differs from database to database is a [`Driver`] (`postgres.rs`, `mysql.rs`, `sqlserver.rs`, `sqlite.rs`) and the dialect of its SQL, which the
-//! store suite shares. A further database is one more of each, a [`Kind`], and a line in `on_every_database!`.
 
-use std::{collections::BTreeMap, fmt::Debug, path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path};
 
-use async_trait::async_trait;
 use queuebox_conformance::dialect::{Dialect, MysqlDialect, PostgresDialect, SqlServerDialect, SqliteDialect};
+use queuebox_sql_client::{Pool, PoolOptions, Transaction, is_deadlock};
 use queuebox_testkit as testkit;
 use serde_json::{Value, json};
 
-use super::{Bound, PATIENCE, mysql, postgres, quoted, sqlite, sqlserver, text};
+use super::{PATIENCE, quoted, rows, text};
 
 /// The databases of these scenarios.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,56 +29,18 @@ impl Kind {
             Kind::SqlServer => &SqlServerDialect,
         }
     }
-}
 
-/// Connections to one database.
-#[async_trait]
-pub trait Driver: Debug + Send + Sync {
-    /// Runs statements; returns the changed rows.
-    async fn execute(&self, sql: &str) -> Result<u64, sqlx::Error>;
-
-    /// Rows of a query as objects by column name. Times are text that [`super::time`] reads; JSON columns are values.
-    async fn rows(&self, sql: &str) -> Result<Vec<Value>, sqlx::Error>;
-
-    /// A transaction that will write; it is rolled back when dropped.
-    async fn begin(&self) -> Result<Box<dyn Transaction>, sqlx::Error>;
-
-    /// The column `id` of the rows that a text with its own transaction returns.
-    async fn ids_with(&self, sql: &str, values: &[Bound]) -> Result<Vec<String>, sqlx::Error> {
-        let mut tx = self.begin().await?;
-        let ids = tx.ids_with(sql, values).await?;
-        tx.commit().await?;
-        Ok(ids)
-    }
-
-    /// Closes the connections.
-    async fn close(&self);
-
-    /// `spec.database` of a Relay on this database. Its address is in `DATABASE_URL`.
-    fn manifest(&self) -> Value;
-
-    /// Lanes of each table.
-    fn lanes(&self) -> i64 {
-        64
+    /// Adapts the SQL that scenarios write for all databases.
+    pub(super) fn adapt(self, sql: &str) -> String {
+        if self == Kind::SqlServer { SqlServerDialect::with_unicode_texts(sql) } else { sql.to_owned() }
     }
 }
 
-/// An open transaction.
-#[async_trait]
-pub trait Transaction: Debug + Send {
-    /// Runs statements as they stand.
-    async fn execute(&mut self, sql: &str) -> Result<u64, sqlx::Error>;
-
-    /// Runs a statement with values for its parameters.
-    async fn execute_with(&mut self, sql: &str, values: &[Bound]) -> Result<u64, sqlx::Error>;
-
-    /// The column `id` of the rows that a statement with parameters returns.
-    async fn ids_with(&mut self, sql: &str, values: &[Bound]) -> Result<Vec<String>, sqlx::Error>;
-
-    async fn commit(self: Box<Self>) -> Result<(), sqlx::Error>;
-
-    async fn rollback(self: Box<Self>) -> Result<(), sqlx::Error>;
-}
+/// The scenarios write one SQL for all databases: names in double quotes, backslashes that mean themselves. The rest is what the pull
+/// statements ask for.
+const SESSION: &str = "SET SESSION sql_mode = CONCAT(@@sql_mode, ',ANSI_QUOTES,NO_BACKSLASH_ESCAPES') \
+                       /*!80000 , cte_max_recursion_depth = 10000000 */; \
+                       SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
 
 /// A database of its own, as an application sees it.
 #[derive(Debug, Clone)]
@@ -89,7 +48,7 @@ pub struct Db {
     pub kind: Kind,
     /// URL or path.
     pub address: String,
-    pub(super) driver: Arc<dyn Driver>,
+    pub(super) pool: Pool,
 }
 
 impl Db {
@@ -116,46 +75,49 @@ impl Db {
 
     /// The PostgreSQL database of this URL.
     pub async fn postgres(url: String) -> Db {
-        let driver = Arc::new(postgres::Driver::connect(&url).await);
-        Db { kind: Kind::Postgres, address: url, driver }
+        Db::open(Kind::Postgres, url).await
     }
 
     /// The MySQL or MariaDB database of this URL.
     pub async fn mysql(url: String) -> Db {
-        let driver = Arc::new(mysql::Driver::connect(&url).await);
-        Db { kind: Kind::Mysql, address: url, driver }
+        Db::open(Kind::Mysql, url).await
     }
 
     /// The database of this URL on the SQL Server of the tests.
     pub async fn sqlserver(url: String) -> Db {
-        let driver = Arc::new(sqlserver::Driver::connect(&url).await);
-        Db { kind: Kind::SqlServer, address: url, driver }
+        Db::open(Kind::SqlServer, url).await
     }
 
     /// The SQLite database in this file.
     pub async fn sqlite(path: &Path) -> Db {
-        let driver = Arc::new(sqlite::Driver::open(path).await);
-        Db { kind: Kind::Sqlite, address: path.display().to_string(), driver }
+        Db::open(Kind::Sqlite, path.display().to_string()).await
     }
 
     /// More connections to the same database, which outlive [`Db::close`].
     pub async fn again(&self) -> Db {
-        match self.kind {
-            Kind::Postgres => Db::postgres(self.address.clone()).await,
-            Kind::Mysql => Db::mysql(self.address.clone()).await,
-            Kind::SqlServer => Db::sqlserver(self.address.clone()).await,
-            Kind::Sqlite => Db::sqlite(Path::new(&self.address)).await,
-        }
+        Db::open(self.kind, self.address.clone()).await
+    }
+
+    async fn open(kind: Kind, address: String) -> Db {
+        let url = if kind == Kind::Sqlite { format!("sqlite:{address}") } else { address.clone() };
+        let pool = Pool::open(&url, PoolOptions { mysql_session: Some(SESSION), patience: PATIENCE }).await.unwrap();
+        Db { kind, address, pool }
     }
 
     /// What a Relay on this database has as `spec.database`.
     pub fn manifest(&self) -> Value {
-        self.driver.manifest()
+        let server = json!({ "urlFrom": { "env": "DATABASE_URL" } });
+        match self.kind {
+            Kind::Postgres => json!({ "postgres": server }),
+            Kind::Mysql => json!({ "mysql": server }),
+            Kind::SqlServer => json!({ "sqlserver": server }),
+            Kind::Sqlite => json!({ "sqlite": { "path": self.address, "busyTimeout": "20s" } }),
+        }
     }
 
     /// Lanes of each table.
     pub fn lanes(&self) -> i64 {
-        self.driver.lanes()
+        if self.kind == Kind::Sqlite { 1 } else { 64 }
     }
 
     /// Runs statements; panics with the text when one fails. Returns the changed rows.
@@ -164,13 +126,24 @@ impl Db {
     }
 
     /// [`Db::execute`] with the error of the database.
-    pub async fn try_execute(&self, sql: &str) -> Result<u64, sqlx::Error> {
-        self.driver.execute(sql).await
+    pub async fn try_execute(&self, sql: &str) -> anyhow::Result<u64> {
+        loop {
+            match self.pool.execute(&self.kind.adapt(sql), &[]).await {
+                // A worker may lock an index and its row in the other order. As any application, this one tries again.
+                Err(error) if self.kind == Kind::Mysql && is_deadlock(&error) && !sql.contains(';') => {}
+                done => return done,
+            }
+        }
     }
 
     /// Rows of a query as objects by column name.
     pub async fn rows(&self, sql: &str) -> Vec<Value> {
-        self.driver.rows(sql).await.unwrap_or_else(|error| panic!("{error}\n{sql}"))
+        let sql = match self.kind {
+            Kind::Postgres => format!("SELECT row_to_json(q)::text FROM ({sql}) q"),
+            kind => kind.adapt(sql),
+        };
+        let rows = self.pool.rows(&sql, &[]).await.unwrap_or_else(|error| panic!("{error}\n{sql}"));
+        rows.iter().map(rows::object).collect()
     }
 
     /// The only row of a query.
@@ -242,7 +215,7 @@ impl Db {
 
     /// A transaction that will write.
     pub async fn begin(&self) -> Tx {
-        Tx(self.driver.begin().await.unwrap())
+        Tx(self.pool.begin().await.unwrap(), self.kind)
     }
 
     /// SQL for now plus so many seconds, which may be negative.
@@ -252,17 +225,17 @@ impl Db {
 
     /// Closes the connections of the test.
     pub async fn close(&self) {
-        self.driver.close().await;
+        self.pool.close().await;
     }
 }
 
 /// An open transaction; it is rolled back when dropped.
 #[derive(Debug)]
-pub struct Tx(pub(super) Box<dyn Transaction>);
+pub struct Tx(pub(super) Transaction, Kind);
 
 impl Tx {
     pub async fn execute(&mut self, sql: &str) -> u64 {
-        self.0.execute(sql).await.unwrap_or_else(|error| panic!("{error}\n{sql}"))
+        self.0.connection.execute(&self.1.adapt(sql), &[]).await.unwrap_or_else(|error| panic!("{error}\n{sql}"))
     }
 
     /// Inserts a row and returns its id.

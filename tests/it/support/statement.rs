@@ -2,39 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Db, Kind, Tx};
-
-/// A value that is bound to a parameter.
-#[derive(Debug, Clone)]
-pub enum Bound {
-    Text(String),
-    Number(i64),
-    Null,
-}
-
-impl From<&str> for Bound {
-    fn from(text: &str) -> Bound {
-        Bound::Text(text.to_owned())
-    }
-}
-
-impl From<i64> for Bound {
-    fn from(number: i64) -> Bound {
-        Bound::Number(number)
-    }
-}
-
-/// A query of whatever database with its values in order; a null is one of text, which every statement casts.
-macro_rules! bound {
-    ($sql:expr, $values:expr) => {
-        $values.iter().fold(sqlx::query(AssertSqlSafe($sql.to_owned())), |query, value| match value {
-            Bound::Text(text) => query.bind(text.clone()),
-            Bound::Number(number) => query.bind(*number),
-            Bound::Null => query.bind(Option::<String>::None),
-        })
-    };
-}
-pub(super) use bound;
+use super::{Bound, Db, Kind, Tx, rows::ids};
 
 /// A statement with parameters `:name`, as files of `clients/sql` have them. Where a database needs several for it, they run one after the
 /// other in one transaction.
@@ -69,7 +37,7 @@ impl Part {
             sql.push_str(&kind.dialect().parameter(number + 1));
         }
         sql.push_str(rest);
-        Part { sql, parameters }
+        Part { sql: kind.adapt(&sql), parameters }
     }
 
     fn values(&self, given: &[(&str, Bound)]) -> Vec<Bound> {
@@ -98,7 +66,7 @@ impl Statement {
         assert_eq!(given.len(), self.parameters().len(), "{:?}", self.parameters());
         let (last, before) = self.0.split_last().unwrap();
         for part in before {
-            let done = tx.0.execute_with(&part.sql, &part.values(given)).await;
+            let done = tx.0.connection.execute(&part.sql, &part.values(given)).await;
             done.unwrap_or_else(|error| panic!("{error}\n{}", part.sql));
         }
         last
@@ -115,14 +83,14 @@ impl Statement {
     /// Runs it in this transaction.
     pub async fn run_in(&self, tx: &mut Tx, given: &[(&str, Bound)]) -> u64 {
         let last = self.prepare(tx, given).await;
-        let done = tx.0.execute_with(&last.sql, &last.values(given)).await;
+        let done = tx.0.connection.execute(&last.sql, &last.values(given)).await;
         done.unwrap_or_else(|error| panic!("{error}\n{}", last.sql))
     }
 
     /// Runs a text with its own transaction; returns the column `id` of its rows.
-    pub async fn try_ids(&self, db: &Db, given: &[(&str, Bound)]) -> Result<Vec<String>, sqlx::Error> {
+    pub async fn try_ids(&self, db: &Db, given: &[(&str, Bound)]) -> anyhow::Result<Vec<String>> {
         let [only] = &self.0[..] else { panic!("several statements") };
-        db.driver.ids_with(&only.sql, &only.values(given)).await
+        db.pool.rows(&only.sql, &only.values(given)).await.map(ids)
     }
 
     /// Runs it in a transaction of its own; returns the column `id` of its rows.
@@ -138,7 +106,7 @@ impl Statement {
         }
         let mut tx = db.begin().await;
         let last = self.prepare(&mut tx, given).await;
-        let ids = tx.0.ids_with(&last.sql, &last.values(given)).await;
+        let ids = tx.0.connection.rows(&last.sql, &last.values(given)).await.map(ids);
         tx.commit().await;
         ids.unwrap_or_else(|error| panic!("{error}\n{}", last.sql))
     }

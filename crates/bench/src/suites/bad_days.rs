@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::ensure;
+use queuebox_sql_client::Kind;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -16,7 +17,6 @@ use super::{
 };
 use crate::{
     database::Database,
-    kind::Kind,
     process::{Process, Program},
     relay::{HELD_TOPIC, TOPIC},
     report::Measured,

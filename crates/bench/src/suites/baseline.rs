@@ -7,7 +7,8 @@ use std::{
 };
 
 use anyhow::{Context, bail};
-use sqlx::{Executor, Row};
+use queuebox_sql_client::{Connection, Kind};
+use sqlx::Row;
 use tokio::process::Command;
 use uuid::Uuid;
 
@@ -15,7 +16,6 @@ use super::{PATIENCE, Spent, Stage};
 use crate::{
     OtherRelay,
     database::Database,
-    kind::Kind,
     mysql,
     relay::{Plan, TOPIC, Wish},
     report::Measured,
@@ -37,21 +37,13 @@ const MARK: &str = "UPDATE claim_outbox SET state = 'sent', updated_at = now(), 
 /// A table as the classic installation has it: QueueBox's own columns and indexes, pages filled.
 async fn table(stage: &Stage<'_>, database: &Database, count: u64) -> anyhow::Result<()> {
     Plan::new(&Wish { database: database.url.clone(), ..Wish::default() })?.migrate().await?;
-    match database.kind {
-        Kind::Postgres => {
-            database.connect().await?.execute("CREATE TABLE claim_outbox (LIKE outbox INCLUDING ALL)").await?;
-        }
-        Kind::Mysql => {
-            mysql::connect(&database.url).await?.execute("CREATE TABLE claim_outbox LIKE outbox").await?;
-        }
-        Kind::SqlServer => {
-            let mut app = sqlserver::connect(&database.url).await?;
-            sqlserver::run(&mut app, "EXEC sp_rename N'outbox', N'claim_outbox', N'OBJECT'").await?;
-        }
-        Kind::Sqlite => {
-            sqlite::connect(&database.url).await?.execute("ALTER TABLE outbox RENAME TO claim_outbox").await?;
-        }
-    }
+    let sql = match database.kind {
+        Kind::Postgres => "CREATE TABLE claim_outbox (LIKE outbox INCLUDING ALL)",
+        Kind::Mysql => "CREATE TABLE claim_outbox LIKE outbox",
+        Kind::SqlServer => "EXEC sp_rename N'outbox', N'claim_outbox', N'OBJECT'",
+        Kind::Sqlite => "ALTER TABLE outbox RENAME TO claim_outbox",
+    };
+    Connection::open(&database.url).await?.run(sql).await?;
     database.fill(Rows { table: "claim_outbox", count, keys: stage.options.keys, key_prefix: "k", topic: TOPIC }).await
 }
 

@@ -7,22 +7,17 @@ use std::{
 
 use anyhow::Context;
 use futures::future::try_join_all;
+use queuebox_sql_client::{Bound, Connection};
 use serde_json::json;
-use sqlx::{Connection, Executor, MySqlConnection, PgConnection, SqliteConnection};
 
 use super::{PATIENCE, Spent, Stage, Suite};
 use crate::{
     database::Database,
-    kind::Kind,
-    mysql,
     relay::{Plan, TOPIC, Wish},
     report::Measured,
     sink::Seen,
-    sqlite, sqlserver,
     traffic::{Aside, Receiver},
 };
-
-const INSERT: &str = "INSERT INTO outbox (topic, key, payload) SELECT $1, 'k' || ($2 % $3), jsonb_build_object('n', $2, 'fill', repeat('x', 470))";
 
 /// Long enough for a worker to become idle in between.
 const PAUSE: Duration = Duration::from_millis(300);
@@ -56,12 +51,7 @@ pub async fn latency(stage: &Stage<'_>, database: &Database) -> anyhow::Result<M
 }
 
 /// An application's connection.
-pub enum App {
-    Postgres(PgConnection),
-    Mysql(MySqlConnection),
-    Sqlite(SqliteConnection),
-    SqlServer(Box<queuebox_sqlserver::Connection>),
-}
+pub struct App(Connection);
 
 impl App {
     pub async fn connect(database: &Database) -> anyhow::Result<Self> {
@@ -69,49 +59,36 @@ impl App {
     }
 
     async fn connect_to(url: &str) -> anyhow::Result<Self> {
-        Ok(match Kind::of(url).context("unknown kind of database")? {
-            Kind::Postgres => Self::Postgres(PgConnection::connect(url).await?),
-            Kind::Mysql => Self::Mysql(mysql::connect(url).await?),
-            Kind::SqlServer => Self::SqlServer(Box::new(sqlserver::connect(url).await?)),
-            Kind::Sqlite => Self::Sqlite(sqlite::connect(url).await?),
-        })
+        Connection::open(url).await.map(Self)
     }
 
     pub async fn execute(&mut self, sql: &str) -> anyhow::Result<()> {
-        let text = sqlx::AssertSqlSafe(sql.to_owned());
-        match self {
-            Self::Postgres(app) => app.execute(text).await.map(drop)?,
-            Self::Mysql(app) => app.execute(text).await.map(drop)?,
-            Self::Sqlite(app) => app.execute(text).await.map(drop)?,
-            Self::SqlServer(app) => sqlserver::run(app, sql).await.map(drop)?,
-        }
-        Ok(())
+        self.0.run(sql).await
     }
 
     /// Begins a transaction. On PostgreSQL and MySQL it keeps the snapshot of its first statement.
     pub async fn begin(&mut self) -> anyhow::Result<()> {
-        let sql = match self {
-            Self::Postgres(_) => "BEGIN ISOLATION LEVEL REPEATABLE READ",
-            Self::Mysql(_) => "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; BEGIN",
-            Self::Sqlite(_) | Self::SqlServer(_) => "BEGIN TRANSACTION",
+        let sql = match self.0 {
+            Connection::Postgres(_) => "BEGIN ISOLATION LEVEL REPEATABLE READ",
+            Connection::Mysql(_) => "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; BEGIN",
+            Connection::Sqlite(_) | Connection::SqlServer(_) => "BEGIN TRANSACTION",
         };
         self.execute(sql).await
     }
 
+    /// Inserts one message with a number, by a prepared statement.
     pub async fn insert(&mut self, number: u64, keys: u64) -> anyhow::Result<()> {
-        match self {
-            Self::Postgres(app) => insert(app, number, keys).await,
-            Self::Mysql(app) => mysql::insert(app, TOPIC, i64::try_from(number)?, i64::try_from(keys)?).await,
-            Self::Sqlite(app) => sqlite::insert(app, TOPIC, i64::try_from(number)?, i64::try_from(keys)?).await,
-            Self::SqlServer(app) => sqlserver::insert(app, TOPIC, i64::try_from(number)?, i64::try_from(keys)?).await,
-        }
+        let sql = match self.0 {
+            Connection::Postgres(_) => "INSERT INTO outbox (topic, key, payload) VALUES ($1, $2, $3::jsonb)",
+            Connection::Mysql(_) => "INSERT INTO outbox (topic, `key`, payload) VALUES (?, ?, ?)",
+            Connection::Sqlite(_) => "INSERT INTO outbox (topic, key, payload) VALUES (?, ?, ?)",
+            Connection::SqlServer(_) => "INSERT INTO outbox (topic, [key], payload) VALUES (@P1, @P2, @P3)",
+        };
+        let key = format!("k{}", number % keys.max(1));
+        let payload = format!(r#"{{"n":{number},"fill":"{}"}}"#, "x".repeat(470));
+        let values = [TOPIC.into(), Bound::Text(key), Bound::Text(payload)];
+        self.0.rows(sql, &values).await.context("cannot insert").map(drop)
     }
-}
-
-async fn insert(app: &mut PgConnection, number: u64, keys: u64) -> anyhow::Result<()> {
-    let (number, keys) = (i64::try_from(number)?, i64::try_from(keys)?);
-    sqlx::query(INSERT).bind(TOPIC).bind(number).bind(keys).execute(app).await.context("cannot insert")?;
-    Ok(())
 }
 
 pub fn between(sent: &HashMap<u64, Instant>, seen: &Seen) -> Vec<f64> {
@@ -137,10 +114,10 @@ async fn steady(stage: &Stage<'_>, database: &Database, held: bool) -> anyhow::R
     database.require_postgres()?;
     let plan = Plan::new(&Wish { database: database.url.clone(), ..Wish::default() })?;
     plan.migrate().await?;
-    let mut holder = database.connect().await?;
+    let mut holder = Connection::open(&database.url).await?;
     if held {
-        holder.execute("BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
-        holder.execute("SELECT count(*) FROM outbox").await?;
+        holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
+        holder.run("SELECT count(*) FROM outbox").await?;
     }
     let options = stage.options;
     let load = Load::new(options.snapshot_rate, options.snapshot_rate * options.snapshot_seconds, options.keys);
@@ -156,7 +133,7 @@ async fn steady(stage: &Stage<'_>, database: &Database, held: bool) -> anyhow::R
     let name = if held { "snapshot-held" } else { "snapshot-free" };
     let measured = Measured::new(name, count, seen.verdict()?).latencies(between(&sent, &seen));
     let measured = spent.end(measured, database, aside.cpu()).await?;
-    holder.close().await?;
+    holder.close().await;
     let poll = Measured { suite: format!("{name}-poll"), p50_ms, p99_ms, ..measured.clone() };
     Ok([measured, poll])
 }

@@ -3,24 +3,23 @@
 use std::time::Duration;
 
 use queuebox_testkit::eventually;
-use sqlx::Executor as _;
 
-use super::{Database, mysql, postgres};
+use super::{mysql, postgres};
 
 #[tokio::test]
 async fn the_victim_takes_effect_once_on_mysql() {
     let database = mysql().await;
-    let Database::Mysql(pool, _) = &database else { panic!("not MySQL") };
+    let pool = &database.pool;
     database.execute("CREATE TABLE counters (id INT PRIMARY KEY, n INT DEFAULT 0)", &[]).await.unwrap();
     database.execute("INSERT INTO counters (id) VALUES (1), (2), (3), (4), (5), (6), (7), (8)", &[]).await.unwrap();
     let mut other = pool.begin().await.unwrap();
     // MySQL rolls back the transaction that has changed fewer rows, so this one wins.
-    other.execute("UPDATE counters SET n = n + 10 WHERE id >= 2").await.unwrap();
+    other.connection.run("UPDATE counters SET n = n + 10 WHERE id >= 2").await.unwrap();
     let winner = async {
         let held = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED; SELECT 1 FROM counters WHERE id = 1 AND n = 1";
-        let look = async || pool.fetch_optional(held).await.unwrap();
+        let look = async || pool.rows(held, &[]).await.unwrap().pop();
         eventually("the victim holds the first row", Duration::from_secs(30), look).await;
-        other.execute("UPDATE counters SET n = n + 10 WHERE id = 1").await.unwrap();
+        other.connection.run("UPDATE counters SET n = n + 10 WHERE id = 1").await.unwrap();
         other.commit().await.unwrap();
     };
     let (changed, ()) = tokio::join!(database.execute("UPDATE counters SET n = n + 1", &[]), winner);

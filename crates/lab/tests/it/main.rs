@@ -139,7 +139,7 @@ mod lab_leaves_other_tables_alone {
 
     async fn it_is_refused(database: Database, tables: &str) {
         // Case matters in names of tables on MySQL only.
-        let orders = if matches!(database, Database::Mysql(..)) { "orders" } else { "Orders" };
+        let orders = if database.kind == queuebox_sql_client::Kind::Mysql { "orders" } else { "Orders" };
         database.execute(&format!("CREATE TABLE {orders} (id INTEGER, status VARCHAR(20))"), &[]).await.unwrap();
         database.execute("INSERT INTO orders VALUES (7, 'placed')", &[]).await.unwrap();
         let before = database.number(tables).await.unwrap();

@@ -1,6 +1,6 @@
 //! Which database a URL names.
 
-/// The kinds of databases that the benchmarks run on.
+/// The kinds of databases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Postgres,
