@@ -105,7 +105,8 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
       const run = (tx: Tx): Promise<void> => {
         const plain = driver.session(tx);
         const session: Session = { ...plain, query: (...given) => limit(plain.query(...given)), execute: (...given) => limit(plain.execute(...given)) };
-        const complete = (parameters: Parameters): Promise<number> => execute(session, "complete", parameters, timeoutMs);
+        // The guard has just seen that the connection is free, so this may wait for a lock as long as it must.
+        const complete = (parameters: Parameters): Promise<number> => execute(plain, "complete", parameters, timeoutMs);
         working = guard(session, signal, claimed, (gate, checked) => work(driver.gate?.(tx, gate) ?? tx, checked), complete);
         return working.finally(() => claimed && running.delete(claimed));
       };

@@ -51,6 +51,7 @@ function gateKysely<Builder extends object>(builder: Builder, gate: Gate, dialec
     // Kysely 0.29.0 still takes a query during the rollback, and runs it afterwards.
     if (!gate.isOpen && String(name).startsWith("execute")) return Promise.reject(gate.refusal());
     if (name === "$call") return (given[0] as Method)(gateKysely(builder, gate, dialect));
+    if (name === "$if" && given[0]) return (given[1] as Method)(gateKysely(builder, gate, dialect));
     const result = call(...given);
     if (result instanceof Promise && String(name).startsWith("execute")) gate.track(result);
     if (!property(result, Symbol.asyncIterator)) return property(result, "withPlugin") ? gateKysely(result as object, gate, dialect) : result;

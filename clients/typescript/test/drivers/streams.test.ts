@@ -5,7 +5,7 @@ import { finished } from "node:stream/promises";
 import { suite, type TestContext, test } from "node:test";
 
 import type { Knex } from "knex";
-import { type Kysely, sql } from "kysely";
+import { CompiledQuery, type Kysely, type QueryExecutor, sql } from "kysely";
 import type { Connection } from "mysql2";
 import type { PoolClient } from "pg";
 import copy from "pg-copy-streams";
@@ -69,6 +69,13 @@ const streams: Record<string, Record<string, Open>> = {
   Kysely: {
     stream: (tx: Kysely<object>) => tx.withSchema("shop").selectFrom(sql.raw(`(${ROWS})`).as("r")).selectAll().stream(),
     "stream in $call": (tx: Kysely<object>) => tx.selectFrom(sql.raw(`(${ROWS})`).as("r")).selectAll().$call((query) => ({ rows: query.stream() })).rows,
+    "stream in $if": (tx: Kysely<object>) =>
+      new Promise((resolve) => {
+        tx.selectFrom(sql.raw(`(${ROWS})`).as("r")).selectAll().$if(true, (query) => {
+          resolve(query.stream());
+          return query;
+        });
+      }),
   },
 };
 
@@ -155,14 +162,11 @@ test("32 a stream that the worker cannot see costs the connection and the attemp
   const database = await databases.postgresql();
   await receive(database, null);
   const { inbox } = drivers.postgresql.Kysely(database.address);
-  let hidden: AsyncIterableIterator<unknown> | undefined;
   const worker = new InboxWorker({ ...inbox, evict: async () => [] }, { source: "orders", leaseMs: 6000, maxAttempts: 1, log: () => {} });
   const handling = worker.handleDue(async (_, tx) => {
-    (tx as Kysely<{ inbox: object }>).selectFrom("inbox").selectAll().$if(true, (query) => {
-      hidden = query.stream(1);
-      return query;
-    });
-    await hidden?.next();
+    const executor = (tx as unknown as { getExecutor(): QueryExecutor }).getExecutor();
+    // The connection below Kysely's executor has no stand-in.
+    await executor.provideConnection((connection) => connection.streamQuery(CompiledQuery.raw(ROWS), 1).next());
   });
   await assert.rejects(handling, /close each cursor and stream/);
   await eventually("the transaction ends", async () => (await namedSessions(database)) === 0);

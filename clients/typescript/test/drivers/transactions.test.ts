@@ -95,3 +95,12 @@ suite("transactions", { concurrency: 5 }, () => {
     }
   }
 });
+
+test("the worker waits for a slow completion, however many leases that takes", async () => {
+  const database = await databases.postgresql();
+  await database.sql(`CREATE FUNCTION linger() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(9); RETURN NULL; END';
+    CREATE TRIGGER slow AFTER UPDATE ON inbox FOR EACH ROW WHEN (NEW.state = 'processed') EXECUTE FUNCTION linger()`);
+  await receive(database, null);
+  const { inbox } = drivers.postgresql.Kysely(database.address);
+  assert.equal(await new InboxWorker({ ...inbox, evict: async () => [] }, { source: "orders", leaseMs: 4000 }).handleDue(() => {}), 1);
+});
