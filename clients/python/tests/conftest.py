@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import os
 import sqlite3
+import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from functools import cache
@@ -67,6 +68,13 @@ def addresses(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
 
 def tables(kind: str) -> str:
     return Path(os.environ[f"QUEUEBOX_TEST_{kind}_TABLES"]).read_text().strip()
+
+
+def eventually(probe: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 180
+    while not probe():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
 
 
 async def done(result: Any) -> Any:

@@ -4,8 +4,6 @@ import asyncio
 import json
 import re
 import threading
-import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
@@ -13,7 +11,7 @@ from typing import Any
 import psycopg
 import pytest
 import stacks
-from conftest import Shop, done, only
+from conftest import Shop, done, eventually, only
 from django.db import IntegrityError, transaction
 from sqlalchemy import create_engine
 from sqlalchemy.orm import sessionmaker
@@ -23,13 +21,6 @@ from queuebox.sqlalchemy import from_sessionmaker
 
 # After this many attempts the next one is minutes away, so a slow test cannot reach it.
 LATE = "UPDATE inbox SET attempt = 10"
-
-
-def eventually(probe: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 180
-    while not probe():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
 
 
 def test_a_handler_that_writes_through_the_orm_and_then_fails_leaves_nothing(shop: Shop) -> None:

@@ -5,12 +5,11 @@ from typing import Any
 
 import pytest
 import stacks
-from conftest import Shop, django_shipments, done, only
+from conftest import Shop, django_shipments, done, eventually, only
 from django.db import transaction
 from sqlalchemy import create_engine
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session, sessionmaker
-from test_handlers import eventually
 
 from queuebox import Message
 from queuebox.sqlalchemy import from_async_sessionmaker, from_sessionmaker

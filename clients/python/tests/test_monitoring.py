@@ -4,12 +4,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from uuid import uuid4
 
-from conftest import Shop, done, only
+from conftest import Shop, done, eventually, only
 from opentelemetry.propagate import inject
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.trace import use_span
 from sqlalchemy import Engine, event
-from test_handlers import eventually
 
 from queuebox import Message, OutboxMessage
 

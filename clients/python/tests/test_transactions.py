@@ -1,27 +1,18 @@
 """Isolation levels, lost connections and the hooks of frameworks."""
 
 import threading
-import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
 
 import pytest
-from conftest import Shop, done, only
+from conftest import Shop, done, eventually, only
 from django.db import close_old_connections, transaction
 from sqlalchemy import event
 
 from queuebox import Message
 
 SHIP_LEVEL = "INSERT INTO shipments SELECT {} WHERE current_setting('transaction_isolation') = 'serializable'"
-
-
-def eventually(probe: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 180
-    while not probe():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
 
 
 @only("postgresql")

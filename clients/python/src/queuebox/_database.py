@@ -50,6 +50,8 @@ class Adapter(ABC, Generic[Tx]):
     connections: int | None = None
     """The size of the pool, if it has a limit."""
     default_schema: str | None = None
+    runs_hooks: bool = False
+    """Whether the framework runs hooks after a commit."""
 
     @abstractmethod
     def begin(self) -> AbstractAsyncContextManager[Transaction[Tx]]:

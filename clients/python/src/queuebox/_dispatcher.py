@@ -113,7 +113,7 @@ class Dispatcher:
         pool = self._inbox.adapter.connections
         limit = (pool - self._options.max_concurrency) // 2 if pool else MAX_HOOKS
         kept: list[Attempt] = []
-        while True:
+        while self._inbox.adapter.runs_hooks:
             await asyncio.sleep(HOOK_TIME / 2)
             now = time.monotonic()
             slow = [it for it in self._running if it.committed_at and now - it.committed_at > HOOK_TIME]

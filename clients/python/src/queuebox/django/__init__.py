@@ -119,6 +119,8 @@ class _Transaction(Transaction[BaseDatabaseWrapper]):
 
 
 class _Adapter(Adapter[BaseDatabaseWrapper]):
+    runs_hooks = True
+
     def __init__(self, using: str) -> None:
         if using not in connections:
             raise ValueError(f"database: unsupported value {using!r}: must be one of {', '.join(connections)}")
