@@ -59,7 +59,7 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 	}
 	ctx, end := w.trace(ctx, message)
 	defer func() { end(err) }()
-	tx, name, err := w.beginNamed(ctx, w.options.Isolation, row.ID, row.token)
+	tx, name, err := w.beginNamed(ctx, w.options.Isolation, row)
 	if err != nil {
 		return err
 	}

@@ -30,8 +30,8 @@ const maxProbes = 10
 
 var errRestart = errors.New("the attempt starts again, with another name for its transaction")
 
-// beginNamed begins the transaction of a handler, or without id and token that of a claim.
-func (w *InboxWorker) beginNamed(ctx context.Context, level sql.IsolationLevel, id, token string) (transaction, sessionName, error) {
+// beginNamed begins the transaction of a handler, or with an empty row that of a claim.
+func (w *InboxWorker) beginNamed(ctx context.Context, level sql.IsolationLevel, row *claimedRow) (transaction, sessionName, error) {
 	var name sessionName
 	tx, err := w.db.begin(ctx, level)
 	if err != nil {
@@ -39,9 +39,9 @@ func (w *InboxWorker) beginNamed(ctx context.Context, level sql.IsolationLevel, 
 	}
 	switch w.options.Dialect {
 	case PostgreSQL:
-		name, err = w.nameOnPostgreSQL(ctx, tx, id, token)
+		name, err = w.nameOnPostgreSQL(ctx, tx, row)
 	case MySQL:
-		name, err = w.nameOnMySQL(ctx, tx, token)
+		name, err = w.nameOnMySQL(ctx, tx, row.token)
 	case SQLServer:
 		if level > sql.LevelReadCommitted {
 			name.remove = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED"
@@ -53,11 +53,13 @@ func (w *InboxWorker) beginNamed(ctx context.Context, level sql.IsolationLevel, 
 	return tx, name, err
 }
 
-func (w *InboxWorker) nameOnPostgreSQL(ctx context.Context, tx transaction, id, token string) (sessionName, error) {
+func (w *InboxWorker) nameOnPostgreSQL(ctx context.Context, tx transaction, row *claimedRow) (sessionName, error) {
+	id, token := row.ID, row.token
 	given := parameters{"id": id, "token": token}
 	locks, kill := w.statements["name"][0], w.statements["kill"][0]
 	name := sessionName{kill: kill.text, killArguments: kill.arguments(given)}
-	name.isProbe = w.options.Isolation == sql.LevelDefault && w.probes.Add(1) <= maxProbes
+	name.isProbe = w.options.Isolation == sql.LevelDefault &&
+		(w.probes.Add(1) <= maxProbes || row.Attempt > 0 && w.retryProbes.Add(1) <= maxProbes)
 	name.hasSnapshot = !name.isProbe && !w.avoidsSnapshot.Load()
 	if !name.hasSnapshot {
 		return name, tx.execAll(ctx, "SET LOCAL queuebox.handler = 'on'", fmt.Sprintf("SET LOCAL application_name = 'queuebox %s %.8s'", id, token))

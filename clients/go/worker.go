@@ -49,6 +49,7 @@ type InboxWorker struct {
 	// avoidsSnapshot is set once handlers on PostgreSQL are known to need a transaction in which no query has run.
 	avoidsSnapshot atomic.Bool
 	probes         atomic.Int64
+	retryProbes    atomic.Int64
 	uuids          atomic.Pointer[uuidLayout]
 }
 
@@ -187,7 +188,7 @@ func (w *InboxWorker) claim(ctx context.Context, count int) ([]*claimedRow, erro
 	if len(claim) == 1 {
 		return query(ctx, w.db, claim[0], given, claimed)
 	}
-	tx, name, err := w.beginNamed(ctx, sql.LevelDefault, "", "")
+	tx, name, err := w.beginNamed(ctx, sql.LevelDefault, &claimedRow{})
 	if err != nil {
 		return nil, err
 	}

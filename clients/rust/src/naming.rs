@@ -20,14 +20,16 @@ pub(crate) enum Naming {
 #[derive(Debug, Default)]
 pub(crate) struct Namings {
     probes: AtomicI64,
+    retry_probes: AtomicI64,
     avoids_snapshot: AtomicBool,
 }
 
 impl Namings {
-    pub(crate) fn next(&self, has_isolation: bool) -> Naming {
+    pub(crate) fn next(&self, has_isolation: bool, is_retry: bool) -> Naming {
+        let take = |probes: &AtomicI64| probes.fetch_add(1, Relaxed) < PROBES;
         if self.avoids_snapshot.load(Relaxed) {
             Naming::ApplicationName
-        } else if !has_isolation && self.probes.fetch_add(1, Relaxed) < PROBES {
+        } else if !has_isolation && (take(&self.probes) || is_retry && take(&self.retry_probes)) {
             Naming::Probe
         } else {
             Naming::Locks

@@ -33,7 +33,8 @@ impl<D: InboxDatabase> Session<D> {
             None => worker.database.begin().await?,
         };
         let transaction = Some(Lent::new(transaction));
-        let naming = (D::DIALECT == Dialect::PostgreSql).then(|| worker.namings.next(worker.isolation.is_some()));
+        let naming = (D::DIALECT == Dialect::PostgreSql)
+            .then(|| worker.namings.next(worker.isolation.is_some(), row.attempt > 0));
         let mut session = Self { worker: worker.clone(), transaction, kill: None, unname: None, naming };
         let mut tx = session.borrow().await?;
         session.kill = match session.name(&mut tx.0, row).await? {

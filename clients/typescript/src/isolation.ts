@@ -14,6 +14,7 @@ export class EarlySnapshotError extends Error {}
 /** Chooses how a worker names its transactions on PostgreSQL. clients/sql/README.md has the rule. */
 export class Naming {
   #probesLeft = 10;
+  #retryProbesLeft = 10;
   #avoidsSnapshot = false;
   readonly #log: (line: string) => void;
 
@@ -21,8 +22,9 @@ export class Naming {
     this.#log = log;
   }
 
-  next(isolation?: IsolationLevel): Pick<Claim, "usesApplicationName" | "noteLevel"> {
-    if (isolation || this.#probesLeft-- <= 0) return { usesApplicationName: this.#avoidsSnapshot };
+  next(isRetry: boolean, isolation?: IsolationLevel): Pick<Claim, "usesApplicationName" | "noteLevel"> {
+    const isProbe = this.#probesLeft-- > 0 || (isRetry && this.#retryProbesLeft-- > 0);
+    if (isolation || !isProbe) return { usesApplicationName: this.#avoidsSnapshot };
     return { usesApplicationName: true, noteLevel: (level) => this.learn(level !== "read committed") };
   }
 

@@ -111,6 +111,15 @@ suite("transactions", { concurrency: 6, skip: Boolean(process.env.QUEUEBOX_TEST_
     });
   }
 
+  // Its first attempt has failed with an error in which the worker could not see the cause.
+  testEach("36 a repeated message may begin with SET TRANSACTION after others did not", ["postgresql"], async ({ database, start }) => {
+    await insert(database, [{}, { steps: [setTransaction, writeLevel] }]);
+    await database.sql("UPDATE inbox SET attempt = 1 WHERE idempotency_key = 'k1'");
+    const worker = start({ handleDue: true, maxConcurrency: 1 });
+    await worker.exited();
+    assert.deepEqual([await effects(database), worker.messages().length], [[...keys(2), "serializable"], 2]);
+  });
+
   for (const [what, options, ending, names] of [
     ["no attempt with the option isolation", { isolation: "read committed" }, [], 0],
     ["only ten attempts of a handler that always fails", {}, [{ do: "dead", text: "no" }], 10],

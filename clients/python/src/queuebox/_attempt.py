@@ -166,8 +166,8 @@ class Attempt:
             # A write in front keeps every other writer out, so no other worker can take over the message.
             await inbox.change(tx, "renew", self.row)
         is_postgresql = inbox.dialect == "postgresql"
-        is_probe = is_postgresql and not self._options.isolation and inbox.naming.probes_left > 0
-        inbox.naming.probes_left -= 1
+        is_retry = self.row["attempt"] > 0
+        is_probe = is_postgresql and not self._options.isolation and inbox.naming.begins_probe(is_retry=is_retry)
         may_query = is_postgresql and not is_probe and not inbox.naming.avoids_snapshot
         await set_mark(inbox.dialect, tx, claim_of(self.row), may_query=may_query)
         failure = self._cause or await self._call(handler, message, tx)

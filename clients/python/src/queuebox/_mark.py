@@ -30,7 +30,17 @@ class Naming:
     """How a worker names its transactions on PostgreSQL. clients/sql/README.md has the rule."""
 
     probes_left: int = 10
+    retry_probes_left: int = 10
     avoids_snapshot: bool = False
+
+    def begins_probe(self, *, is_retry: bool) -> bool:
+        if self.probes_left > 0:
+            self.probes_left -= 1
+        elif is_retry and self.retry_probes_left > 0:
+            self.retry_probes_left -= 1
+        else:
+            return False
+        return True
 
 
 async def set_mark(dialect: str, tx: Transaction[Any], claim: Row, *, may_query: bool) -> None:

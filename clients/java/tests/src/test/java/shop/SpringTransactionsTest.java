@@ -31,6 +31,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.transaction.InvalidIsolationLevelException;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
@@ -79,6 +80,15 @@ class SpringTransactionsTest {
         public void handle(InboxMessage message, Connection tx) throws Exception {
             super.handle(message, tx);
             Thread.sleep(1_500);
+        }
+    }
+
+    @InboxSource("orders")
+    static class SerializableCredit extends Credit {
+        @Override
+        @Transactional(isolation = Isolation.SERIALIZABLE)
+        public void handle(InboxMessage message, Connection tx) {
+            bank.credit();
         }
     }
 
@@ -152,6 +162,29 @@ class SpringTransactionsTest {
             context.getBean(InboxWorkers.class).start();
             Databases.eventually(() -> query(pool, "SELECT state FROM inbox").equals(List.of("processed")));
             assertEquals(List.of("serializable", "serializable"), query(pool, "SELECT * FROM levels"));
+        }
+    }
+
+    @Test
+    void annotationYieldsWithAWarningIfTheTransactionBeginsWithAQuery(CapturedOutput log) throws Exception {
+        try (var pool = Databases.create("postgresql", null)) {
+            var withTenant = new DelegatingDataSource(pool) {
+                @Override
+                public Connection getConnection() throws SQLException {
+                    var connection = super.getConnection();
+                    connection.setAutoCommit(false);
+                    connection.createStatement().execute("SELECT set_config('shop.tenant', '7', true)");
+                    return connection;
+                }
+            };
+            Databases.update(pool, "CREATE TABLE levels (level TEXT)");
+            Databases.receive(pool, "1", "1");
+            try (var context = SpringTest.start(withTenant, OPTION + "lease=10m", Bank.class, SerializableCredit.class,
+                    SpringHooksTest.Manager.class, QueueBoxAutoConfiguration.class)) {
+                assertEquals(1, context.getBean(InboxWorkers.class).handleDue());
+            }
+            assertEquals(List.of("read committed", "10"), query(pool, "SELECT DISTINCT level, attempt FROM levels, inbox"));
+            assertEquals(1, StringUtils.countOccurrencesOf(log.getAll(), "cannot set the isolation level that the handler declares"));
         }
     }
 

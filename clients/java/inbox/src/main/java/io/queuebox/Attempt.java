@@ -190,13 +190,13 @@ final class Attempt {
     }
 
     private void callHandler(InboxHandler handler, Connection tx) throws Exception {
-        options.transactions().beforeHandler(inbox.isolate(tx, options.level()), this::beforeHooks);
+        options.transactions().beforeHandler(inbox.isolateHandler(tx), this::beforeHooks);
         removeName = inbox.sessions.name(tx, row.token());
         // On SQLite a write in front keeps every other writer out, so no other worker can take over the message.
         if (inbox.dialect == Dialect.SQLITE && !inbox.change(tx, "renew", row, Map.of())) {
             throw Lease.takenOver();
         }
-        boolean isProbe = inbox.sessions.beginsProbe();
+        boolean isProbe = inbox.sessions.beginsProbe(row.attempt() > 0);
         boolean mayQuery = inbox.dialect == Dialect.POSTGRESQL && !isProbe && !inbox.sessions.avoidsSnapshot.get();
         var mark = TransactionMark.set(inbox, tx, row, mayQuery);
         allowCancellation(tx);

@@ -8,6 +8,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /** The worker's own statements and transactions. */
@@ -24,6 +25,7 @@ final class InboxTable {
     /** It is known from the first connection on, since a worker may start while its database is down. */
     volatile Dialect dialect;
     private final Map<String, List<Sql>> statements = new ConcurrentHashMap<>();
+    private final AtomicBoolean ignoresDeclaredLevel = new AtomicBoolean();
 
     InboxTable(Options options, Failures failures) {
         this.options = options;
@@ -72,6 +74,22 @@ final class InboxTable {
             }
         }
         return wanted;
+    }
+
+    /** Sets a handler's level. One that only its annotation asks for must not stop a handler that has worked without it. */
+    Integer isolateHandler(Connection tx) throws SQLException {
+        try {
+            return isolate(tx, ignoresDeclaredLevel.get() ? null : options.level());
+        } catch (SQLException error) {
+            if (options.isolation() != null || dialect != Dialect.POSTGRESQL || !"25001".equals(error.getSQLState())) {
+                throw error;
+            }
+            if (!ignoresDeclaredLevel.getAndSet(true)) {
+                failures.log(Level.WARNING, "cannot set the isolation level that the handler declares, because its transaction begins "
+                        + "with a query; it runs at the connection's level, so set that in the pool", null, null);
+            }
+            throw new AttemptException(AttemptException.Kind.RESTARTED, "the transaction begins with a query", null);
+        }
     }
 
     List<ClaimedRow> claim(int count) throws Exception {

@@ -14,6 +14,7 @@ final class Sessions {
     /** Whether the first query of a transaction is left to the handler, because the snapshot of name.sql would be in its way. */
     final AtomicBoolean avoidsSnapshot = new AtomicBoolean();
     private final AtomicLong probesLeft = new AtomicLong(10);
+    private final AtomicLong retryProbesLeft = new AtomicLong(10);
     private final InboxTable inbox;
     private final AtomicBoolean hasWarned = new AtomicBoolean();
 
@@ -32,8 +33,9 @@ final class Sessions {
     }
 
     /** Says whether the next attempt is one that finds out how it may be named. clients/sql/README.md has the rule. */
-    boolean beginsProbe() {
-        return inbox.dialect == Dialect.POSTGRESQL && inbox.options.level() == null && probesLeft.getAndDecrement() > 0;
+    boolean beginsProbe(boolean isRetry) {
+        return inbox.dialect == Dialect.POSTGRESQL && inbox.options.level() == null
+                && (probesLeft.getAndDecrement() > 0 || isRetry && retryProbesLeft.getAndDecrement() > 0);
     }
 
     void learn(boolean choosesLevel) {
