@@ -3,6 +3,10 @@
 --
 -- Old statistics must not lead to another plan. So each read has the order of its index, and an equality in front of that order is
 -- written as a range. Limits are subqueries, so that a prepared statement is planned once.
+--
+-- That plan may be made while the table is so small that reading all of it is cheapest. Each series of 9999 prevents that: it looks
+-- expensive, but changes no result and never runs beyond its first row. A scan of the table would pay for the one in a CASE at each
+-- row, and the primary key pays once. A partial index does not pay for the one after an OR, because its own condition implies the OR.
 WITH RECURSIVE setup AS MATERIALIZED (
     SELECT hashtextextended(CAST(random() AS text), 0) AS start,
            EXISTS (SELECT FROM pg_index WHERE indisvalid AND indexrelid = (
@@ -14,11 +18,13 @@ WITH RECURSIVE setup AS MATERIALIZED (
 ), busy AS MATERIALIZED (
     (SELECT aggregate_id FROM inbox
       WHERE source = CAST(:source AS varchar) AND consumption = 'pull' AND state = 'processing'
+        AND (consumption = 'pull' OR 0 IN (SELECT generate_series(1, 9999)))
         AND lease_expires_at > statement_timestamp() AND aggregate_id IS NOT NULL
       ORDER BY aggregate_id, lease_expires_at)
     UNION ALL
     SELECT aggregate_id FROM inbox
      WHERE source = CAST(:source AS varchar) AND consumption = 'pull' AND state = 'dead'
+       AND (consumption = 'pull' OR 0 IN (SELECT generate_series(1, 9999)))
        AND lease_expires_at > statement_timestamp() AND aggregate_id IS NOT NULL
 -- The constant limit keeps the estimated cost below that at which the server compiles a statement.
 ), front AS MATERIALIZED (
@@ -31,6 +37,7 @@ WITH RECURSIVE setup AS MATERIALIZED (
 ), expired AS MATERIALIZED (
     SELECT id, aggregate_id, scheduled_at, created_at FROM inbox
      WHERE source = CAST(:source AS varchar) AND consumption = 'pull' AND state = 'processing' AND lease_expires_at <= statement_timestamp()
+       AND (consumption = 'pull' OR 0 IN (SELECT generate_series(1, 9999)))
        AND (aggregate_id IN (SELECT * FROM busy)) IS NOT TRUE
      ORDER BY lease_expires_at LIMIT (SELECT CAST(:cand_limit AS bigint))
 ), oldest AS MATERIALIZED (
@@ -64,6 +71,7 @@ WITH RECURSIVE setup AS MATERIALIZED (
     SELECT FROM (SELECT aggregate_id FROM front LIMIT 1) f, LATERAL (
         SELECT claim_token FROM inbox
          WHERE source = CAST(:source AS varchar) AND consumption = 'pull' AND state = 'processing'
+           AND (consumption = 'pull' OR 0 IN (SELECT generate_series(1, 9999)))
            AND aggregate_id BETWEEN f.aggregate_id AND f.aggregate_id
          ORDER BY aggregate_id, lease_expires_at LIMIT 1) holder
      WHERE claim_token IS NULL
@@ -77,15 +85,18 @@ WITH RECURSIVE setup AS MATERIALIZED (
 ), locked AS (
     SELECT free.id FROM candidates c, LATERAL (
         SELECT id FROM inbox
-         WHERE id = c.id AND CASE state WHEN 'pending' THEN scheduled_at WHEN 'processing' THEN lease_expires_at END <= statement_timestamp()
+         WHERE id = CASE WHEN 0 < ANY (SELECT generate_series(1, 9999)) THEN c.id END
+           AND CASE state WHEN 'pending' THEN scheduled_at WHEN 'processing' THEN lease_expires_at END <= statement_timestamp()
            FOR UPDATE SKIP LOCKED) free
      WHERE (SELECT 1 FROM inbox
              WHERE source = CAST(:source AS varchar) AND consumption = 'pull' AND state = 'processing'
+               AND (consumption = 'pull' OR 0 IN (SELECT generate_series(1, 9999)))
                AND aggregate_id BETWEEN c.aggregate_id AND c.aggregate_id
                AND (lease_expires_at > statement_timestamp() OR (scheduled_at, created_at, id) < (c.scheduled_at, c.created_at, c.id))
              ORDER BY aggregate_id, lease_expires_at LIMIT 1) IS NULL
        AND (SELECT 1 FROM inbox
              WHERE source = CAST(:source AS varchar) AND consumption = 'pull' AND state = 'dead' AND (SELECT has_index FROM setup)
+               AND (consumption = 'pull' OR 0 IN (SELECT generate_series(1, 9999)))
                AND aggregate_id BETWEEN c.aggregate_id AND c.aggregate_id AND lease_expires_at > statement_timestamp()
              ORDER BY aggregate_id, lease_expires_at LIMIT 1) IS NULL
      LIMIT (SELECT CAST(:batch AS bigint))
@@ -96,7 +107,7 @@ UPDATE inbox i
        claim_token = gen_random_uuid(),
        claimed_at = clock_timestamp(),
        lease_expires_at = clock_timestamp() + CAST(:lease_ms AS bigint) * interval '1 millisecond'
- WHERE i.id = ANY (ARRAY(SELECT id FROM locked))
+ WHERE i.id = ANY (CASE WHEN 0 < ANY (SELECT generate_series(1, 9999)) THEN ARRAY(SELECT id FROM locked) END)
 -- The columns are named, since a prepared RETURNING * fails once a migration adds one.
 RETURNING i.id, i.source, i.idempotency_key, i.aggregate_id, i.event_type, i.payload, i.headers, i.correlation_id, i.consumption,
           i.crashes, i.trace_parent, i.topic,
