@@ -36,6 +36,8 @@ const (
 	// recheckPause is the pause of a worker that may not claim at the moment.
 	recheckPause  = 100 * time.Millisecond
 	maxRetryDelay = 10 * time.Minute
+	// backlogBatches is the number of full batches in a row after which a worker tries take.sql. clients/sql/README.md has the rule.
+	backlogBatches = 4
 )
 
 // InboxWorker handles the messages of one source.
@@ -99,6 +101,7 @@ func (w *InboxWorker) run(ctx context.Context, handler anyHandler, due *tally) {
 	go w.watch(handlers, activity)
 	var quiet quietPeriod
 	var pace pace
+	fullBatches := 0
 	var hasRoom atomic.Bool
 	mayGoOn := func() bool { return hasRoom.Load() && ctx.Err() == nil }
 	arrived := make(chan struct{}, 1)
@@ -118,7 +121,18 @@ func (w *InboxWorker) run(ctx context.Context, handler anyHandler, due *tally) {
 			pause = min(pause, recheckPause)
 		} else if free := quiet.limit(w.options.MaxConcurrency) - running; free > 0 {
 			var err error
-			rows, err = w.claim(handlers, free)
+			file := "claim"
+			if w.options.Dialect == PostgreSQL && fullBatches >= backlogBatches {
+				file = "take"
+			}
+			rows, err = w.claim(handlers, file, free)
+			fullBatches++
+			if len(rows) < free {
+				fullBatches = 0
+			}
+			if file == "take" && err == nil && len(rows) == 0 {
+				continue
+			}
 			activity.setReadError(err)
 			if err != nil && due != nil {
 				due.add(fmt.Errorf("queuebox: cannot read the inbox: %w", err))
@@ -175,13 +189,13 @@ func (w *InboxWorker) run(ctx context.Context, handler anyHandler, due *tally) {
 	}
 }
 
-func (w *InboxWorker) claim(ctx context.Context, count int) ([]*claimedRow, error) {
+func (w *InboxWorker) claim(ctx context.Context, file string, count int) ([]*claimedRow, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.options.Lease)
 	defer cancel()
 	given := parameters{
 		"source": w.options.Source, "batch": count, "lease_ms": w.options.Lease.Milliseconds(), "cand_limit": min(max(3*count, 50), 500),
 	}
-	claim, claimed := w.statements["claim"], time.Now()
+	claim, claimed := w.statements[file], time.Now()
 	if w.options.Dialect == SQLServer {
 		return w.claimOnSQLServer(ctx, given, claimed)
 	}

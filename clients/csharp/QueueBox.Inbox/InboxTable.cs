@@ -7,7 +7,11 @@ namespace QueueBox.Inbox;
 /// <summary>Runs the statements of a worker.</summary>
 internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect dialect, InboxOptions options)
 {
+    // After this number of full batches in a row, the worker tries take.sql. clients/sql/README.md has the rule.
+    private const int BacklogBatches = 4;
+
     private readonly Statements statements = new(dialect, options.Schema);
+    private readonly Preparation preparation = new();
 
     // A claim on SQL Server waits up to 10 seconds for its turn.
     private readonly TimeSpan timeout = dialect == Dialect.SqlServer && options.Lease.TotalSeconds < 30
@@ -15,6 +19,7 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
         : options.Lease;
 
     private string? characterSet;
+    private long fullBatches;
 
     public Dialect Dialect => dialect;
 
@@ -71,13 +76,33 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
             using var take = session.Command(statements.Claim[1], values);
             await take.ExecuteNonQueryAsync().ConfigureAwait(false);
         }
+        else if (statements.Take is { } sql)
+        {
+            var taken = fullBatches >= BacklogBatches ? await ReadPreparedAsync(sql).ConfigureAwait(false) : [];
+            return taken.Count > 0 ? taken : await ReadPreparedAsync(statements.Claim[0]).ConfigureAwait(false);
+        }
         using var claim = session.Command(statements.Claim[^1], values);
-        var rows = await ReadAsync(claim, claimedAt).ConfigureAwait(false);
+        var rows = await ReadAsync(claim, count, claimedAt).ConfigureAwait(false);
         if (session.Transaction is { } transaction)
         {
             await transaction.CommitAsync().ConfigureAwait(false);
         }
         return rows;
+
+        async Task<List<ClaimedRow>> ReadPreparedAsync(string text)
+        {
+            using var command = session.Command(text, values);
+            try
+            {
+                await preparation.PrepareAsync(session, command).ConfigureAwait(false);
+                return await ReadAsync(command, count, claimedAt).ConfigureAwait(false);
+            }
+            catch (Exception error) when (preparation.GivesUpAfter(error))
+            {
+                new InboxLog(options).Warning("cannot prepare its claims, so the worker is slower", null, error);
+                return await ReadPreparedAsync(text).ConfigureAwait(false);
+            }
+        }
     }
 
     /// <summary>Changes a message on a connection of its own. Returns whether the message was still the worker's.</summary>
@@ -122,7 +147,7 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
         return name;
     }
 
-    private async Task<List<ClaimedRow>> ReadAsync(DbCommand claim, long claimedAt)
+    private async Task<List<ClaimedRow>> ReadAsync(DbCommand claim, int count, long claimedAt)
     {
         var reader = await claim.ExecuteReaderAsync().ConfigureAwait(false);
         await using var _ = reader.ConfigureAwait(false);
@@ -136,6 +161,7 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
             }
         }
         while (await reader.NextResultAsync().ConfigureAwait(false));
+        fullBatches = rows.Count == count ? fullBatches + 1 : 0;
         return rows;
     }
 }

@@ -45,10 +45,13 @@ internal sealed partial class Statements
         changes = Enum.GetValues<Change>()
             .Where(change => change != Change.Regain || dialect != Dialect.Sqlite)
             .ToDictionary(change => change, change => Read(change.ToString().ToLowerInvariant()) + count);
+        Take = dialect == Dialect.PostgreSql ? Read("take") : null;
         Evict = dialect is Dialect.PostgreSql or Dialect.MySql ? Read("evict") : null;
         Naming = dialect == Dialect.MySql ? (Read("name"), Read("unname")) : null;
         Locks = dialect == Dialect.PostgreSql ? (Read("name"), Read("kill")) : null;
     }
+
+    public string? Take { get; }
 
     public string? Evict { get; }
 

@@ -78,14 +78,22 @@ impl Dialect {
         }
     }
 
-    pub(crate) fn claim(self, inbox: &str, source: &str, count: usize, lease: Duration) -> Vec<Statement> {
+    pub(crate) fn claim(
+        self,
+        inbox: &str,
+        source: &str,
+        count: usize,
+        lease: Duration,
+        uses_take: bool,
+    ) -> Vec<Statement> {
         let value = |name: &str| match name {
             "source" => Value::Text(source.to_owned()),
             "batch" => integer(count),
             "lease_ms" => milliseconds(lease),
             _ => integer((3 * count).clamp(50, 500)),
         };
-        let claim = with_table(self.files().claim, inbox);
+        let text = if uses_take { include_str!("../sql/postgresql/take.sql") } else { self.files().claim };
+        let claim = with_table(text, inbox);
         let mut statements: Vec<_> = claim.split(";\n").map(|text| self.parse(text, value)).collect();
         // No driver reads every type as text.
         if let Some(last) = statements.last_mut() {

@@ -29,6 +29,8 @@ use crate::{
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// The pause of a worker that may not claim at the moment.
 const RECHECK_PAUSE: Duration = Duration::from_millis(100);
+/// After this number of full batches in a row, the worker tries `take`. `clients/sql/README.md` has the rule.
+const BACKLOG_BATCHES: u64 = 4;
 
 /// Handles the messages of one source.
 ///
@@ -306,6 +308,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
         self.health.follow(&activity);
         let mut quiet = QuietPeriod::default();
         let mut failures = 0;
+        let mut full_batches = 0_u64;
         let mut tally = Tally::default();
         let mut empty_claim = EmptyClaim { running: 0, ended_at: Instant::now() };
         let arrived = Arc::new(Notify::new());
@@ -326,7 +329,13 @@ impl<D: InboxDatabase> InboxWorker<D> {
             if !activity.may_claim() {
                 pause = pause.min(RECHECK_PAUSE);
             } else if running.len() < limit {
-                match self.claim(limit - running.len()).await {
+                let free = limit - running.len();
+                let uses_take = D::DIALECT == Dialect::PostgreSql && full_batches >= BACKLOG_BATCHES;
+                let outcome = self.claim(free, uses_take).await;
+                let is_full = outcome.as_ref().is_ok_and(|claimed| claimed.len() == free);
+                full_batches = if is_full { full_batches + 1 } else { 0 };
+                match outcome {
+                    Ok(claimed) if claimed.is_empty() && uses_take => continue,
                     Ok(claimed) if claimed.is_empty() && running.is_empty() && until == Until::NothingIsDue => break,
                     Ok(claimed) => {
                         if claimed.is_empty() {
@@ -391,8 +400,8 @@ impl<D: InboxDatabase> InboxWorker<D> {
         if self.wait_for_dead_letters { Change::Block { error } } else { Change::Dead { error } }
     }
 
-    async fn claim(&self, count: usize) -> Result<Vec<ClaimedMessage>, BoxError> {
-        let statements = D::DIALECT.claim(&self.inbox, &self.source, count, self.lease);
+    async fn claim(&self, count: usize, uses_take: bool) -> Result<Vec<ClaimedMessage>, BoxError> {
+        let statements = D::DIALECT.claim(&self.inbox, &self.source, count, self.lease, uses_take);
         if D::DIALECT == Dialect::MySql {
             let [name, unname] = mysql_naming(&self.inbox, &self.source, "");
             return self.in_time(self.database.claim_named(statements, name, unname)).await;

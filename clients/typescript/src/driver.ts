@@ -55,10 +55,10 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
     }, timeoutMs, level);
   };
 
-  const claim = async (parameters: Parameters, timeoutMs: number): Promise<Row[]> => {
+  const claim = async (parameters: Parameters, timeoutMs: number, hasBacklog?: boolean): Promise<Row[]> => {
     if (driver.decode) return (await driver.pool.query(...bind(statements.claim, parameters))).map(driver.decode);
     const checkTime = deadline(timeoutMs);
-    const steps = dialect === "mysql" ? statements.claim.split(";\n") : [statements.claim];
+    const steps = dialect === "mysql" ? statements.claim.split(";\n") : [hasBacklog ? statements.take : statements.claim];
     const own = `{${[...running].map(({ id }) => id)}}`;
     const last = asText(dialect, steps.pop() ?? "");
     const read = (session: Session): Promise<Row[]> => session.query(...bind(last, { ...parameters, own }));
@@ -84,8 +84,8 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
     inSchema: (other) => fromDriver(driver, other, isolation),
     withIsolation: (level) => fromDriver(driver, schema, level),
     ...(dialect === "postgresql" && driver.listen && { listen: driver.listen }),
-    claim(parameters, timeoutMs) {
-      const claiming = claim(parameters, timeoutMs);
+    claim(parameters, timeoutMs, hasBacklog) {
+      const claiming = claim(parameters, timeoutMs, hasBacklog);
       const release = ({ id, claim_token }: Row): Promise<number> =>
         execute(driver.pool, "release", { id: String(id), token: String(claim_token) }, timeoutMs);
       return inTime(claiming, timeoutMs).catch((error: unknown) => {

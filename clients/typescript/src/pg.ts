@@ -4,6 +4,7 @@ import { gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
 import type { IsolationLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
+import { queryPrepared } from "./prepared.js";
 import { numberParameters, type Row, rawSession, type Value } from "./session.js";
 import { type AnyStatement, change, statementsFor } from "./statements.js";
 import { ignore } from "./streams.js";
@@ -36,13 +37,13 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
   const execute = (on: Pick<PgPool, "query">, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change(async (name, given) => (await on.query(query(statements[name], given, timeoutMs))).rowCount, statement, parameters, timeoutMs);
 
-  const claim = async (parameters: Parameters, timeoutMs: number): Promise<Row[]> => {
+  const claim = async (parameters: Parameters, timeoutMs: number, hasBacklog?: boolean): Promise<Row[]> => {
     const checkTime = deadline(timeoutMs);
     const client = await pool.connect();
     client.on("error", ignore);
     try {
-      checkTime();
-      const { rows } = await inTime<{ rows: Row[] }>(client.query(query(statements.claim, parameters, NO_TIMEOUT_MS)), timeoutMs);
+      const sql = hasBacklog ? statements.take : statements.claim;
+      const { rows } = await inTime(queryPrepared(client, query(sql, parameters, NO_TIMEOUT_MS), checkTime), timeoutMs);
       client.release();
       return rows;
     } catch (error) {
@@ -101,7 +102,7 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
 const types = { getTypeParser: () => (value: string) => value };
 
 function query(sql: string, parameters: Parameters, timeoutMs: number) {
-  const names = Object.keys(parameters);
+  const names = Object.keys(parameters).filter((name) => sql.includes(`:${name}`));
   const text = sql.replace(/:([a-z_]+)/g, (_, name) => `$${names.indexOf(name) + 1}`);
-  return { text, values: Object.values(parameters), types, query_timeout: timeoutMs };
+  return { text, values: names.map((name) => parameters[name]), types, query_timeout: timeoutMs };
 }

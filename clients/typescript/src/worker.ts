@@ -94,6 +94,8 @@ const NOT_RENEWED = new Error(
 const DAY_MS = 86_400_000;
 const MAX_PAUSE_MS = 30_000;
 const MAX_RETRY_DELAY_MS = 600_000;
+/** After this number of full batches in a row, the worker tries `take`. clients/sql/README.md has the rule. */
+const BACKLOG_BATCHES = 4;
 
 /** A claimed row. Its other columns are texts as they come from the database. */
 interface Row extends Record<string, unknown> {
@@ -156,6 +158,7 @@ export class InboxWorker<Tx> {
     let claimProblem: string | undefined;
     let limit = maxConcurrency;
     let failures = 0;
+    let fullBatches = 0;
     const pace = new Pace();
     // Ends the pause between two claims.
     let wake = new AbortController();
@@ -180,7 +183,10 @@ export class InboxWorker<Tx> {
       if (due && places.hasTooManyAbandoned) break;
       if (free > 0 && !places.hasOverdueLease && !places.hasTooManyAbandoned) {
         try {
-          rows = await this.#claim(free);
+          const hasBacklog = fullBatches >= BACKLOG_BATCHES;
+          rows = await this.#claim(free, hasBacklog);
+          fullBatches = rows.length === free ? fullBatches + 1 : 0;
+          if (hasBacklog && rows.length === 0) continue;
           limit = maxConcurrency;
           failures = 0;
           claimProblem = undefined;
@@ -269,12 +275,12 @@ export class InboxWorker<Tx> {
     return { starting, wantsQuiet };
   }
 
-  async #claim(count: number): Promise<Row[]> {
+  async #claim(count: number, hasBacklog: boolean): Promise<Row[]> {
     const { source, leaseMs } = this.#options;
     const candidates = Math.min(Math.max(3 * count, 50), 500);
     const parameters = { source, batch: count, lease_ms: leaseMs, cand_limit: candidates };
     // The wait for a connection of an exhausted pool may have no limit of its own.
-    const rows = await inTime(untraced(() => this.#database.claim(parameters, leaseMs)), 2 * leaseMs);
+    const rows = await inTime(untraced(() => this.#database.claim(parameters, leaseMs, hasBacklog)), 2 * leaseMs);
     return rows.map((row) => ({ ...row, attempt: Number(row.attempt), crashes: Number(row.crashes) }) as Row);
   }
 

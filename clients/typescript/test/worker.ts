@@ -96,6 +96,7 @@ function work<Tx extends Parameters<typeof publish>[0]>(database: InboxDatabase<
 if (options.earlierClaim) {
   const { default: statements } = await import(`../dist/${kind}.sql.js`);
   statements.claim = readFileSync(new URL(`earlier-claims/${kind}.sql`, import.meta.url), "utf8").replace(/^--.*\n/gm, "");
+  statements.take = statements.claim;
 }
 
 if (kind === "sqlite") {

@@ -16,6 +16,8 @@ from ._tracing import untraced
 
 T = TypeVar("T")
 UNKNOWN_THREAD = 1094
+# After this number of full batches in a row, the worker tries `take`. clients/sql/README.md has the rule.
+BACKLOG_BATCHES = 4
 
 
 def claim_of(row: Row) -> dict[str, str]:
@@ -30,6 +32,7 @@ class Inbox:
         # Claims and renewals take turns, so they need only one connection.
         self._spare_connection = asyncio.Lock()
         self._has_warned_of_name = False
+        self._full_batches = 0
         self._common = {"source": options.source, "lease_ms": round(options.lease * 1000)}
 
     def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
@@ -100,8 +103,18 @@ class Inbox:
 
     async def claim(self, count: int) -> list[Row]:
         sizes = {"batch": count, "cand_limit": min(max(3 * count, 50), 500)}
+
+        async def find(tx: Transaction[Any]) -> list[Row]:
+            if self.dialect == "postgresql" and self._full_batches >= BACKLOG_BATCHES:
+                if taken := (await self.execute(tx, "take", **sizes)).rows:
+                    return taken
+                self._full_batches = 0
+            return (await self.execute(tx, "claim", **sizes)).rows
+
         async with self._spare_connection:
-            return (await self.transact(lambda tx: self.execute(tx, "claim", **sizes))).rows
+            rows = await self.transact(find)
+        self._full_batches = self._full_batches + 1 if len(rows) == count else 0
+        return rows
 
     async def renew(self, row: Row) -> None:
         async with self._spare_connection:

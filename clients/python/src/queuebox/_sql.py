@@ -42,7 +42,7 @@ def read(subdirectory: str, name: str) -> str:
 def statements(dialect: str, schema: str | None, name: str) -> list[str]:
     """Returns the statements of a file. On MySQL a claim has several."""
     text = read(dialect, name)
-    if (dialect, name) == ("postgresql", "claim"):
+    if dialect == "postgresql" and name in ("claim", "take"):
         text = f"WITH claimed AS ({text}) SELECT {CLAIMED}, {LIMIT_IDLE_TIME} AS idle_limit FROM claimed"
     return re.sub(r"\binbox\b", table(dialect, schema, "inbox"), text).split(";\n")
 

@@ -59,6 +59,13 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, connect: (
       assert.equal(await worker({ isolation: "repeatable read" }).handleDue(() => sleep(3500)), 1);
     });
 
+    await t.test("40 a backlog is handled in order", async () => {
+      await receive(database, ...Array(8).fill("a"));
+      const seen: number[] = [];
+      await worker().handleDue((message) => void seen.push(message.payload.n));
+      assert.deepEqual(seen, [0, 1, 2, 3, 4, 5, 6, 7]);
+    });
+
     await t.test("37 attempts have no session name of their own", async () => {
       await receive(database, null, null);
       await worker({ isolation: "read committed" }).handleDue(async (_, tx) => void (await run(tx, writeSetting("application_name"))));

@@ -17,6 +17,9 @@ final class InboxTable {
         T run(Connection connection) throws Exception;
     }
 
+    /** After this number of full batches in a row, the worker tries take.sql. clients/sql/README.md has the rule. */
+    private static final int BACKLOG_BATCHES = 4;
+
     final Options options;
     final Failures failures;
     final Sessions sessions = new Sessions(this);
@@ -26,6 +29,7 @@ final class InboxTable {
     volatile Dialect dialect;
     private final Map<String, List<Sql>> statements = new ConcurrentHashMap<>();
     private final AtomicBoolean ignoresDeclaredLevel = new AtomicBoolean();
+    private volatile long fullBatches;
 
     InboxTable(Options options, Failures failures) {
         this.options = options;
@@ -94,14 +98,20 @@ final class InboxTable {
 
     List<ClaimedRow> claim(int count) throws Exception {
         return connect(connection -> {
+            if (dialect == Dialect.POSTGRESQL && fullBatches >= BACKLOG_BATCHES) {
+                var taken = claim(connection, "take", count);
+                if (!taken.isEmpty()) {
+                    return taken;
+                }
+            }
             if (statements("claim").size() == 1) {
-                return claim(connection, count);
+                return claim(connection, "claim", count);
             }
             var removeName = sessions.name(connection, "");
             try {
                 return inTransaction(connection, tx -> {
                     isolate(tx, null);
-                    return claim(tx, count);
+                    return claim(tx, "claim", count);
                 });
             } finally {
                 removeName.run();
@@ -109,12 +119,12 @@ final class InboxTable {
         });
     }
 
-    private List<ClaimedRow> claim(Connection connection, int count) throws SQLException {
+    private List<ClaimedRow> claim(Connection connection, String file, int count) throws SQLException {
         long begun = System.nanoTime();
         int lease = leaseMillis.get();
         var values = values(Map.of("lease_ms", lease, "batch", count, "cand_limit", Math.min(Math.max(3 * count, 50), 500)));
         var claimed = new ArrayList<ClaimedRow>();
-        for (var parts = statements("claim").iterator(); parts.hasNext();) {
+        for (var parts = statements(file).iterator(); parts.hasNext();) {
             var sql = parts.next();
             try (var statement = connection.prepareStatement(sql.text())) {
                 sql.bind(statement, values);
@@ -131,6 +141,7 @@ final class InboxTable {
                 }
             }
         }
+        fullBatches = claimed.size() == count ? fullBatches + 1 : 0;
         return claimed;
     }
 
