@@ -10,6 +10,9 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
     // After this number of full batches in a row, the worker tries take.sql. clients/sql/README.md has the rule.
     private const int BacklogBatches = 4;
 
+    // After this number of empty claims, the next are not prepared: the plan for an empty table would read all of a later burst.
+    private const int IdleClaims = 4;
+
     private readonly Statements statements = new(dialect, options.Schema);
     private readonly Preparation preparation = new();
 
@@ -20,6 +23,7 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
 
     private string? characterSet;
     private long fullBatches;
+    private long emptyClaims = IdleClaims;
 
     public Dialect Dialect => dialect;
 
@@ -94,7 +98,10 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
             using var command = session.Command(text, values);
             try
             {
-                await preparation.PrepareAsync(session, command).ConfigureAwait(false);
+                if (emptyClaims < IdleClaims)
+                {
+                    await preparation.PrepareAsync(session, command).ConfigureAwait(false);
+                }
                 return await ReadAsync(command, count, claimedAt).ConfigureAwait(false);
             }
             catch (Exception error) when (preparation.GivesUpAfter(error))
@@ -161,6 +168,7 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
             }
         }
         while (await reader.NextResultAsync().ConfigureAwait(false));
+        emptyClaims = rows.Count == 0 ? emptyClaims + 1 : 0;
         fullBatches = rows.Count == count ? fullBatches + 1 : 0;
         return rows;
     }

@@ -10,6 +10,9 @@ import { type AnyStatement, change, statementsFor } from "./statements.js";
 import { ignore } from "./streams.js";
 import { deadline, inTime, NO_TIMEOUT_MS } from "./timeout.js";
 
+/** After this number of empty claims, the next are not prepared: the plan for an empty table would read all of a later burst. */
+const IDLE_CLAIMS = 4;
+
 /** What a client of the package `pg` can do. */
 export interface PgClient {
   query(text: string, values?: unknown[]): Promise<{ rows: any[]; rowCount: number | null }>;
@@ -37,13 +40,17 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
   const execute = (on: Pick<PgPool, "query">, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change(async (name, given) => (await on.query(query(statements[name], given, timeoutMs))).rowCount, statement, parameters, timeoutMs);
 
+  let emptyClaims = IDLE_CLAIMS;
   const claim = async (parameters: Parameters, timeoutMs: number, hasBacklog?: boolean): Promise<Row[]> => {
     const checkTime = deadline(timeoutMs);
     const client = await pool.connect();
     client.on("error", ignore);
     try {
-      const sql = hasBacklog ? statements.take : statements.claim;
-      const { rows } = await inTime(queryPrepared(client, query(sql, parameters, NO_TIMEOUT_MS), checkTime), timeoutMs);
+      checkTime();
+      const asked = query(hasBacklog ? statements.take : statements.claim, parameters, NO_TIMEOUT_MS);
+      const claiming = emptyClaims < IDLE_CLAIMS ? queryPrepared(client, asked, checkTime) : client.query(asked);
+      const { rows } = await inTime<{ rows: Row[] }>(claiming, timeoutMs);
+      emptyClaims = rows.length === 0 ? emptyClaims + 1 : 0;
       client.release();
       return rows;
     } catch (error) {

@@ -7,6 +7,7 @@ import { addPgBouncer } from "./pgbouncer.ts";
 import { effects, exists, insert, keys, testEach } from "./processes.ts";
 
 const BURST = 20_000;
+const NOTE_PREPARED = "INSERT INTO effects SELECT 'prepared' FROM pg_prepared_statements";
 
 function handled(database: TestDatabase, count: number): Promise<void> {
   return exists(database, `SELECT 1 FROM effects HAVING count(*) >= ${count}`);
@@ -47,12 +48,18 @@ suite("backlogs", { concurrency: 3, skip: Boolean(process.env.QUEUEBOX_TEST_ONCE
   for (const pooled of process.env.QUEUEBOX_TEST_NO_PGBOUNCER ? [false] : [false, true]) {
     testEach(`40 a worker prepares ${pooled ? "nothing behind PgBouncer" : "its claim, and outlives the loss of that"}`, ["postgresql"], async ({ database, start }) => {
       if (pooled) await addPgBouncer(database);
-      const note = "INSERT INTO effects SELECT 'prepared' FROM pg_prepared_statements";
-      await insert(database, [note, "DEALLOCATE ALL"].flatMap((text) => Array(10).fill({ steps: [{ do: "sql", text }] })));
+      await insert(database, [NOTE_PREPARED, "DEALLOCATE ALL"].flatMap((text) => Array(10).fill({ steps: [{ do: "sql", text }] })));
       assert.match(await start({ pooled, handleDue: true, maxConcurrency: 1 }).exited(), /due processed: 20$/m);
       assert.equal((await effects(database)).includes("prepared"), !pooled);
     }, others);
   }
+
+  // The plan for an empty table would read all of a later burst.
+  testEach("40 a worker prepares nothing before it has found a message", ["postgresql"], async ({ database, start }) => {
+    await insert(database, [{ steps: [{ do: "sql", text: NOTE_PREPARED }] }]);
+    await start({ handleDue: true, maxConcurrency: 1 }).exited();
+    assert.deepEqual(await effects(database), keys(1));
+  }, others);
 
   testEach("40 a backlog is claimed through a view in another schema", ["postgresql"], async ({ database, start }) => {
     await insert(database, Array(10).fill({}));
