@@ -10,11 +10,7 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
     // After this number of full batches in a row, the worker tries take.sql. clients/sql/README.md has the rule.
     private const int BacklogBatches = 4;
 
-    // After this number of empty claims, the next are not prepared: the plan for an empty table would read all of a later burst.
-    private const int IdleClaims = 4;
-
     private readonly Statements statements = new(dialect, options.Schema);
-    private readonly Preparation preparation = new();
 
     // A claim on SQL Server waits up to 10 seconds for its turn.
     private readonly TimeSpan timeout = dialect == Dialect.SqlServer && options.Lease.TotalSeconds < 30
@@ -23,7 +19,6 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
 
     private string? characterSet;
     private long fullBatches;
-    private long emptyClaims = IdleClaims;
 
     public Dialect Dialect => dialect;
 
@@ -80,10 +75,13 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
             using var take = session.Command(statements.Claim[1], values);
             await take.ExecuteNonQueryAsync().ConfigureAwait(false);
         }
-        else if (statements.Take is { } sql)
+        else if (statements.Take is { } sql && fullBatches >= BacklogBatches)
         {
-            var taken = fullBatches >= BacklogBatches ? await ReadPreparedAsync(sql).ConfigureAwait(false) : [];
-            return taken.Count > 0 ? taken : await ReadPreparedAsync(statements.Claim[0]).ConfigureAwait(false);
+            using var take = session.Command(sql, values);
+            if (await ReadAsync(take, count, claimedAt).ConfigureAwait(false) is { Count: > 0 } taken)
+            {
+                return taken;
+            }
         }
         using var claim = session.Command(statements.Claim[^1], values);
         var rows = await ReadAsync(claim, count, claimedAt).ConfigureAwait(false);
@@ -92,24 +90,6 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
             await transaction.CommitAsync().ConfigureAwait(false);
         }
         return rows;
-
-        async Task<List<ClaimedRow>> ReadPreparedAsync(string text)
-        {
-            using var command = session.Command(text, values);
-            try
-            {
-                if (emptyClaims < IdleClaims)
-                {
-                    await preparation.PrepareAsync(session, command).ConfigureAwait(false);
-                }
-                return await ReadAsync(command, count, claimedAt).ConfigureAwait(false);
-            }
-            catch (Exception error) when (preparation.GivesUpAfter(error))
-            {
-                new InboxLog(options).Warning("cannot prepare its claims, so the worker is slower", null, error);
-                return await ReadPreparedAsync(text).ConfigureAwait(false);
-            }
-        }
     }
 
     /// <summary>Changes a message on a connection of its own. Returns whether the message was still the worker's.</summary>
@@ -168,7 +148,6 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
             }
         }
         while (await reader.NextResultAsync().ConfigureAwait(false));
-        emptyClaims = rows.Count == 0 ? emptyClaims + 1 : 0;
         fullBatches = rows.Count == count ? fullBatches + 1 : 0;
         return rows;
     }

@@ -43,8 +43,8 @@ suite("backlogs", { concurrency: 3, skip: Boolean(process.env.QUEUEBOX_TEST_ONCE
     assert.ok(claims < 10, `${claims} full claims`);
   });
 
-  // The drivers of the other languages prepare statements by themselves.
-  const others = { go: [], rust: [], python: [], java: [] };
+  // The other libraries leave preparing to their drivers.
+  const others = { go: [], rust: [], python: [], java: [], csharp: [] };
   for (const pooled of process.env.QUEUEBOX_TEST_NO_PGBOUNCER ? [false] : [false, true]) {
     testEach(`40 a worker prepares ${pooled ? "nothing behind PgBouncer" : "its claim, and outlives the loss of that"}`, ["postgresql"], async ({ database, start }) => {
       if (pooled) await addPgBouncer(database);
