@@ -26,8 +26,8 @@ export interface InboxDatabase<Tx> {
   withIsolation?(level: IsolationLevel): InboxDatabase<Tx>;
   /** Calls `wake` once it listens and whenever a message of this source arrives, until `stop`. After a failure it is called again. */
   listen?(source: string, wake: () => void, stop: AbortSignal): Promise<void>;
-  /** Runs `claim` and returns its rows. With `hasBacklog`, it may run `take` of PostgreSQL instead. */
-  claim(parameters: Parameters, timeoutMs: number, hasBacklog?: boolean): Promise<Record<string, unknown>[]>;
+  /** Runs `claim` and returns its rows. */
+  claim(parameters: Parameters, timeoutMs: number): Promise<Record<string, unknown>[]>;
   /**
    * Runs another statement in a transaction of its own and returns the number of changed rows. With the option
    * `waitForDeadLetters`, it also gets the statement `block`: declare `statement` as a `string` to handle that.

@@ -84,7 +84,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
     inSchema: (other) => fromDriver(driver, other, isolation),
     withIsolation: (level) => fromDriver(driver, schema, level),
     ...(dialect === "postgresql" && driver.listen && { listen: driver.listen }),
-    claim(parameters, timeoutMs, hasBacklog) {
+    claim(parameters, timeoutMs, hasBacklog?: boolean) {
       const claiming = claim(parameters, timeoutMs, hasBacklog);
       const release = ({ id, claim_token }: Row): Promise<number> =>
         execute(driver.pool, "release", { id: String(id), token: String(claim_token) }, timeoutMs);

@@ -279,8 +279,11 @@ export class InboxWorker<Tx> {
     const { source, leaseMs } = this.#options;
     const candidates = Math.min(Math.max(3 * count, 50), 500);
     const parameters = { source, batch: count, lease_ms: leaseMs, cand_limit: candidates };
+    // Our own adapters take a third argument, and may then run `take` instead.
+    const database: { claim(given: typeof parameters, timeoutMs: number, hasBacklog: boolean): Promise<Record<string, unknown>[]> } =
+      this.#database;
     // The wait for a connection of an exhausted pool may have no limit of its own.
-    const rows = await inTime(untraced(() => this.#database.claim(parameters, leaseMs, hasBacklog)), 2 * leaseMs);
+    const rows = await inTime(untraced(() => database.claim(parameters, leaseMs, hasBacklog)), 2 * leaseMs);
     return rows.map((row) => ({ ...row, attempt: Number(row.attempt), crashes: Number(row.crashes) }) as Row);
   }
 
