@@ -171,5 +171,7 @@ pub trait Lanes: Send + Sync + 'static {
     async fn retire(&self, fence: &Fence, in_recovery: LaneSet) -> Result<(), Fault>;
 
     /// Writes whether the worker waits to be woken (contract 5.5). Does nothing where the database cannot wake.
-    async fn set_idle(&self, fence: &Fence, idle: bool) -> Result<(), Fault>;
+    async fn set_idle(&self, _fence: &Fence, _idle: bool) -> Result<(), Fault> {
+        Ok(())
+    }
 }

@@ -167,29 +167,6 @@ impl PlainInsert<Mysql> for MysqlStore {
 }
 
 impl MysqlStore {
-    async fn waiting_rows(
-        &self,
-        fence: &Fence,
-        lanes: LaneSet,
-        limit: u32,
-        exclude: &[Uuid],
-    ) -> Result<Vec<PushRow>, Error> {
-        if !RowReader::of(&self.fenced_row(fence, HAS_WAITING, Args::new()).await?).flag()? {
-            return Ok(Vec::new());
-        }
-        let args = Args::new().bind(lanes.bits()).bind(id_list(exclude.iter().copied())?).bind(limit);
-        let rows = self.db.rows(&self.sql(WAITING), args).await?;
-        let mut waiting = Vec::with_capacity(rows.len());
-        for row in &rows {
-            let mut cells = RowReader::of(row);
-            match cells.id()? {
-                Ok(id) => waiting.push(push_row(id, &mut cells)?),
-                Err(row) => self.end_broken(fence, queuebox_core::ports::Scope::Inbox, &[row]).await,
-            }
-        }
-        Ok(waiting)
-    }
-
     /// Rows that somebody else moved are found only when the mark misses them; then all is rolled back and the others are tried again.
     async fn forward_rows(&self, fence: &Fence, batch: &[Forward]) -> Result<Vec<Uuid>, Error> {
         let mut open: Vec<&Forward> = batch.iter().collect();
@@ -236,34 +213,6 @@ impl MysqlStore {
         }
         self.lock_fence(tx, fence).await?;
         Ok(kept)
-    }
-
-    async fn set_row_aside(&self, fence: &Fence, id: Uuid, reason: Option<&str>) -> Result<bool, Error> {
-        transaction!(self.db, |tx| async {
-            let args = Args::new().bind(reason).bind(reason).bind(reason).uuid(id);
-            let changed = tx.write(&self.sql(SET_ASIDE), args).await?.rows_affected();
-            self.lock_fence(tx, fence).await?;
-            Ok(changed == 1)
-        })
-    }
-
-    async fn backlog_by_source(&self, bound: u64) -> Result<Vec<SourceBacklog>, Error> {
-        let look = i64::try_from(bound).unwrap_or(i64::MAX).saturating_mul(BACKLOG_FACTOR);
-        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(look).bind(look)).await?;
-        let mut sources = Vec::with_capacity(rows.len());
-        for row in &rows {
-            let mut cells = RowReader::of(row);
-            let (source, word) = (cells.text()?.unwrap_or_default(), cells.text()?.unwrap_or_default());
-            let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
-            sources.push(SourceBacklog {
-                source,
-                consumption: consumption(&word),
-                pending: pending.unsigned_abs().min(bound),
-                dead: dead.unsigned_abs().min(bound),
-                oldest_pending_age_us: cells.next::<Option<i64>>()?.unwrap_or_default().max(0),
-            });
-        }
-        Ok(sources)
     }
 }
 
@@ -344,7 +293,20 @@ impl Inbox for MysqlStore {
         limit: u32,
         exclude: &[Uuid],
     ) -> Result<Vec<PushRow>, Fault> {
-        Ok(self.waiting_rows(fence, lanes, limit, exclude).await?)
+        if !RowReader::of(&self.fenced_row(fence, HAS_WAITING, Args::new()).await?).flag()? {
+            return Ok(Vec::new());
+        }
+        let args = Args::new().bind(lanes.bits()).bind(id_list(exclude.iter().copied())?).bind(limit);
+        let rows = self.db.rows(&self.sql(WAITING), args).await?;
+        let mut waiting = Vec::with_capacity(rows.len());
+        for row in &rows {
+            let mut cells = RowReader::of(row);
+            match cells.id()? {
+                Ok(id) => waiting.push(push_row(id, &mut cells)?),
+                Err(row) => self.end_broken(fence, queuebox_core::ports::Scope::Inbox, &[row]).await,
+            }
+        }
+        Ok(waiting)
     }
 
     async fn forward(&self, fence: &Fence, batch: &[Forward]) -> Result<Forwarded, Fault> {
@@ -353,9 +315,14 @@ impl Inbox for MysqlStore {
     }
 
     async fn set_aside(&self, fence: &Fence, id: Uuid, error: Option<&str>) -> Result<bool, Fault> {
-        let error =
+        let reason =
             error.map(|error| self.tables.get().adaptations.cut_error(queuebox_core::ports::Scope::Inbox, error));
-        Ok(self.set_row_aside(fence, id, error).await?)
+        Ok(transaction!(self.db, |tx| async {
+            let args = Args::new().bind(reason).bind(reason).bind(reason).uuid(id);
+            let changed = tx.write(&self.sql(SET_ASIDE), args).await?.rows_affected();
+            self.lock_fence(tx, fence).await?;
+            Ok(changed == 1)
+        })?)
     }
 
     async fn pull_backlog(&self, source: &str, bound: u64) -> Result<PullBacklog, Fault> {
@@ -363,7 +330,22 @@ impl Inbox for MysqlStore {
     }
 
     async fn inbox_backlog(&self, bound: u64) -> Result<Vec<SourceBacklog>, Fault> {
-        Ok(self.backlog_by_source(bound).await?)
+        let look = i64::try_from(bound).unwrap_or(i64::MAX).saturating_mul(BACKLOG_FACTOR);
+        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(look).bind(look)).await?;
+        let mut sources = Vec::with_capacity(rows.len());
+        for row in &rows {
+            let mut cells = RowReader::of(row);
+            let (source, word) = (cells.text()?.unwrap_or_default(), cells.text()?.unwrap_or_default());
+            let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
+            sources.push(SourceBacklog {
+                source,
+                consumption: consumption(&word),
+                pending: pending.unsigned_abs().min(bound),
+                dead: dead.unsigned_abs().min(bound),
+                oldest_pending_age_us: cells.next::<Option<i64>>()?.unwrap_or_default().max(0),
+            });
+        }
+        Ok(sources)
     }
 
     async fn next_push_due_in_us(&self, lanes: LaneSet) -> Result<Option<i64>, Fault> {

@@ -149,87 +149,6 @@ impl MysqlStore {
         self.tables.get().statement(&[template], has_health.into(), |tables| tables.render(template, conditions))
     }
 
-    async fn register_worker(&self, new: &Registration) -> Result<(), Error> {
-        let lease_us = lease_us(new.lease_ms);
-        let args = Args::new()
-            .bind(new.fence.worker.as_str())
-            .uuid(new.fence.token)
-            .bind(new.relay_uid.as_str())
-            .bind(new.config.as_str())
-            .bind(LANE_HASH);
-        let has_health = self.has_health().await?;
-        let args = if has_health { args.bind(new.health.as_str()) } else { args };
-        let args = args.bind(lease_us).uuid(new.fence.token).bind(lease_us);
-        self.db.write(&self.health_sql(REGISTER, has_health), args).await?;
-        self.check_fence(&new.fence).await?;
-        for worker in names(&self.db.rows(&self.sql(ENDED), Args::new()).await?)? {
-            match self.db.write(&self.sql(REMOVE_ENDED), Args::new().bind(worker)).await {
-                // It is being taken over right now.
-                Err(error) if error.is_conflict() => {}
-                removed => {
-                    removed?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    async fn renew_worker(&self, fence: &Fence, lease_ms: u64) -> Result<(), Error> {
-        let lease_us = lease_us(lease_ms);
-        transaction!(self.db, |tx| async {
-            let args = Args::new().bind(lease_us).bind(fence.worker.as_str()).uuid(fence.token);
-            if tx.write(&self.sql(RENEW), args).await?.rows_affected() == 0 {
-                return Err(Error::Fenced);
-            }
-            let mut claimed = Vec::new();
-            for row in &tx.rows(&self.sql(CLAIMED), Args::new().uuid(fence.token)).await? {
-                let mut cells = RowReader::of(row);
-                claimed.push((cells.next::<i64>()?, cells.uuid()?));
-            }
-            if !claimed.is_empty() {
-                let args = Args::new().bind(json(&claimed)?).bind(fence.worker.as_str());
-                tx.write(&self.sql(RENEW_CLAIMED), args).await?;
-            }
-            Ok(())
-        })
-    }
-
-    async fn survey_scope(&self, scope: &str) -> Result<LaneOwnership, Error> {
-        let mut survey = LaneOwnership::default();
-        let has_health = self.has_health().await?;
-        for row in &self.db.rows(&self.health_sql(SURVEY, has_health), Args::new().bind(scope)).await? {
-            let mut cells = RowReader::of(row);
-            if let Some(lane) = cells.next()? {
-                survey.lanes.push(LaneRow { lane, worker: cells.next()?, term: cells.next()? });
-                continue;
-            }
-            let (worker, left_us): (String, i64) = (cells.next()?, cells.next()?);
-            let (relay_uid, config, lane_hash) = (cells.next()?, cells.next()?, cells.next()?);
-            let lease_left_ms = u64::try_from(left_us / 1_000).unwrap_or_default();
-            let health = if has_health { cells.next()? } else { None };
-            survey.workers.push(WorkerRow {
-                worker,
-                relay_uid,
-                config,
-                lane_hash,
-                live: left_us > 0,
-                lease_left_ms,
-                health,
-            });
-        }
-        survey.lanes.sort_by_key(|row| row.lane);
-        Ok(survey)
-    }
-
-    async fn take_lanes(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Error> {
-        if wanted.iter().any(|take| take.term == 0) {
-            let lanes: Vec<u8> = (0..64).collect();
-            let args = Args::new().bind(scope).bind(json(&lanes)?);
-            transaction!(self.db, |tx| tx.write(&self.sql(MAKE_LANES), args.clone()))?;
-        }
-        transaction!(self.db, |tx| self.take_within(tx, fence, scope, wanted))
-    }
-
     async fn take_within(&self, tx: &mut Conn, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Error> {
         let lanes = lane_rows(&tx.rows(&self.sql(LOCK_LANES), Args::new().bind(scope)).await?)?;
         let args = Args::new().bind(fence.worker.as_str()).bind(scope);
@@ -312,11 +231,48 @@ impl Lanes for MysqlStore {
     }
 
     async fn register(&self, new: &Registration) -> Result<(), Fault> {
-        Ok(self.register_worker(new).await?)
+        let lease_us = lease_us(new.lease_ms);
+        let args = Args::new()
+            .bind(new.fence.worker.as_str())
+            .uuid(new.fence.token)
+            .bind(new.relay_uid.as_str())
+            .bind(new.config.as_str())
+            .bind(LANE_HASH);
+        let has_health = self.has_health().await?;
+        let args = if has_health { args.bind(new.health.as_str()) } else { args };
+        let args = args.bind(lease_us).uuid(new.fence.token).bind(lease_us);
+        self.db.write(&self.health_sql(REGISTER, has_health), args).await?;
+        self.check_fence(&new.fence).await?;
+        for worker in names(&self.db.rows(&self.sql(ENDED), Args::new()).await?)? {
+            match self.db.write(&self.sql(REMOVE_ENDED), Args::new().bind(worker)).await {
+                // It is being taken over right now.
+                Err(error) if error.is_conflict() => {}
+                removed => {
+                    removed?;
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {
-        Ok(self.renew_worker(fence, lease_ms).await?)
+        let lease_us = lease_us(lease_ms);
+        Ok(transaction!(self.db, |tx| async {
+            let args = Args::new().bind(lease_us).bind(fence.worker.as_str()).uuid(fence.token);
+            if tx.write(&self.sql(RENEW), args).await?.rows_affected() == 0 {
+                return Err(Error::Fenced);
+            }
+            let mut claimed = Vec::new();
+            for row in &tx.rows(&self.sql(CLAIMED), Args::new().uuid(fence.token)).await? {
+                let mut cells = RowReader::of(row);
+                claimed.push((cells.next::<i64>()?, cells.uuid()?));
+            }
+            if !claimed.is_empty() {
+                let args = Args::new().bind(json(&claimed)?).bind(fence.worker.as_str());
+                tx.write(&self.sql(RENEW_CLAIMED), args).await?;
+            }
+            Ok(())
+        })?)
     }
 
     async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
@@ -333,11 +289,39 @@ impl Lanes for MysqlStore {
     }
 
     async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
-        Ok(self.survey_scope(scope).await?)
+        let mut survey = LaneOwnership::default();
+        let has_health = self.has_health().await?;
+        for row in &self.db.rows(&self.health_sql(SURVEY, has_health), Args::new().bind(scope)).await? {
+            let mut cells = RowReader::of(row);
+            if let Some(lane) = cells.next()? {
+                survey.lanes.push(LaneRow { lane, worker: cells.next()?, term: cells.next()? });
+                continue;
+            }
+            let (worker, left_us): (String, i64) = (cells.next()?, cells.next()?);
+            let (relay_uid, config, lane_hash) = (cells.next()?, cells.next()?, cells.next()?);
+            let lease_left_ms = u64::try_from(left_us / 1_000).unwrap_or_default();
+            let health = if has_health { cells.next()? } else { None };
+            survey.workers.push(WorkerRow {
+                worker,
+                relay_uid,
+                config,
+                lane_hash,
+                live: left_us > 0,
+                lease_left_ms,
+                health,
+            });
+        }
+        survey.lanes.sort_by_key(|row| row.lane);
+        Ok(survey)
     }
 
     async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {
-        Ok(self.take_lanes(fence, scope, wanted).await?)
+        if wanted.iter().any(|take| take.term == 0) {
+            let lanes: Vec<u8> = (0..64).collect();
+            let args = Args::new().bind(scope).bind(json(&lanes)?);
+            transaction!(self.db, |tx| tx.write(&self.sql(MAKE_LANES), args.clone()))?;
+        }
+        Ok(transaction!(self.db, |tx| self.take_within(tx, fence, scope, wanted))?)
     }
 
     async fn give_named(&self, fence: &Fence, scope: &str, lanes: LaneSet, to: Option<&str>) -> Result<LaneSet, Fault> {
@@ -346,10 +330,5 @@ impl Lanes for MysqlStore {
 
     async fn retire(&self, fence: &Fence, in_recovery: LaneSet) -> Result<(), Fault> {
         Ok(transaction!(self.db, |tx| self.retire_within(tx, fence, in_recovery))?)
-    }
-
-    /// Nothing wakes a worker here: workers poll (contract 5.5).
-    async fn set_idle(&self, _fence: &Fence, _idle: bool) -> Result<(), Fault> {
-        Ok(())
     }
 }

@@ -273,30 +273,6 @@ impl PostgresStore {
         Ok(())
     }
 
-    async fn waiting_rows(
-        &self,
-        fence: &Fence,
-        lanes: LaneSet,
-        limit: u32,
-        exclude: &[Uuid],
-    ) -> Result<Vec<PushRow>, Error> {
-        let sql = self.sql(WAITING);
-        let args = Args::new()
-            .bind(fence.worker.as_str())
-            .bind(fence.token)
-            .bind(lanes.as_i64())
-            .bind(i64::from(limit))
-            .bind(exclude);
-        let rows = self.db.rows(&sql, args).await?;
-        let mut waiting = Vec::with_capacity(rows.len());
-        let (_, found) = rows.split_first().ok_or(Error::Fenced)?;
-        for row in found {
-            let mut cells = RowReader::of(row);
-            waiting.push(push_row(cells.next()?, &mut cells)?);
-        }
-        Ok(waiting)
-    }
-
     /// `max_attempts` of forwarded rows. `None` = the column is left out.
     pub(crate) fn forwarded_attempts(&self) -> Option<i32> {
         self.config.forwarded_attempts.value(self.tables.get().layout.has_attempts_default)
@@ -320,27 +296,6 @@ impl PostgresStore {
         };
         let marked: HashSet<Uuid> = crate::outbox::fenced_ids(&self.db.rows(&sql, args).await?)?.into_iter().collect();
         Ok(batch.iter().map(|row| row.inbox_id).filter(|id| !marked.contains(id)).collect())
-    }
-
-    async fn backlog_by_source(&self, bound: u64) -> Result<Vec<SourceBacklog>, Error> {
-        let bound = i64::try_from(bound).unwrap_or(i64::MAX);
-        let args = Args::new().bind(bound).bind(bound.saturating_mul(BACKLOG_FACTOR));
-        let rows = self.db.rows(&self.sql(BACKLOG), args).await?;
-        let mut sources = Vec::with_capacity(rows.len());
-        for row in &rows {
-            let mut cells = RowReader::of(row);
-            let (source, word) = (cells.text()?.unwrap_or_default(), cells.text()?.unwrap_or_default());
-            let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
-            let (now, oldest) = (cells.ticks()?, cells.ticks()?);
-            sources.push(SourceBacklog {
-                source,
-                consumption: consumption(&word),
-                pending: pending.unsigned_abs(),
-                dead: dead.unsigned_abs(),
-                oldest_pending_age_us: now.zip(oldest).map_or(0, |(now, oldest)| now.since(oldest).max(0)),
-            });
-        }
-        Ok(sources)
     }
 }
 
@@ -414,7 +369,21 @@ impl Inbox for PostgresStore {
         limit: u32,
         exclude: &[Uuid],
     ) -> Result<Vec<PushRow>, Fault> {
-        Ok(self.waiting_rows(fence, lanes, limit, exclude).await?)
+        let sql = self.sql(WAITING);
+        let args = Args::new()
+            .bind(fence.worker.as_str())
+            .bind(fence.token)
+            .bind(lanes.as_i64())
+            .bind(i64::from(limit))
+            .bind(exclude);
+        let rows = self.db.rows(&sql, args).await?;
+        let mut waiting = Vec::with_capacity(rows.len());
+        let (_, found) = rows.split_first().ok_or(Error::Fenced)?;
+        for row in found {
+            let mut cells = RowReader::of(row);
+            waiting.push(push_row(cells.next()?, &mut cells)?);
+        }
+        Ok(waiting)
     }
 
     async fn forward(&self, fence: &Fence, batch: &[Forward]) -> Result<Forwarded, Fault> {
@@ -435,7 +404,24 @@ impl Inbox for PostgresStore {
     }
 
     async fn inbox_backlog(&self, bound: u64) -> Result<Vec<SourceBacklog>, Fault> {
-        Ok(self.backlog_by_source(bound).await?)
+        let bound = i64::try_from(bound).unwrap_or(i64::MAX);
+        let args = Args::new().bind(bound).bind(bound.saturating_mul(BACKLOG_FACTOR));
+        let rows = self.db.rows(&self.sql(BACKLOG), args).await?;
+        let mut sources = Vec::with_capacity(rows.len());
+        for row in &rows {
+            let mut cells = RowReader::of(row);
+            let (source, word) = (cells.text()?.unwrap_or_default(), cells.text()?.unwrap_or_default());
+            let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
+            let (now, oldest) = (cells.ticks()?, cells.ticks()?);
+            sources.push(SourceBacklog {
+                source,
+                consumption: consumption(&word),
+                pending: pending.unsigned_abs(),
+                dead: dead.unsigned_abs(),
+                oldest_pending_age_us: now.zip(oldest).map_or(0, |(now, oldest)| now.since(oldest).max(0)),
+            });
+        }
+        Ok(sources)
     }
 
     async fn next_push_due_in_us(&self, lanes: LaneSet) -> Result<Option<i64>, Fault> {

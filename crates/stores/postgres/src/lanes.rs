@@ -195,54 +195,6 @@ impl PostgresStore {
         Ok(())
     }
 
-    async fn renew_worker(&self, fence: &Fence, lease_ms: u64) -> Result<(), Error> {
-        let args =
-            Args::new().bind(fence.worker.as_str()).bind(fence.token).bind(i64::try_from(lease_ms).unwrap_or(i64::MAX));
-        let rows = self.db.rows(&self.sql(RENEW), args).await?;
-        if rows.is_empty() { Err(Error::Fenced) } else { Ok(()) }
-    }
-
-    async fn survey_scope(&self, scope: &str) -> Result<LaneOwnership, Error> {
-        let mut survey = LaneOwnership::default();
-        for row in &self.db.rows(&self.health_sql(SURVEY, self.has_health().await?), Args::new().bind(scope)).await? {
-            let mut cells = RowReader::of(row);
-            let worker: Option<String> = cells.next()?;
-            let (relay_uid, config, lane_hash): (Option<String>, Option<String>, Option<String>) =
-                (cells.next()?, cells.next()?, cells.next()?);
-            let (live, lease_left_ms): (Option<bool>, Option<i64>) = (cells.next()?, cells.next()?);
-            let (lane, term): (Option<i32>, Option<i64>) = (cells.next()?, cells.next()?);
-            match (lane.and_then(|lane| u8::try_from(lane).ok()), term) {
-                (Some(lane), Some(term)) => survey.lanes.push(LaneRow { lane, worker, term }),
-                _ => survey.workers.push(WorkerRow {
-                    worker: worker.unwrap_or_default(),
-                    relay_uid: relay_uid.unwrap_or_default(),
-                    config: config.unwrap_or_default(),
-                    lane_hash: lane_hash.unwrap_or_default(),
-                    live: live.unwrap_or_default(),
-                    lease_left_ms: lease_left_ms.and_then(|left| u64::try_from(left).ok()).unwrap_or_default(),
-                    health: cells.next()?,
-                }),
-            }
-        }
-        survey.lanes.sort_by_key(|lane| lane.lane);
-        Ok(survey)
-    }
-
-    async fn take_lanes(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Error> {
-        if wanted.is_empty() {
-            return Ok(LaneSet::EMPTY);
-        }
-        self.end_lost_sessions(wanted).await;
-        let mut tx = self.db.begin().await?;
-        match self.take_within(&mut tx, fence, scope, wanted).await {
-            Ok(lanes) => tx.commit().await.map(|()| lanes),
-            Err(error) => {
-                tx.rollback().await;
-                Err(error)
-            }
-        }
-    }
-
     /// The takeover goes on without this where the role may not end sessions.
     async fn end_lost_sessions(&self, wanted: &[Take]) {
         let owners: Vec<&str> = wanted.iter().filter_map(|take| take.owner.as_deref()).collect();
@@ -293,28 +245,6 @@ impl PostgresStore {
         RowReader::of(rows.first().ok_or(Error::Fenced)?).next()
     }
 
-    async fn give_lanes(&self, fence: &Fence, scope: &str, lanes: LaneSet, to: Option<&str>) -> Result<LaneSet, Error> {
-        let args = Args::new()
-            .bind(fence.worker.as_str())
-            .bind(fence.token)
-            .bind(scope)
-            .bind(lanes.iter().map(i32::from).collect::<Vec<_>>())
-            .bind(to);
-        let rows = self.db.rows(&self.sql(GIVE), args).await?;
-        if rows.is_empty() { Err(Error::Fenced) } else { lane_set(&rows) }
-    }
-
-    async fn retire_worker(&self, fence: &Fence, in_recovery: LaneSet) -> Result<(), Error> {
-        let mut tx = self.db.begin().await?;
-        match self.retire_within(&mut tx, fence, in_recovery).await {
-            Ok(()) => tx.commit().await,
-            Err(error) => {
-                tx.rollback().await;
-                Err(error)
-            }
-        }
-    }
-
     async fn retire_within(&self, tx: &mut Conn, fence: &Fence, in_recovery: LaneSet) -> Result<(), Error> {
         self.own(tx, OWN_WHOLE, fence).await?;
         let args = Args::new()
@@ -325,12 +255,6 @@ impl PostgresStore {
         tx.rows(&self.sql(RELEASE_ROWS), Args::new().bind(fence.token)).await?;
         tx.rows(&self.sql(REMOVE), Args::new().bind(fence.worker.as_str()).bind(fence.token)).await?;
         Ok(())
-    }
-
-    async fn write_idle(&self, fence: &Fence, idle: bool) -> Result<(), Error> {
-        let args = Args::new().bind(fence.worker.as_str()).bind(fence.token).bind(idle);
-        let rows = self.db.rows(&self.sql(IDLE), args).await?;
-        if rows.is_empty() { Err(Error::Fenced) } else { Ok(()) }
     }
 }
 
@@ -366,7 +290,10 @@ impl Lanes for PostgresStore {
     }
 
     async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {
-        Ok(self.renew_worker(fence, lease_ms).await?)
+        let args =
+            Args::new().bind(fence.worker.as_str()).bind(fence.token).bind(i64::try_from(lease_ms).unwrap_or(i64::MAX));
+        let rows = self.db.rows(&self.sql(RENEW), args).await?;
+        if rows.is_empty() { Err(Error::Fenced.into()) } else { Ok(()) }
     }
 
     async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
@@ -382,23 +309,71 @@ impl Lanes for PostgresStore {
     }
 
     async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
-        Ok(self.survey_scope(scope).await?)
+        let mut survey = LaneOwnership::default();
+        for row in &self.db.rows(&self.health_sql(SURVEY, self.has_health().await?), Args::new().bind(scope)).await? {
+            let mut cells = RowReader::of(row);
+            let worker: Option<String> = cells.next()?;
+            let (relay_uid, config, lane_hash): (Option<String>, Option<String>, Option<String>) =
+                (cells.next()?, cells.next()?, cells.next()?);
+            let (live, lease_left_ms): (Option<bool>, Option<i64>) = (cells.next()?, cells.next()?);
+            let (lane, term): (Option<i32>, Option<i64>) = (cells.next()?, cells.next()?);
+            match (lane.and_then(|lane| u8::try_from(lane).ok()), term) {
+                (Some(lane), Some(term)) => survey.lanes.push(LaneRow { lane, worker, term }),
+                _ => survey.workers.push(WorkerRow {
+                    worker: worker.unwrap_or_default(),
+                    relay_uid: relay_uid.unwrap_or_default(),
+                    config: config.unwrap_or_default(),
+                    lane_hash: lane_hash.unwrap_or_default(),
+                    live: live.unwrap_or_default(),
+                    lease_left_ms: lease_left_ms.and_then(|left| u64::try_from(left).ok()).unwrap_or_default(),
+                    health: cells.next()?,
+                }),
+            }
+        }
+        survey.lanes.sort_by_key(|lane| lane.lane);
+        Ok(survey)
     }
 
     async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {
-        Ok(self.take_lanes(fence, scope, wanted).await?)
+        if wanted.is_empty() {
+            return Ok(LaneSet::EMPTY);
+        }
+        self.end_lost_sessions(wanted).await;
+        let mut tx = self.db.begin().await?;
+        match self.take_within(&mut tx, fence, scope, wanted).await {
+            Ok(lanes) => Ok(tx.commit().await.map(|()| lanes)?),
+            Err(error) => {
+                tx.rollback().await;
+                Err(error.into())
+            }
+        }
     }
 
     async fn give_named(&self, fence: &Fence, scope: &str, lanes: LaneSet, to: Option<&str>) -> Result<LaneSet, Fault> {
-        Ok(self.give_lanes(fence, scope, lanes, to).await?)
+        let args = Args::new()
+            .bind(fence.worker.as_str())
+            .bind(fence.token)
+            .bind(scope)
+            .bind(lanes.iter().map(i32::from).collect::<Vec<_>>())
+            .bind(to);
+        let rows = self.db.rows(&self.sql(GIVE), args).await?;
+        if rows.is_empty() { Err(Error::Fenced.into()) } else { Ok(lane_set(&rows)?) }
     }
 
     async fn retire(&self, fence: &Fence, in_recovery: LaneSet) -> Result<(), Fault> {
-        Ok(self.retire_worker(fence, in_recovery).await?)
+        let mut tx = self.db.begin().await?;
+        match self.retire_within(&mut tx, fence, in_recovery).await {
+            Ok(()) => Ok(tx.commit().await?),
+            Err(error) => {
+                tx.rollback().await;
+                Err(error.into())
+            }
+        }
     }
 
     async fn set_idle(&self, fence: &Fence, idle: bool) -> Result<(), Fault> {
         // The trigger notifies while a worker is marked idle, and a transaction that notifies cannot be prepared.
-        Ok(self.write_idle(fence, idle && self.wake.is_wanted()).await?)
+        let args = Args::new().bind(fence.worker.as_str()).bind(fence.token).bind(idle && self.wake.is_wanted());
+        if self.db.rows(&self.sql(IDLE), args).await?.is_empty() { Err(Error::Fenced.into()) } else { Ok(()) }
     }
 }

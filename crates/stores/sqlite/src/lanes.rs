@@ -328,11 +328,6 @@ impl Lanes for SqliteStore {
         self.stop_vouching().await;
         Ok(())
     }
-
-    /// Nothing wakes through a SQLite file: see `wake.rs`.
-    async fn set_idle(&self, _fence: &Fence, _idle: bool) -> Result<(), Fault> {
-        Ok(())
-    }
 }
 
 /// A lease in microseconds; an absurd one ends with the calendar.

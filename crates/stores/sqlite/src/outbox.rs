@@ -295,9 +295,11 @@ impl SqliteStore {
             next_due_in_us: first_due.map_or(0, |at| (at - session.now_us).max(0)),
         })
     }
+}
 
+impl queuebox_sql::adaptations::PollOnce for SqliteStore {
     /// With nothing to settle this is a read transaction: it sees one snapshot, and no writer waits for it.
-    async fn poll_once(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
+    async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         let mut polled = Polled::default();
         let mut session = if settles.is_empty() {
             self.read(Some(fence)).await?
@@ -321,12 +323,6 @@ impl SqliteStore {
         }
         session.commit().await?;
         Ok(polled)
-    }
-}
-
-impl queuebox_sql::adaptations::PollOnce for SqliteStore {
-    async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
-        self.poll_once(fence, settles, read).await
     }
 }
 

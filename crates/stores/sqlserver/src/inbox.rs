@@ -211,34 +211,6 @@ impl PlainInsert<SqlServer> for SqlServerStore {
 }
 
 impl SqlServerStore {
-    async fn waiting_rows(
-        &self,
-        fence: &Fence,
-        lanes: LaneSet,
-        limit: u32,
-        exclude: &[Uuid],
-    ) -> Result<Vec<PushRow>, Error> {
-        // One row more than is wanted shows whether those of the last time are complete.
-        let args = fence_args(fence).lanes(lanes).number(i64::from(limit) + 1).text(id_list(exclude.iter().copied())?);
-        let mut rows = self.find_waiting(WAITING, args.clone()).await?;
-        let time = |row: &Waiting| (row.0.0, row.0.1);
-        if rows.len() > limit as usize
-            && let Some(last) = rows.last().map(time)
-        {
-            if rows.iter().any(|row| time(row) < last) {
-                rows.retain(|row| time(row) < last);
-            } else {
-                rows = self.find_waiting(WAITING_TIES, args).await?;
-            }
-        }
-        rows.sort_by_key(|(place, _)| *place);
-        rows.truncate(limit as usize);
-        if !self.templates.features().has_versions {
-            self.end_before_missed(&mut rows, lanes, exclude).await?;
-        }
-        Ok(rows.into_iter().map(|(_, row)| row).collect())
-    }
-
     /// A read that skips locked rows may miss the first of an aggregate and find the next one. Drops the rows behind a missed one.
     async fn end_before_missed(&self, rows: &mut Vec<Waiting>, lanes: LaneSet, exclude: &[Uuid]) -> Result<(), Error> {
         let Some(&((scheduled_at, created_at, _), _)) = rows.iter().rfind(|(_, row)| row.aggregate_id.is_some()) else {
@@ -290,25 +262,6 @@ impl SqlServerStore {
         }
         let moved: HashSet<Uuid> = open.iter().map(|one| one.inbox_id).collect();
         Ok(batch.iter().map(|one| one.inbox_id).filter(|id| !moved.contains(id)).collect())
-    }
-
-    async fn backlog_by_source(&self, bound: u64) -> Result<Vec<SourceBacklog>, Error> {
-        let look = i64::try_from(bound).unwrap_or(i64::MAX).saturating_mul(BACKLOG_FACTOR);
-        let mut sources = Vec::new();
-        for row in self.db.rows(&self.sql(BACKLOG), Args::new().number(look)).await? {
-            let mut cells = RowReader::of(row);
-            let (source, word) = (cells.text()?.unwrap_or_default(), cells.text()?.unwrap_or_default());
-            let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
-            let (oldest, Ticks(now)): (Option<Ticks>, Ticks) = (cells.next()?, cells.next()?);
-            sources.push(SourceBacklog {
-                source,
-                consumption: consumption(&word),
-                pending: pending.unsigned_abs().min(bound),
-                dead: dead.unsigned_abs().min(bound),
-                oldest_pending_age_us: oldest.map_or(0, |Ticks(oldest)| us(now - oldest).max(0)),
-            });
-        }
-        Ok(sources)
     }
 }
 
@@ -404,7 +357,25 @@ impl Inbox for SqlServerStore {
         limit: u32,
         exclude: &[Uuid],
     ) -> Result<Vec<PushRow>, Fault> {
-        Ok(self.waiting_rows(fence, lanes, limit, exclude).await?)
+        // One row more than is wanted shows whether those of the last time are complete.
+        let args = fence_args(fence).lanes(lanes).number(i64::from(limit) + 1).text(id_list(exclude.iter().copied())?);
+        let mut rows = self.find_waiting(WAITING, args.clone()).await?;
+        let time = |row: &Waiting| (row.0.0, row.0.1);
+        if rows.len() > limit as usize
+            && let Some(last) = rows.last().map(time)
+        {
+            if rows.iter().any(|row| time(row) < last) {
+                rows.retain(|row| time(row) < last);
+            } else {
+                rows = self.find_waiting(WAITING_TIES, args).await?;
+            }
+        }
+        rows.sort_by_key(|(place, _)| *place);
+        rows.truncate(limit as usize);
+        if !self.templates.features().has_versions {
+            self.end_before_missed(&mut rows, lanes, exclude).await?;
+        }
+        Ok(rows.into_iter().map(|(_, row)| row).collect())
     }
 
     async fn forward(&self, fence: &Fence, batch: &[Forward]) -> Result<Forwarded, Fault> {
@@ -424,7 +395,22 @@ impl Inbox for SqlServerStore {
     }
 
     async fn inbox_backlog(&self, bound: u64) -> Result<Vec<SourceBacklog>, Fault> {
-        Ok(self.backlog_by_source(bound).await?)
+        let look = i64::try_from(bound).unwrap_or(i64::MAX).saturating_mul(BACKLOG_FACTOR);
+        let mut sources = Vec::new();
+        for row in self.db.rows(&self.sql(BACKLOG), Args::new().number(look)).await? {
+            let mut cells = RowReader::of(row);
+            let (source, word) = (cells.text()?.unwrap_or_default(), cells.text()?.unwrap_or_default());
+            let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
+            let (oldest, Ticks(now)): (Option<Ticks>, Ticks) = (cells.next()?, cells.next()?);
+            sources.push(SourceBacklog {
+                source,
+                consumption: consumption(&word),
+                pending: pending.unsigned_abs().min(bound),
+                dead: dead.unsigned_abs().min(bound),
+                oldest_pending_age_us: oldest.map_or(0, |Ticks(oldest)| us(now - oldest).max(0)),
+            });
+        }
+        Ok(sources)
     }
 
     async fn next_push_due_in_us(&self, lanes: LaneSet) -> Result<Option<i64>, Fault> {

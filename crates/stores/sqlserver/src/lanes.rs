@@ -136,8 +136,19 @@ impl SqlServerStore {
             .exists(Box::pin(async { Ok(!self.db.rows(&self.sql(HAS_HEALTH), Args::new()).await?.is_empty()) }))
             .await
     }
+}
 
-    async fn register_worker(&self, new: &Registration) -> Result<(), Error> {
+#[async_trait]
+impl Lanes for SqlServerStore {
+    fn lane_count(&self) -> u8 {
+        64
+    }
+
+    fn lane_hash(&self) -> &str {
+        LANE_HASH
+    }
+
+    async fn register(&self, new: &Registration) -> Result<(), Fault> {
         let args = fence_args(&new.fence)
             .number(new.lease_ms)
             .text(new.relay_uid.as_str())
@@ -153,10 +164,27 @@ impl SqlServerStore {
             Err(error) if error.is_duplicate() => {}
             done => drop(done?),
         }
-        self.check_fence(&new.fence).await
+        Ok(self.check_fence(&new.fence).await?)
     }
 
-    async fn survey_scope(&self, scope: &str) -> Result<LaneOwnership, Error> {
+    async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {
+        self.db.results(&self.sql(RENEW), fence_args(fence).number(lease_ms)).await?;
+        Ok(())
+    }
+
+    async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
+        if !self.has_health().await? {
+            return Ok(());
+        }
+        self.db.results(&self.sql(SET_HEALTH), fence_args(fence).text(health)).await?;
+        Ok(())
+    }
+
+    fn scope_name(&self, table: Scope) -> &str {
+        self.names.table(table)
+    }
+
+    async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
         let has_health = self.has_health().await?;
         let statement = self.sql(if has_health { SURVEY_WITH_HEALTH } else { SURVEY });
         let mut results = self.db.results(&statement, Args::new().text(scope)).await?.into_iter();
@@ -184,7 +212,7 @@ impl SqlServerStore {
         Ok(survey)
     }
 
-    async fn take_lanes(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Error> {
+    async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {
         if wanted.iter().any(|take| take.term == 0) {
             let lanes: Vec<u8> = (0..64).collect();
             match self.db.results(&self.sql(MAKE_LANES), Args::new().text(scope).text(json(&lanes)?)).await {
@@ -193,47 +221,7 @@ impl SqlServerStore {
             }
         }
         let wanted: Vec<_> = wanted.iter().map(|take| (take.lane, &take.owner, take.term)).collect();
-        lanes_of(self.db.rows(&self.sql(TAKE), fence_args(fence).text(scope).text(json(&wanted)?)).await?)
-    }
-}
-
-#[async_trait]
-impl Lanes for SqlServerStore {
-    fn lane_count(&self) -> u8 {
-        64
-    }
-
-    fn lane_hash(&self) -> &str {
-        LANE_HASH
-    }
-
-    async fn register(&self, new: &Registration) -> Result<(), Fault> {
-        Ok(self.register_worker(new).await?)
-    }
-
-    async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault> {
-        self.db.results(&self.sql(RENEW), fence_args(fence).number(lease_ms)).await?;
-        Ok(())
-    }
-
-    async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
-        if !self.has_health().await? {
-            return Ok(());
-        }
-        self.db.results(&self.sql(SET_HEALTH), fence_args(fence).text(health)).await?;
-        Ok(())
-    }
-
-    fn scope_name(&self, table: Scope) -> &str {
-        self.names.table(table)
-    }
-
-    async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
-        Ok(self.survey_scope(scope).await?)
-    }
-
-    async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {
-        Ok(self.take_lanes(fence, scope, wanted).await?)
+        Ok(lanes_of(self.db.rows(&self.sql(TAKE), fence_args(fence).text(scope).text(json(&wanted)?)).await?)?)
     }
 
     async fn give_named(&self, fence: &Fence, scope: &str, lanes: LaneSet, to: Option<&str>) -> Result<LaneSet, Fault> {
@@ -246,11 +234,6 @@ impl Lanes for SqlServerStore {
         let lanes: Vec<u8> = in_recovery.iter().collect();
         let args = fence_args(fence).text(self.names.table(Scope::Outbox)).text(json(&lanes)?);
         self.db.results(&self.sql(RETIRE), args).await?;
-        Ok(())
-    }
-
-    /// Nothing wakes a worker here: workers poll (contract 5.5).
-    async fn set_idle(&self, _fence: &Fence, _idle: bool) -> Result<(), Fault> {
         Ok(())
     }
 }

@@ -20,7 +20,7 @@ use queuebox_core::{
     },
 };
 
-use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
+use crate::{MysqlStore, db::Args, row_reader::RowReader};
 
 /// As on PostgreSQL: two statements at a time use the second core, and the flush of one does not keep the other waiting.
 const PARALLEL_SETTLES: usize = 128;
@@ -39,24 +39,6 @@ const BACKLOG: &str = "SELECT COUNT(*), {us UTC_TIMESTAMP(6)}, {us MIN(p.created
                FORCE INDEX (idx_outbox_pending) --if indexes
          WHERE o.{o.state} = 'pending' ORDER BY o.{o.sequence} LIMIT ?)
          LIMIT ?) p";
-
-impl MysqlStore {
-    async fn backlog(&self, bound: u64) -> Result<OutboxBacklog, Error> {
-        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(bound).bind(bound).bind(bound)).await?;
-        let Some(row) = rows.first() else { return Ok(OutboxBacklog::default()) };
-        let mut cells = RowReader::of(row);
-        let (pending, now): (i64, i64) = (cells.next()?, cells.next()?);
-        let (created, due): (Option<i64>, Option<i64>) = (cells.next()?, cells.next()?);
-        let age = |since: Option<i64>| since.map_or(0, |since| (now - since).max(0));
-        Ok(OutboxBacklog {
-            pending: pending.unsigned_abs(),
-            dead: cells.next::<i64>()?.unsigned_abs(),
-            oldest_pending_age_us: age(created),
-            oldest_due_age_us: age(due),
-            next_due_in_us: due.map_or(0, |due| (due - now).max(0)),
-        })
-    }
-}
 
 impl queuebox_sql::adaptations::PollOnce for MysqlStore {
     async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
@@ -92,7 +74,19 @@ impl Outbox for MysqlStore {
     }
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {
-        Ok(self.backlog(bound).await?)
+        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(bound).bind(bound).bind(bound)).await?;
+        let Some(row) = rows.first() else { return Ok(OutboxBacklog::default()) };
+        let mut cells = RowReader::of(row);
+        let (pending, now): (i64, i64) = (cells.next()?, cells.next()?);
+        let (created, due): (Option<i64>, Option<i64>) = (cells.next()?, cells.next()?);
+        let age = |since: Option<i64>| since.map_or(0, |since| (now - since).max(0));
+        Ok(OutboxBacklog {
+            pending: pending.unsigned_abs(),
+            dead: cells.next::<i64>()?.unsigned_abs(),
+            oldest_pending_age_us: age(created),
+            oldest_due_age_us: age(due),
+            next_due_in_us: due.map_or(0, |due| (due - now).max(0)),
+        })
     }
 
     async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {

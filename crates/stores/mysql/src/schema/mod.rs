@@ -113,22 +113,6 @@ impl MysqlStore {
         self.demand(actual)?;
         Ok(recorded.max(CATALOG.base()))
     }
-
-    async fn check_all(&self) -> Result<SchemaReport, Fault> {
-        let server = self.prepare().await?;
-        let check = self.tables().begin_check().await;
-        let fingerprint = self.fingerprint().await?;
-        let actual = self.read_schema().await?;
-        let version = self.verify(&actual).await?;
-        let checked = CATALOG.checked(version, &self.names, fingerprint);
-        check.finish(
-            self.layout_of(&actual, &server),
-            self.find_optional(&actual)?,
-            actual.adaptations(&self.names),
-            checked,
-        );
-        Ok(report(version, self.notes(&actual, version).await))
-    }
 }
 
 /// `name` or `name@host` as an account.
@@ -162,7 +146,19 @@ impl Schema for MysqlStore {
     }
 
     async fn check(&self) -> Result<SchemaReport, Fault> {
-        self.check_all().await
+        let server = self.prepare().await?;
+        let check = self.tables().begin_check().await;
+        let fingerprint = self.fingerprint().await?;
+        let actual = self.read_schema().await?;
+        let version = self.verify(&actual).await?;
+        let checked = CATALOG.checked(version, &self.names, fingerprint);
+        check.finish(
+            self.layout_of(&actual, &server),
+            self.find_optional(&actual)?,
+            actual.adaptations(&self.names),
+            checked,
+        );
+        Ok(report(version, self.notes(&actual, version).await))
     }
 
     fn lack(&self, table: &str, column: &str) -> Option<String> {

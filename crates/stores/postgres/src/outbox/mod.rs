@@ -52,25 +52,6 @@ pub(crate) fn fenced_ids(rows: &[PgRow]) -> Result<Vec<Uuid>, Error> {
     Ok(ids)
 }
 
-impl PostgresStore {
-    async fn backlog(&self, bound: u64) -> Result<OutboxBacklog, Error> {
-        let bound = i64::try_from(bound).unwrap_or(i64::MAX);
-        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(bound)).await?;
-        let Some(row) = rows.first() else { return Ok(OutboxBacklog::default()) };
-        let mut cells = RowReader::of(row);
-        let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
-        let (now, created, due) = (cells.ticks()?, cells.ticks()?, cells.ticks()?);
-        let age = |since: Option<Ticks>| now.zip(since).map_or(0, |(now, since)| now.since(since).max(0));
-        Ok(OutboxBacklog {
-            pending: pending.unsigned_abs(),
-            dead: dead.unsigned_abs(),
-            oldest_pending_age_us: age(created),
-            oldest_due_age_us: age(due),
-            next_due_in_us: due.zip(now).map_or(0, |(due, now)| due.since(now).max(0)),
-        })
-    }
-}
-
 impl queuebox_sql::adaptations::PollOnce for PostgresStore {
     async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         match self.poll_once(fence, settles, read).await {
@@ -116,7 +97,20 @@ impl Outbox for PostgresStore {
     }
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {
-        Ok(self.backlog(bound).await?)
+        let bound = i64::try_from(bound).unwrap_or(i64::MAX);
+        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(bound)).await?;
+        let Some(row) = rows.first() else { return Ok(OutboxBacklog::default()) };
+        let mut cells = RowReader::of(row);
+        let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
+        let (now, created, due) = (cells.ticks()?, cells.ticks()?, cells.ticks()?);
+        let age = |since: Option<Ticks>| now.zip(since).map_or(0, |(now, since)| now.since(since).max(0));
+        Ok(OutboxBacklog {
+            pending: pending.unsigned_abs(),
+            dead: dead.unsigned_abs(),
+            oldest_pending_age_us: age(created),
+            oldest_due_age_us: age(due),
+            next_due_in_us: due.zip(now).map_or(0, |(due, now)| due.since(now).max(0)),
+        })
     }
 
     async fn writers(&self, after: i64) -> Result<Option<Writers>, Fault> {

@@ -126,27 +126,6 @@ impl PostgresStore {
         self.wake.want(self.schema_of(actual), Arc::new(move || choose(&hosts).clone()));
     }
 
-    async fn check_all(&self) -> Result<SchemaReport, Fault> {
-        let mode = self.db.mode().await?;
-        if mode == Mode::Pooled {
-            self.check_pool_mode().await?;
-        }
-        let check = self.tables().begin_check().await;
-        let fingerprint = self.fingerprint().await?;
-        let actual = self.read_schema(&self.names).await?;
-        let version = self.verify(&actual).await?;
-        let (objects, has_inbox_trigger) = (self.objects(&actual).await?, self.has_inbox_trigger().await?);
-        let layout = Layout { objects, has_inbox_trigger, ..self.layout_of(&actual) };
-        check.finish(
-            layout,
-            self.find_optional(&actual)?,
-            actual.adaptations(&self.names),
-            CATALOG.checked(version, &self.names, fingerprint),
-        );
-        self.plan_wake(&actual, mode);
-        Ok(report(version, self.notes(&actual, version, mode)))
-    }
-
     /// A pooler that gives the connection away after each statement cannot carry a transaction.
     pub(crate) async fn check_pool_mode(&self) -> Result<(), Error> {
         let mut tx = match self.db.begin().await {
@@ -188,7 +167,24 @@ impl Schema for PostgresStore {
     }
 
     async fn check(&self) -> Result<SchemaReport, Fault> {
-        self.check_all().await
+        let mode = self.db.mode().await?;
+        if mode == Mode::Pooled {
+            self.check_pool_mode().await?;
+        }
+        let check = self.tables().begin_check().await;
+        let fingerprint = self.fingerprint().await?;
+        let actual = self.read_schema(&self.names).await?;
+        let version = self.verify(&actual).await?;
+        let (objects, has_inbox_trigger) = (self.objects(&actual).await?, self.has_inbox_trigger().await?);
+        let layout = Layout { objects, has_inbox_trigger, ..self.layout_of(&actual) };
+        check.finish(
+            layout,
+            self.find_optional(&actual)?,
+            actual.adaptations(&self.names),
+            CATALOG.checked(version, &self.names, fingerprint),
+        );
+        self.plan_wake(&actual, mode);
+        Ok(report(version, self.notes(&actual, version, mode)))
     }
 
     fn lack(&self, table: &str, column: &str) -> Option<String> {

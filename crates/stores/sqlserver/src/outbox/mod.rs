@@ -22,7 +22,6 @@ use queuebox_core::{
 
 use crate::{
     SqlServerStore,
-    error::Error,
     values::{Args, Ticks, us},
 };
 
@@ -42,22 +41,6 @@ SELECT COUNT(*), SYSUTCDATETIME(), MIN(p.created_at), MIN(p.scheduled_at),
                   FROM (SELECT TOP (?1) o.{o.created_at} AS created_at, {due_at o} AS scheduled_at
                           FROM {outbox} o {read idx_outbox_pending}
                          WHERE o.{o.state} = N'pending' ORDER BY o.{o.sequence}) w) u) p";
-
-impl SqlServerStore {
-    async fn backlog(&self, bound: u64) -> Result<OutboxBacklog, Error> {
-        let mut cells = self.db.row(&self.sql(BACKLOG), Args::new().number(bound)).await?;
-        let (pending, Ticks(now)) = (cells.next::<i64>()?, cells.next()?);
-        let (created, due): (Option<Ticks>, Option<Ticks>) = (cells.next()?, cells.next()?);
-        let age = |since: Option<Ticks>| since.map_or(0, |since| us(now - since.0).max(0));
-        Ok(OutboxBacklog {
-            next_due_in_us: due.as_ref().map_or(0, |due| us(due.0 - now).max(0)),
-            pending: pending.unsigned_abs(),
-            dead: cells.next::<i64>()?.unsigned_abs(),
-            oldest_pending_age_us: age(created),
-            oldest_due_age_us: age(due),
-        })
-    }
-}
 
 impl queuebox_sql::adaptations::PollOnce for SqlServerStore {
     async fn poll_as_given(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
@@ -89,7 +72,17 @@ impl Outbox for SqlServerStore {
     }
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {
-        Ok(self.backlog(bound).await?)
+        let mut cells = self.db.row(&self.sql(BACKLOG), Args::new().number(bound)).await?;
+        let (pending, Ticks(now)) = (cells.next::<i64>()?, cells.next()?);
+        let (created, due): (Option<Ticks>, Option<Ticks>) = (cells.next()?, cells.next()?);
+        let age = |since: Option<Ticks>| since.map_or(0, |since| us(now - since.0).max(0));
+        Ok(OutboxBacklog {
+            next_due_in_us: due.as_ref().map_or(0, |due| us(due.0 - now).max(0)),
+            pending: pending.unsigned_abs(),
+            dead: cells.next::<i64>()?.unsigned_abs(),
+            oldest_pending_age_us: age(created),
+            oldest_due_age_us: age(due),
+        })
     }
 
     async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {

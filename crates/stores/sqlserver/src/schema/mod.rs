@@ -132,8 +132,32 @@ impl SqlServerStore {
     fn has_identity(&self, actual: &ActualSchema) -> bool {
         actual.column(&self.names, "outbox", "sequence").is_some_and(|column| column.is_identity)
     }
+}
 
-    async fn check_all(&self) -> Result<SchemaReport, Fault> {
+#[async_trait]
+impl Schema for SqlServerStore {
+    fn kind(&self) -> &'static str {
+        "sqlserver"
+    }
+
+    async fn ping(&self) -> Result<(), Fault> {
+        let mut conn = self.db.conn_or_reason().await?;
+        if !conn.is_writable().await? {
+            conn.give_up();
+            return Err(Error::ReadOnly.into());
+        }
+        Ok(())
+    }
+
+    async fn migrate(&self, options: MigrateOptions) -> Result<Migrated, Fault> {
+        Ok(self.migrate_all(options).await?)
+    }
+
+    async fn migration_statements(&self, options: MigrateOptions) -> Result<Vec<String>, Fault> {
+        Ok(self.statements_to_migrate(options).await?)
+    }
+
+    async fn check(&self) -> Result<SchemaReport, Fault> {
         let server = self.prepare().await?;
         let check = self.tables().begin_check().await;
         let fingerprint = self.fingerprint().await?;
@@ -163,34 +187,6 @@ impl SqlServerStore {
             CATALOG.checked(version, &self.names, fingerprint),
         );
         Ok(report(version, self.notes(&actual, version, &server)))
-    }
-}
-
-#[async_trait]
-impl Schema for SqlServerStore {
-    fn kind(&self) -> &'static str {
-        "sqlserver"
-    }
-
-    async fn ping(&self) -> Result<(), Fault> {
-        let mut conn = self.db.conn_or_reason().await?;
-        if !conn.is_writable().await? {
-            conn.give_up();
-            return Err(Error::ReadOnly.into());
-        }
-        Ok(())
-    }
-
-    async fn migrate(&self, options: MigrateOptions) -> Result<Migrated, Fault> {
-        Ok(self.migrate_all(options).await?)
-    }
-
-    async fn migration_statements(&self, options: MigrateOptions) -> Result<Vec<String>, Fault> {
-        Ok(self.statements_to_migrate(options).await?)
-    }
-
-    async fn check(&self) -> Result<SchemaReport, Fault> {
-        self.check_all().await
     }
 
     fn lack(&self, table: &str, column: &str) -> Option<String> {
