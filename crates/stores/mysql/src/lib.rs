@@ -26,7 +26,6 @@ mod pauses;
 mod place;
 mod plans;
 mod portable;
-mod records;
 mod row_reader;
 mod schema;
 mod sessions;

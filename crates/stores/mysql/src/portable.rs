@@ -9,6 +9,9 @@ use sqlx::mysql::MySqlRow;
 
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 
+const SAVE_RECORD: &str =
+    "INSERT INTO {lane} (scope, lane, worker) VALUES ({?}, 0, {?}) ON DUPLICATE KEY UPDATE worker = {?}";
+
 fn bind(values: Vec<Value>) -> Args {
     values.into_iter().fold(Args::new(), |args, value| match value {
         Value::Text(text) => args.bind(text),
@@ -70,6 +73,7 @@ impl Portable for MysqlStore {
         ("skip_locked", "{for_update {1}} SKIP LOCKED"),
         // The server takes an index that is mostly null for useless.
         ("by_parent", "{through idx_outbox_parent}"),
+        ("save_record", SAVE_RECORD),
     ];
 
     fn parameter(_: usize, value: &Value) -> String {

@@ -334,11 +334,11 @@ impl Inbox for PostgresStore {
     }
 
     async fn record(&self, record: Record<'_>) -> Result<Option<String>, Fault> {
-        Ok(self.read_record(record).await?)
+        queuebox_sql::records::read(self, &record.scope(self.names.inbox())).await
     }
 
     async fn save_record(&self, record: Record<'_>, content: &str) -> Result<(), Fault> {
-        Ok(self.write_record(record, content).await?)
+        queuebox_sql::records::save(self, &record.scope(self.names.inbox()), content).await
     }
 
     async fn stored_digests(&self, source: &str, keys: &[&str]) -> Result<Vec<StoredDigest>, Fault> {

@@ -28,7 +28,6 @@ mod place;
 mod plans;
 mod pooler;
 mod portable;
-mod records;
 mod row_reader;
 mod schema;
 mod sessions;

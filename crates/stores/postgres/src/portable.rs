@@ -9,6 +9,9 @@ use sqlx::postgres::PgRow;
 
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader, values::Ticks};
 
+const SAVE_RECORD: &str = "
+INSERT INTO {lane} (scope, lane, worker) VALUES ({?}, 0, {?}) ON CONFLICT (scope, lane) DO UPDATE SET worker = excluded.worker";
+
 fn bind(values: Vec<Value>) -> Args {
     values.into_iter().fold(Args::new(), |args, value| match value {
         Value::Text(text) => args.bind(text),
@@ -69,6 +72,7 @@ impl Portable for PostgresStore {
         ("delete", "DELETE"),
         ("skip_locked", "FOR UPDATE SKIP LOCKED"),
         ("by_parent", ""),
+        ("save_record", SAVE_RECORD),
     ];
 
     fn parameter(number: usize, _: &Value) -> String {

@@ -7,7 +7,7 @@
 //! | Read rows | [`rows`], [`payload`], [`header_columns`], [`unreadable`], [`loaded`], [`dead_keys`] |
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`tls_bridge`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`takeover`], [`ownership`] |
-//! | Store received messages | [`admission`], [`digests`], [`backdate`] |
+//! | Store received messages | [`admission`], [`digests`], [`backdate`], [`records`] |
 //! | List, change and delete finished rows | [`history`], [`finished`], [`retention`] |
 //! | `queuebox erase` and `queuebox wait` | [`erasure`], [`undelivered`], [`portable`] |
 //! | Stop waiting rows | [`cancel`], [`expiry`], [`pauses`] |
@@ -55,6 +55,7 @@ pub mod payload;
 pub mod pool;
 pub mod portable;
 pub mod pull;
+pub mod records;
 pub mod refresh;
 pub mod retention;
 pub mod rows;

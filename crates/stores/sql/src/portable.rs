@@ -21,6 +21,7 @@
 //!   table and a `WHERE` for the rows whose addresses are in a parameter. They read and lock no other row.
 //! - `{delete T}`, before `FROM`. `{skip_locked T}`, behind a query for such rows.
 //! - `{by_parent}`, behind the outbox: the hint for finding children. `{by_ids T}`: the same for a list of ids.
+//! - `{save_record}`: the statement that writes a [record](crate::records). Its parameters are the scope, then the content.
 
 use queuebox_core::{Fault, Uuid};
 
@@ -198,7 +199,7 @@ pub(crate) async fn texts<P: Portable, const N: usize>(
     store.rows(TextColumns::<N>, statement).await
 }
 
-struct TextColumns<const N: usize>;
+pub(crate) struct TextColumns<const N: usize>;
 
 impl<const N: usize> Decoder for TextColumns<N> {
     type Row = [String; N];

@@ -317,11 +317,11 @@ impl Inbox for SqliteStore {
     }
 
     async fn record(&self, record: Record<'_>) -> Result<Option<String>, Fault> {
-        self.read_record(record).await
+        queuebox_sql::records::read(self, &record.scope(self.names().inbox())).await
     }
 
     async fn save_record(&self, record: Record<'_>, content: &str) -> Result<(), Fault> {
-        self.write_record(record, content).await
+        queuebox_sql::records::save(self, &record.scope(self.names().inbox()), content).await
     }
 
     async fn stored_digests(&self, source: &str, keys: &[&str]) -> Result<Vec<StoredDigest>, Fault> {

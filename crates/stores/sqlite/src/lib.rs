@@ -33,7 +33,6 @@ mod pauses;
 mod plans;
 mod portable;
 mod read;
-mod records;
 mod route;
 mod row_reader;
 mod schema;

@@ -13,6 +13,10 @@ use sqlx::{
 
 use crate::{OnSent, SqliteStore, classify, row_reader::RowReader, session::Session, ticks};
 
+const SAVE_RECORD: &str = "
+INSERT INTO {lane} (scope, lane, worker, term) VALUES ({?}, 0, {?}, 0)
+    ON CONFLICT (scope, lane) DO UPDATE SET worker = excluded.worker";
+
 impl SqliteStore {
     pub(crate) fn query(&self, statement: Statement) -> Query<'static, Sqlite, SqliteArguments> {
         let sql = self.render(&statement.template, &[]);
@@ -73,6 +77,7 @@ impl Portable for SqliteStore {
         ("delete", "DELETE"),
         ("skip_locked", ""),
         ("by_parent", ""),
+        ("save_record", SAVE_RECORD),
     ];
 
     fn parameter(number: usize, _: &Value) -> String {

@@ -25,7 +25,6 @@ mod parameters;
 mod pauses;
 mod place;
 mod portable;
-mod records;
 mod schema;
 mod session_limit;
 mod sessions;

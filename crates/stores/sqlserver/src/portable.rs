@@ -13,6 +13,10 @@ use crate::{
     values::{Args, RowReader, ticks},
 };
 
+const SAVE_RECORD: &str = "
+INSERT INTO {lane} (scope, lane) SELECT {?}, 0 WHERE NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.scope = ?1 AND l.lane = 0);
+UPDATE {lane} SET worker = {?} WHERE scope = ?1 AND lane = 0";
+
 impl SqlServerStore {
     async fn run_portable(&self, statement: Statement) -> Result<Vec<Row>, Error> {
         let args = statement.values.into_iter().fold(Args::new(), |args, value| match value {
@@ -67,6 +71,7 @@ impl Portable for SqlServerStore {
         ("delete", "DELETE {1}"),
         ("skip_locked", ""),
         ("by_parent", "{peek}"),
+        ("save_record", SAVE_RECORD),
     ];
 
     fn parameter(number: usize, _: &Value) -> String {

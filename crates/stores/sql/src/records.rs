@@ -1,0 +1,25 @@
+//! Reads and writes the [records](queuebox_core::ports::records) of workers.
+
+use queuebox_core::Fault;
+
+use crate::{
+    Dialect,
+    portable::{Execution, Portable, Statement, TextColumns, Value},
+};
+
+const READ: &str = "SELECT l.worker FROM {lane} l WHERE l.scope = {?} AND l.lane = 0 AND l.worker IS NOT NULL";
+
+pub async fn read<P: Portable>(store: &P, scope: &str) -> Result<Option<String>, Fault> {
+    let statement = Statement::new::<P>(READ, [scope.into()]).run_as(Execution::Prepared);
+    Ok(store.rows(TextColumns, statement).await?.pop().map(|[content]| content))
+}
+
+pub async fn save<P: Portable>(store: &P, scope: &str, content: &str) -> Result<(), Fault> {
+    let values = || [scope, content, content].map(Value::from);
+    let run = || store.change(Statement::new::<P>("{save_record}", values()).run_as(Execution::Prepared));
+    match run().await {
+        // SQL Server's insert fails if another worker saves the same record for the first time as well.
+        Err(_) if P::DIALECT == Dialect::SqlServer => run().await,
+        saved => saved,
+    }
+}
