@@ -9,7 +9,6 @@ use queuebox_core::{
     ports::{
         Scope,
         history::{Expansion, HistoryCursor, HistoryFilter, HistoryRow, Select, Selected},
-        outbox::DeadOfKey,
     },
 };
 use queuebox_sql::history::{HistoryStore, IndexByTime, column, name_and_alias, select};
@@ -129,9 +128,5 @@ queuebox_sql::impl_message_history!(MysqlStore {
 
     async fn discard(&self, table: Scope, ids: &[Uuid]) -> Result<Vec<Uuid>, Fault> {
         Ok(transaction!(self.db, |tx| self.discard_within(tx, table, ids))?)
-    }
-
-    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
-        Ok(self.dead_of_keys(keys).await?)
     }
 });

@@ -9,6 +9,12 @@ use sqlx::mysql::MySqlRow;
 
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 
+const DEAD_OF_KEYS: &str = "
+JSON_TABLE({?}, '$[*]' COLUMNS (name VARCHAR(255) CHARACTER SET utf8mb4 PATH '$')) k
+      STRAIGHT_JOIN {outbox} o
+      FORCE INDEX (idx_outbox_key) --if indexes
+   ON o.{o.key} = {as_key k.name} AND o.{o.state} = 'dead'";
+
 const SAVE_RECORD: &str =
     "INSERT INTO {lane} (scope, lane, worker) VALUES ({?}, 0, {?}) ON DUPLICATE KEY UPDATE worker = {?}";
 
@@ -74,6 +80,8 @@ impl Portable for MysqlStore {
         // The server takes an index that is mostly null for useless.
         ("by_parent", "{through idx_outbox_parent}"),
         ("save_record", SAVE_RECORD),
+        ("dead_of_keys", DEAD_OF_KEYS),
+        ("exact", "CAST({1} AS BINARY)"),
     ];
 
     fn parameter(_: usize, value: &Value) -> String {

@@ -10,7 +10,6 @@ use queuebox_core::{
     ports::{
         Scope,
         history::{Expansion, Place, Search, SearchResult, Select, Selected},
-        outbox::DeadOfKey,
     },
 };
 use queuebox_sql::{
@@ -96,9 +95,5 @@ queuebox_sql::impl_message_history!(PostgresStore {
     async fn discard(&self, table: Scope, ids: &[Uuid]) -> Result<Vec<Uuid>, Fault> {
         let sql = self.sql(if table == Scope::Outbox { OUTBOX_DISCARD } else { INBOX_DISCARD });
         Ok(self.wake_for(self.ids(&sql, Args::new().bind(ids)).await?).await)
-    }
-
-    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
-        Ok(self.dead_of_keys(keys).await?)
     }
 });

@@ -9,6 +9,15 @@ use sqlx::postgres::PgRow;
 
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader, values::Ticks};
 
+/// Through `idx_outbox_dead_key`. As for a queue, the key is a range and named in the order, so that old statistics lead to no
+/// other index.
+const DEAD_OF_KEYS: &str = "
+unnest({?}::text[]) AS k(name)
+CROSS JOIN LATERAL (
+   SELECT * FROM {outbox} o
+    WHERE o.{o.state} = 'dead' AND o.{o.key}::text COLLATE \"C\" >= k.name AND o.{o.key}::text COLLATE \"C\" <= k.name
+    ORDER BY o.{o.key}::text COLLATE \"C\", o.{o.sequence}) o";
+
 const SAVE_RECORD: &str = "
 INSERT INTO {lane} (scope, lane, worker) VALUES ({?}, 0, {?}) ON CONFLICT (scope, lane) DO UPDATE SET worker = excluded.worker";
 
@@ -73,6 +82,8 @@ impl Portable for PostgresStore {
         ("skip_locked", "FOR UPDATE SKIP LOCKED"),
         ("by_parent", ""),
         ("save_record", SAVE_RECORD),
+        ("dead_of_keys", DEAD_OF_KEYS),
+        ("exact", "{1}::text COLLATE \"C\""),
     ];
 
     fn parameter(number: usize, _: &Value) -> String {

@@ -10,7 +10,6 @@ use queuebox_core::{
     ports::{
         Scope,
         history::{Expansion, Search, SearchResult, Select, Selected},
-        outbox::DeadOfKey,
     },
 };
 use queuebox_sql::history::{HistoryStore, name_and_alias, place, selection};
@@ -92,9 +91,5 @@ queuebox_sql::impl_message_history!(SqliteStore {
         let sql = if table == Scope::Outbox { DISCARD_OUTBOX } else { DISCARD_INBOX };
         let query = sqlx::query(self.sql(sql)).bind(ids(rows));
         self.returned_ids(query, session).await
-    }
-
-    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
-        self.dead_of_keys(keys).await
     }
 });

@@ -17,7 +17,6 @@ mod actual;
 mod alive;
 mod chunks;
 mod classify;
-mod dead_keys;
 #[cfg(test)]
 mod dead_letter_steps;
 mod history;

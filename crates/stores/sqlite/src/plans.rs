@@ -10,7 +10,7 @@ use queuebox_core::{
 use queuebox_sql::retention::{Cursor, Statements};
 use sqlx::Row as _;
 
-use crate::{SqliteConfig, SqliteStore, chunks, dead_keys, inbox, open, outbox, read, route};
+use crate::{SqliteConfig, SqliteStore, chunks, inbox, open, outbox, read, route};
 
 #[tokio::test]
 async fn every_hot_statement_uses_its_index() {
@@ -48,7 +48,7 @@ async fn every_hot_statement_uses_its_index() {
         (outbox::PENDING, "INDEX idx_outbox_pending"),
         (outbox::LONGEST_DUE_LATER, "INDEX idx_outbox_later (scheduled_at<?)"),
         (outbox::DEAD_ROWS, "INDEX idx_outbox_dead"),
-        (&dead_keys::TEMPLATE, "INDEX idx_outbox_dead_key (key=?)"),
+        (&queuebox_sql::dead_keys::statement::<SqliteStore>(&[]).template, "INDEX idx_outbox_dead_key (key=?)"),
         (inbox::WAITING, "INDEX idx_inbox_push_pending (scheduled_at<?)"),
         (inbox::FORWARD, "INDEX sqlite_autoindex_inbox_1 (id=?)"),
         (inbox::FORWARDED, "INDEX sqlite_autoindex_inbox_1 (id=?)"),

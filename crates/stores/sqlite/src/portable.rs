@@ -13,6 +13,10 @@ use sqlx::{
 
 use crate::{OnSent, SqliteStore, classify, row_reader::RowReader, session::Session, ticks};
 
+/// Through `idx_outbox_dead_key`.
+const DEAD_OF_KEYS: &str =
+    "json_each({?}) AS k CROSS JOIN {outbox} AS o ON o.{o.key} = k.value AND o.{o.state} = 'dead'";
+
 const SAVE_RECORD: &str = "
 INSERT INTO {lane} (scope, lane, worker, term) VALUES ({?}, 0, {?}, 0)
     ON CONFLICT (scope, lane) DO UPDATE SET worker = excluded.worker";
@@ -78,6 +82,8 @@ impl Portable for SqliteStore {
         ("skip_locked", ""),
         ("by_parent", ""),
         ("save_record", SAVE_RECORD),
+        ("dead_of_keys", DEAD_OF_KEYS),
+        ("exact", "CAST({1} AS BLOB)"),
     ];
 
     fn parameter(number: usize, _: &Value) -> String {

@@ -9,7 +9,6 @@ use queuebox_core::{
     ports::{
         Scope,
         history::{Expansion, HistoryCursor, HistoryRow},
-        outbox::DeadOfKey,
     },
 };
 use queuebox_sql::history::{HistoryStore, name_and_alias};
@@ -95,9 +94,5 @@ queuebox_sql::impl_message_history!(SqlServerStore {
         let sql = if table == Scope::Outbox { OUTBOX_DISCARD } else { INBOX_DISCARD };
         let args = Args::new().text(id_list(ids.iter().copied())?);
         Ok(in_order(ids, self.db.rows(&self.sql(sql), args).await?)?)
-    }
-
-    async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
-        Ok(self.dead_of_keys(keys).await?)
     }
 });

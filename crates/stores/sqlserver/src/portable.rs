@@ -13,6 +13,11 @@ use crate::{
     values::{Args, RowReader, ticks},
 };
 
+/// Without `{read}`: a dead letter that is locked for its replay must be waited for, or the next message would overtake it.
+const DEAD_OF_KEYS: &str = "
+OPENJSON({?}) WITH (name NVARCHAR(4000) '$[0]') k
+ JOIN {outbox} o {dead_by_key} ON {has_key} AND o.{o.state} = N'dead'";
+
 const SAVE_RECORD: &str = "
 INSERT INTO {lane} (scope, lane) SELECT {?}, 0 WHERE NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.scope = ?1 AND l.lane = 0);
 UPDATE {lane} SET worker = {?} WHERE scope = ?1 AND lane = 0";
@@ -72,6 +77,8 @@ impl Portable for SqlServerStore {
         ("skip_locked", ""),
         ("by_parent", "{peek}"),
         ("save_record", SAVE_RECORD),
+        ("dead_of_keys", DEAD_OF_KEYS),
+        ("exact", "CONVERT(VARBINARY(8000), CONVERT(NVARCHAR(4000), {1}))"),
     ];
 
     fn parameter(number: usize, _: &Value) -> String {

@@ -4,7 +4,6 @@
 //! written by their position.
 
 mod claim;
-mod dead_keys;
 mod poll;
 pub(crate) mod read;
 mod route;

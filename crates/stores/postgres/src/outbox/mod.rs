@@ -2,7 +2,6 @@
 
 mod broken;
 mod claim;
-mod dead_keys;
 pub(crate) mod poll;
 pub(crate) mod read;
 mod route;

@@ -1,7 +1,7 @@
 //! The methods of the port that are the same for all stores.
 
 /// Implements [`MessageHistory`](queuebox_core::ports::MessageHistory) for a [`HistoryStore`](super::HistoryStore).
-/// The braces hold the methods whose SQL differs: `expand`, `discard`, `first_dead_letters`, and `search` or `newest`.
+/// The braces hold the methods whose SQL differs: `expand`, `discard`, and `search` or `newest`.
 ///
 /// It is a macro because this crate defines neither the trait nor the stores.
 #[macro_export]
@@ -30,6 +30,10 @@ macro_rules! impl_message_history {
 
                 async fn select(&self, table: ports::Scope, select: &history::Select) -> Outcome<history::Selected> {
                     $crate::history::HistoryStore::select_ids(self, table, select).await
+                }
+
+                async fn first_dead_letters(&self, keys: &[&str]) -> Outcome<Vec<ports::outbox::DeadOfKey>> {
+                    $crate::dead_keys::read(self, keys).await
                 }
 
                 async fn entry(&self, table: ports::Scope, id: Id) -> Outcome<Option<history::HistoryEntry>> {

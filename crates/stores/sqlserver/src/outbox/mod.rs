@@ -4,7 +4,6 @@
 
 mod broken;
 mod claim;
-mod dead_keys;
 mod poll;
 pub(crate) mod read;
 mod route;
