@@ -282,7 +282,7 @@ async fn open(given: &Given) -> anyhow::Result<(Arc<checked::Relay>, Arc<dyn Sto
     Ok((loaded.relay, store))
 }
 
-async fn checked_store(loaded: &Loaded) -> anyhow::Result<Arc<dyn Store>> {
+pub(crate) async fn checked_store(loaded: &Loaded) -> anyhow::Result<Arc<dyn Store>> {
     loaded.needs_database()?;
     let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
     store.check().await.context("cannot use the database")?;

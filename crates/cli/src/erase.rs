@@ -1,12 +1,12 @@
 //! `queuebox erase`: the messages of one key, directly in the Relay's database.
 
-use anyhow::Context as _;
 use clap::Args;
 use queuebox_admin::erase::{Outcome, Request, erase};
-use queuebox_catalog::{Catalog, open_store};
+use queuebox_catalog::Catalog;
 
 use crate::{
     caller::caller,
+    dead_letters::checked_store,
     manifests::{self, Given, WrongUsage},
     output::{Output, Progress, print_json},
 };
@@ -37,9 +37,7 @@ pub struct Options {
 pub async fn run(options: &Options) -> anyhow::Result<()> {
     let request = Request::new(&options.key, options.confirm).map_err(|error| WrongUsage(error.to_string()))?;
     let loaded = manifests::load(&options.given)?;
-    loaded.needs_database()?;
-    let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
-    store.check().await.context("cannot use the database")?;
+    let store = checked_store(&loaded).await?;
     let shown = Progress::of_rows(if options.confirm { "Erasing" } else { "Searching" }, options.output);
     let webhooks = Catalog::new(&loaded.relay, loaded.secrets.clone()).webhook_replay(store.clone())?;
     let outcome = erase(store.as_ref(), &webhooks, &request, &caller(), &|rows| shown.at(rows)).await?;

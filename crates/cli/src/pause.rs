@@ -1,12 +1,11 @@
 //! `queuebox pause` and `queuebox resume`: one destination of running workers, through the Relay's database.
 
-use anyhow::Context as _;
 use clap::Args;
 use queuebox_admin::{pause::set_paused, replay::RequestError};
-use queuebox_catalog::open_store;
 
 use crate::{
     caller::caller,
+    dead_letters::checked_store,
     manifests::{self, Given, WrongUsage},
     output::{Output, print_json},
 };
@@ -31,9 +30,7 @@ pub struct Options {
 /// There is no such destination, or the database failed.
 pub async fn run(options: &Options, is_paused: bool) -> anyhow::Result<()> {
     let loaded = manifests::load(&options.given)?;
-    loaded.needs_database()?;
-    let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
-    store.check().await.context("cannot use the database")?;
+    let store = checked_store(&loaded).await?;
     let caller = caller();
     let done = set_paused(store.as_ref(), &loaded.relay, &options.destination, is_paused, &caller).await;
     let done = done.map_err(|error| match error {

@@ -2,8 +2,8 @@
 
 use queuebox_admin::endpoints::{self, Summary};
 
-use super::{duration, explain::open};
-use crate::manifests::Loaded;
+use super::duration;
+use crate::{dead_letters::checked_store, manifests::Loaded};
 
 const NAMED_MAX: usize = 10;
 
@@ -12,7 +12,7 @@ pub async fn lines(loaded: &Loaded) -> anyhow::Result<String> {
     if loaded.relay.destinations.iter().all(|destination| destination.endpoints().is_none()) {
         return Ok(String::new());
     }
-    let store = open(loaded).await?;
+    let store = checked_store(loaded).await?;
     let found = endpoints::troubled(store.as_ref(), &loaded.relay, NAMED_MAX).await?;
     let more = found.has_more.then(|| "The console lists further endpoints.\n".to_owned());
     Ok(found.failing.iter().chain(&found.disabled).map(line).chain(more).collect())

@@ -1,16 +1,12 @@
 //! `queuebox explain`: why the messages of a Relay wait, or one message, or those of one key.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::{Args, builder::NonEmptyStringValueParser};
 use queuebox_admin::explain::{Diagnosis, Explainer, FINISHED_SEARCHED, KeyReport, Obstacles};
 use queuebox_api::status::{Cause, NamedMessage, PullBacklog, WorkerStatus};
-use queuebox_catalog::open_store;
-use queuebox_core::{
-    Uuid,
-    ports::{Scope, Store},
-};
+use queuebox_core::{Uuid, ports::Scope};
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -18,6 +14,7 @@ use super::{
     ANSWER_MAX, advice::with_manifests, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors,
 };
 use crate::{
+    dead_letters::checked_store,
     manifests::{Loaded, WrongUsage},
     output::{Output, print_json},
 };
@@ -54,7 +51,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let Some(loaded) = loaded else {
         bail!(WrongUsage("--id and --key read the database: name the manifests with -f".to_owned()));
     };
-    let (store, causes) = tokio::join!(open(&loaded), causes_of_worker(&base, &loaded));
+    let (store, causes) = tokio::join!(checked_store(&loaded), causes_of_worker(&base, &loaded));
     let store = store?;
     if let (Err(error), Some(_)) = (&causes, &options.common.url) {
         eprintln!("using only the database: {error:#}");
@@ -67,13 +64,6 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         print_key(key, &explainer.key(key).await?, common)?;
     }
     Ok(())
-}
-
-pub(super) async fn open(loaded: &Loaded) -> anyhow::Result<Arc<dyn Store>> {
-    loaded.needs_database()?;
-    let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
-    store.check().await.context("cannot use the database")?;
-    Ok(store)
 }
 
 async fn causes_of_worker(base: &str, loaded: &Loaded) -> anyhow::Result<Vec<Cause>> {
@@ -165,7 +155,7 @@ async fn describe_messages(status: &mut WorkerStatus, loaded: &Loaded) -> anyhow
     if status.causes.iter().all(|cause| cause.messages.is_empty()) {
         return Ok(());
     }
-    let store = open(loaded).await?;
+    let store = checked_store(loaded).await?;
     let obstacles = &Obstacles::read(store.as_ref(), &loaded.relay, &status.causes).await?;
     let explainer = Explainer { history: store.as_ref(), relay: &loaded.relay, obstacles };
     for cause in &mut status.causes {
