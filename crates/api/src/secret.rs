@@ -142,11 +142,6 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    /// Answers from the environment, files, and a directory of `NAME/KEY` files.
-    pub fn in_folder(folder: impl Into<PathBuf>) -> Self {
-        Self { folder: Some(folder.into()), ..Self::default() }
-    }
-
     fn keyed(&self, kind: &str, name: &str, key: &str, stored: Option<&str>) -> Result<String, String> {
         if let Some(folder) = &self.folder {
             // A name with a slash or dots would leave the directory.

@@ -168,11 +168,6 @@ impl DeadCode {
     /// as no failure, except for an expired message that holds its key.
     pub const STOPPED: &[Self] = &[Self::Cancelled, Self::Expired, Self::DoubtfulRepeat];
 
-    /// Whether the code is one of [`Self::BLOCKING_NOTHING`].
-    pub fn blocks_nothing(self) -> bool {
-        Self::BLOCKING_NOTHING.contains(&self)
-    }
-
     /// The code as it stands in `last_error`.
     pub fn as_str(self) -> &'static str {
         match self {

@@ -283,11 +283,6 @@ impl Template {
         texts.map(|text| text.filter(|text| !text.is_empty())).collect()
     }
 
-    /// Rendering reads the event type.
-    pub fn needs_event_type(&self) -> bool {
-        self.placeholders().any(|placeholder| *placeholder == Placeholder::EventType)
-    }
-
     /// Fills in the placeholders. Strings go in as they are, numbers with their digits, objects and arrays as compact JSON
     /// text; null and what is not there become the default.
     pub fn render(&self, context: &TemplateContext<'_>) -> String {
@@ -499,7 +494,6 @@ mod tests {
         let parse = |text| Template::parse(text, Vocabulary::Address).unwrap();
         assert!(!parse("{{ topic }}").needs_payload());
         assert!(parse("{{ topic }}{{ data.x }}").needs_payload());
-        assert!(Template::parse("{{ eventType }}", Vocabulary::SourceTopic).unwrap().needs_event_type());
     }
 
     #[test]
