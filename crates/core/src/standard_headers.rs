@@ -64,6 +64,7 @@ impl<'a> From<Value<'a>> for Cow<'a, str> {
     fn from(value: Value<'a>) -> Self {
         match value {
             Value::Text(text) => text,
+            Value::Number(0) => "0".into(),
             Value::Number(number) => number.to_string().into(),
         }
     }

@@ -68,7 +68,7 @@ impl Content {
     /// of the columns before.
     pub fn read<C: Cells>(cells: &mut C, mut flaw: Flaw) -> Result<Self, C::Error> {
         Ok(Self {
-            attributes: Attributes::read(|column| cells.checked_text(&column.replace('_', " "), &mut flaw))?,
+            attributes: Attributes::read(|column| cells.checked_text(column, &mut flaw))?,
             headers: headers(cells, &mut flaw)?,
             trace_parent: cells.checked_text("trace context", &mut flaw)?,
             format: payload::declared(cells.checked_text("content type", &mut flaw)?),

@@ -43,7 +43,7 @@ impl Flaw {
         match std::str::from_utf8(text?) {
             Ok(text) => Some(text.to_owned()),
             Err(_) => {
-                self.note(column, "is not UTF-8 text");
+                self.note(&column.replace('_', " "), "is not UTF-8 text");
                 lossy(text)
             }
         }
