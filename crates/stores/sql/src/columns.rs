@@ -89,6 +89,11 @@ mod tests {
     use super::*;
 
     #[test]
+    fn every_column_that_shows_a_version_is_in_the_list_of_tables() {
+        assert_eq!(introduced().len(), 26, "a name that the list lacks is left out");
+    }
+
+    #[test]
     fn an_attribute_whose_optional_column_is_missing_is_read_as_null() {
         let pattern = "o.{o.*}::text AS *";
         assert_eq!(attribute(&[], "content_type", pattern), "NULLIF('', '')::text AS content_type");
