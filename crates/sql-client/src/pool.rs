@@ -2,16 +2,17 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use parking_lot::Mutex;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
 use crate::{Bound, Connection, Row};
 
 const CONNECTIONS_MAX: usize = 60;
+const CONNECT_MAX: Duration = Duration::from_secs(90);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// How a [`Pool`] opens connections.
@@ -110,7 +111,7 @@ impl Pool {
     async fn connect(&self) -> Result<Connection> {
         let deadline = Instant::now() + self.options.patience;
         let mut connection = loop {
-            match Connection::open(&self.url).await {
+            match timeout(CONNECT_MAX, Connection::open(&self.url)).await.context("cannot connect in time")? {
                 Err(error) if is_unavailable(&error) && Instant::now() < deadline => sleep(RETRY_PAUSE).await,
                 opened => break opened?,
             }
