@@ -16,7 +16,7 @@ JSON_TABLE({?}, '$[*]' COLUMNS (name VARCHAR(255) CHARACTER SET utf8mb4 PATH '$'
    ON o.{o.key} = {as_key k.name} AND o.{o.state} = 'dead'";
 
 const SAVE_RECORD: &str =
-    "INSERT INTO {lane} (scope, lane, worker) VALUES ({?}, 0, {?}) ON DUPLICATE KEY UPDATE worker = {?}";
+    "INSERT INTO {lane} (scope, lane, worker) VALUES ({1}, 0, {2}) ON DUPLICATE KEY UPDATE worker = {2}";
 
 fn bind(values: Vec<Value>) -> Args {
     values.into_iter().fold(Args::new(), |args, value| match value {

@@ -19,7 +19,7 @@ CROSS JOIN LATERAL (
     ORDER BY o.{o.key}::text COLLATE \"C\", o.{o.sequence}) o";
 
 const SAVE_RECORD: &str = "
-INSERT INTO {lane} (scope, lane, worker) VALUES ({?}, 0, {?}) ON CONFLICT (scope, lane) DO UPDATE SET worker = excluded.worker";
+INSERT INTO {lane} (scope, lane, worker) VALUES ({1}, 0, {2}) ON CONFLICT (scope, lane) DO UPDATE SET worker = excluded.worker";
 
 fn bind(values: Vec<Value>) -> Args {
     values.into_iter().fold(Args::new(), |args, value| match value {

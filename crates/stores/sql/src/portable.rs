@@ -22,7 +22,7 @@
 //! - `{delete T}`, before `FROM`. `{skip_locked T}`, behind a query for such rows.
 //! - `{by_parent}`, behind the outbox: the hint for finding children. `{by_ids T}`: the same for a list of ids.
 //! - `{dead_of_keys}`, behind `FROM`: the dead rows `o` of a list of keys. `{exact X}`: equals only the very same text.
-//! - `{save_record}`: the statement that writes a [record](crate::records). Its parameters are the scope, then the content.
+//! - `{save_record SCOPE | CONTENT}`: the statement that writes a [record](crate::records).
 
 use queuebox_core::{Fault, Uuid};
 

@@ -9,14 +9,17 @@ use crate::{
 
 const READ: &str = "SELECT l.worker FROM {lane} l WHERE l.scope = {?} AND l.lane = 0 AND l.worker IS NOT NULL";
 
+const SAVE: &str = "{save_record {?} | {?}}";
+
 pub async fn read<P: Portable>(store: &P, scope: &str) -> Result<Option<String>, Fault> {
     let statement = Statement::new::<P>(READ, [scope.into()]).run_as(Execution::Prepared);
     Ok(store.rows(TextColumns, statement).await?.pop().map(|[content]| content))
 }
 
 pub async fn save<P: Portable>(store: &P, scope: &str, content: &str) -> Result<(), Fault> {
+    // MySQL's statement names the content twice.
     let values = || [scope, content, content].map(Value::from);
-    let run = || store.change(Statement::new::<P>("{save_record}", values()).run_as(Execution::Prepared));
+    let run = || store.change(Statement::new::<P>(SAVE, values()).run_as(Execution::Prepared));
     match run().await {
         // SQL Server's insert fails if another worker saves the same record for the first time as well.
         Err(_) if P::DIALECT == Dialect::SqlServer => run().await,

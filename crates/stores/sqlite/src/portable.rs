@@ -18,7 +18,7 @@ const DEAD_OF_KEYS: &str =
     "json_each({?}) AS k CROSS JOIN {outbox} AS o ON o.{o.key} = k.value AND o.{o.state} = 'dead'";
 
 const SAVE_RECORD: &str = "
-INSERT INTO {lane} (scope, lane, worker, term) VALUES ({?}, 0, {?}, 0)
+INSERT INTO {lane} (scope, lane, worker, term) VALUES ({1}, 0, {2}, 0)
     ON CONFLICT (scope, lane) DO UPDATE SET worker = excluded.worker";
 
 impl SqliteStore {

@@ -19,8 +19,8 @@ OPENJSON({?}) WITH (name NVARCHAR(4000) '$[0]') k
  JOIN {outbox} o {dead_by_key} ON {has_key} AND o.{o.state} = N'dead'";
 
 const SAVE_RECORD: &str = "
-INSERT INTO {lane} (scope, lane) SELECT {?}, 0 WHERE NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.scope = ?1 AND l.lane = 0);
-UPDATE {lane} SET worker = {?} WHERE scope = ?1 AND lane = 0";
+INSERT INTO {lane} (scope, lane) SELECT {1}, 0 WHERE NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.scope = ?1 AND l.lane = 0);
+UPDATE {lane} SET worker = {2} WHERE scope = ?1 AND lane = 0";
 
 impl SqlServerStore {
     async fn run_portable(&self, statement: Statement) -> Result<Vec<Row>, Error> {
