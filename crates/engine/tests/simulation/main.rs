@@ -18,6 +18,7 @@ mod growth;
 mod health;
 mod invariants;
 mod limits;
+mod rates;
 mod rest;
 mod room;
 mod stalls;

@@ -62,6 +62,8 @@ pub struct Line {
     pub stuck: Arc<Mutex<HashSet<&'static str>>>,
     /// What the worker listens to, if anything.
     pub notifications: Option<Arc<tokio::sync::Notify>>,
+    /// Whether the worker has asked for notifications.
+    pub is_idle: Arc<AtomicBool>,
     /// Calls so far.
     pub calls: Arc<Mutex<u32>>,
     /// Rows that the watchdog has scanned so far.
@@ -96,6 +98,7 @@ impl Line {
             dead,
             stuck: Arc::default(),
             notifications: None,
+            is_idle: Arc::default(),
             calls: Arc::default(),
             watched: Arc::default(),
             watching_takes: Duration::ZERO,
@@ -370,7 +373,8 @@ impl Lanes for Line {
         self.call(|database| database.retire(fence, in_recovery)).await
     }
 
-    async fn set_idle(&self, _: &Fence, _: bool) -> Result<(), Fault> {
+    async fn set_idle(&self, _: &Fence, idle: bool) -> Result<(), Fault> {
+        self.is_idle.store(idle, Ordering::SeqCst);
         Ok(())
     }
 }

@@ -77,7 +77,7 @@ impl Dispatcher {
             return (scope, true);
         }
         let may_wait = self.scheduler.outcomes_may_wait();
-        if let Some(at) = self.pace.stream_gathered_at().filter(|at| now < *at && self.scheduler.keeps_up(now)) {
+        if let Some(at) = self.pace.stream_gathered_at(now).filter(|at| now < *at && self.scheduler.keeps_up(now)) {
             self.gathers_until = Some(at);
             return (PollScope::Known, !may_wait);
         }
@@ -165,7 +165,12 @@ impl Dispatcher {
                     self.pace.look_soon(now);
                 }
                 let has_scanned = scans(&statement);
-                if self.scheduler.succeeded(*statement, polled, now) {
+                let has_more = self.scheduler.succeeded(*statement, polled, now);
+                if has_scanned {
+                    let keeps_up = self.scheduler.is_idle() || self.scheduler.keeps_up(now);
+                    self.pace.scanned_up_to(self.scheduler.cursor(), keeps_up, now);
+                }
+                if has_more {
                     self.pace.found_rows(now);
                 } else if has_scanned {
                     let is_notified = self.parts.config.outbox.may_rest && self.parts.store.is_listening();

@@ -6,6 +6,7 @@
 //!        └────────────── results ──────────► ▲ ◄────────── responses ─────────────────┘
 //! ```
 
+mod arrivals;
 mod database;
 mod evidence;
 mod late_lanes;

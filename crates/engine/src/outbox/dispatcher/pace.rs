@@ -1,7 +1,7 @@
 //! When to look for rows: at once while there are more, soon after the last one, at the poll interval when
 //! idle, and with back-off while the database fails.
 //!
-//! Under a steady stream, scans are [`STREAM_GATHER`] apart. A worker that has been quiet for long and that the database
+//! Under a stream, [`Arrivals`] says how far apart scans are. A worker that has been quiet for long and that the database
 //! notifies *rests*: its polls are [`REST`] apart, and only find what no notification announces.
 
 use std::time::Duration;
@@ -9,16 +9,13 @@ use std::time::Duration;
 use queuebox_core::retry::Backoff;
 use tokio::time::Instant;
 
+use super::arrivals::Arrivals;
 use crate::{config::GATHER, outbox::scheduler::PollScope};
 
 /// After a poll that found nothing; doubles up to the poll interval.
 const PAUSE_FIRST: Duration = Duration::from_millis(2);
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
-/// Polls with rows after which the database need not wake the worker any more.
-const BUSY_POLLS: u32 = 16;
-/// The same for the two statements that find and read the messages of a stream.
-const STREAM_GATHER: Duration = Duration::from_millis(12);
 /// The pause of a resting worker.
 const REST: Duration = Duration::from_secs(2);
 /// The quiet before it rests. A transaction that inserted while the worker was busy sends no notification.
@@ -30,7 +27,7 @@ pub struct Pace {
     pauses: Backoff,
     /// While the database fails: why, and the pauses between tries.
     pub failing: Option<(String, Backoff)>,
-    busy_polls: u32,
+    arrivals: Arrivals,
     /// What to tell the database next: whether inserts are to wake this worker (contract 5.5).
     pub idle_wanted: Option<bool>,
     /// What it was told; `None` = unknown.
@@ -51,7 +48,7 @@ impl Pace {
             look_at: now,
             pauses,
             failing: None,
-            busy_polls: 0,
+            arrivals: Arrivals::new(now),
             idle_wanted: None,
             idle_written: None,
             scanned_at: now,
@@ -75,8 +72,16 @@ impl Pace {
     }
 
     /// When the next scan is worth it, if messages keep coming.
-    pub fn stream_gathered_at(&self) -> Option<Instant> {
-        (self.busy_polls >= BUSY_POLLS).then(|| self.scanned_at + STREAM_GATHER.min(self.interval))
+    pub fn stream_gathered_at(&self, now: Instant) -> Option<Instant> {
+        self.arrivals.scan_interval(now).map(|interval| self.scanned_at + interval.min(self.interval))
+    }
+
+    /// Takes the end of a scan, and decides whether inserts are to wake the worker. Only a worker that `keeps_up`
+    /// asks for that.
+    pub fn scanned_up_to(&mut self, cursor: i64, keeps_up: bool, now: Instant) {
+        self.arrivals.scanned_up_to(cursor, now);
+        let is_stream = self.arrivals.scan_interval(now).is_some();
+        self.idle_wanted = if is_stream { Some(false) } else { keeps_up.then_some(true) };
     }
 
     pub fn notified(&mut self, now: Instant) {
@@ -106,6 +111,8 @@ impl Pace {
     /// Nothing can be read now. Written outcomes or a wake-up bring the next look forward.
     pub fn look_later(&mut self, now: Instant) {
         self.look_at = now + self.interval;
+        // Without scans, a stream would go unnoticed.
+        self.idle_wanted = Some(false);
     }
 
     /// A scan begins, whose result sets the next look. A wake-up meanwhile is kept: the scan may miss its row.
@@ -117,23 +124,19 @@ impl Pace {
     pub fn found_rows(&mut self, now: Instant) {
         self.note_work(now);
         self.look_now(now);
-        self.busy_polls = self.busy_polls.saturating_add(1);
-        self.idle_wanted = (self.busy_polls >= BUSY_POLLS).then_some(false);
     }
 
     /// `may_rest`: the database notifies, and no row waits for a destination.
     pub fn found_nothing(&mut self, is_idle: bool, may_rest: bool, scan_at: Option<Instant>, now: Instant) {
         let pause = self.pauses.pause_without_jitter();
-        if is_idle && pause >= self.interval {
-            (self.busy_polls, self.idle_wanted) = (0, Some(true));
-        }
         if !is_idle {
             self.note_work(now);
         }
         let is_announced = may_rest && self.idle_written == Some(true) && !self.misses_notifications;
         self.is_resting = is_announced && now >= self.quiet_since + QUIET && scan_at.is_none_or(|at| at > now + REST);
         let pause = if self.is_resting { REST } else { pause };
-        self.look_at = self.look_at.min(now + pause).min(scan_at.unwrap_or(self.look_at));
+        let next = self.stream_gathered_at(now).map_or(now + pause, |at| at.min(now + pause));
+        self.look_at = self.look_at.min(next).min(scan_at.unwrap_or(self.look_at));
     }
 
     pub fn failed(&mut self, why: String, now: Instant) {
@@ -154,6 +157,7 @@ mod tests {
     fn scan(pace: &mut Pace, is_idle: bool, may_rest: bool, scan_at: Option<Instant>) -> Duration {
         let now = pace.look_at;
         pace.scanning(now);
+        pace.scanned_up_to(0, true, now);
         pace.found_nothing(is_idle, may_rest, scan_at, now);
         pace.idle_written = pace.idle_wanted.take().or(pace.idle_written);
         pace.look_at - now
@@ -204,11 +208,15 @@ mod tests {
     fn a_stream_gathers_and_a_lone_message_does_not() {
         let mut pace = Pace::new(INTERVAL, Instant::now());
         let now = pace.look_at;
-        pace.found_rows(now);
-        assert_eq!(pace.stream_gathered_at(), None);
-        (0..BUSY_POLLS).for_each(|_| pace.found_rows(now));
-        assert_eq!(pace.stream_gathered_at(), Some(now + STREAM_GATHER));
-        longest_pause(&mut pace, false);
-        assert_eq!(pace.stream_gathered_at(), None);
+        pace.scanned_up_to(1_000_000, true, now);
+        assert_eq!((pace.stream_gathered_at(now), pace.idle_wanted), (None, Some(true)));
+        pace.scanned_up_to(1_001_000, true, now);
+        assert_eq!(
+            (pace.stream_gathered_at(now), pace.idle_wanted),
+            (Some(now + Duration::from_millis(12)), Some(false))
+        );
+        let later = now + 2 * INTERVAL;
+        pace.scanned_up_to(1_001_000, true, later);
+        assert_eq!((pace.stream_gathered_at(later), pace.idle_wanted), (None, Some(true)));
     }
 }
