@@ -24,6 +24,7 @@
 
 mod doubts;
 mod partitions;
+mod polled;
 mod producer;
 mod receipt;
 mod record;

@@ -18,7 +18,7 @@ use rdkafka::{
     config::{ClientConfig, RDKafkaLogLevel},
     error::{KafkaError, RDKafkaErrorCode},
     message::{DeliveryResult, Message},
-    producer::{NoCustomPartitioner, Producer, ProducerContext, PurgeConfig, ThreadedProducer},
+    producer::{NoCustomPartitioner, Producer, ProducerContext, PurgeConfig},
 };
 use tokio::{runtime::Handle, time::Instant};
 
@@ -26,6 +26,7 @@ use super::{
     doubts::Doubts,
     not_queued,
     partitions::Partition,
+    polled::PolledProducer,
     receipt::{Tally, hand_over},
     record::Record,
     runs::Runs,
@@ -186,7 +187,7 @@ impl ProducerContext<NoCustomPartitioner> for Reports {
     }
 }
 
-type Native = DropElsewhere<ThreadedProducer<Reports>>;
+type Native = DropElsewhere<PolledProducer>;
 
 /// One producer for nearly everything, and a second one that sends records alone. The second one is created when the
 /// first batch is refused as a whole. A third one sends [runs](super::runs). All have the same credentials.
@@ -477,8 +478,7 @@ impl Producers {
 }
 
 fn start(config: &ClientConfig, reports: Reports, servers: &str) -> Result<Native, KafkaFault> {
-    config
-        .create_with_context(reports)
+    PolledProducer::start(config, reports)
         .map(DropElsewhere::new)
         .map_err(|error| KafkaFault::Client { servers: servers.to_owned(), reason: reason_of(&error) })
 }

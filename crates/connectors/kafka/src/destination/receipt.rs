@@ -6,13 +6,10 @@ use std::sync::{
 };
 
 use parking_lot::Mutex;
-use rdkafka::{
-    producer::{BaseRecord, ThreadedProducer},
-    types::RDKafkaErrorCode,
-};
+use rdkafka::{producer::BaseRecord, types::RDKafkaErrorCode};
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{not_queued, producer::Reports, record::Record};
+use super::{not_queued, polled::PolledProducer, record::Record};
 use crate::fault::Undelivered;
 
 /// The partition that has stored the records, or the first failure.
@@ -50,7 +47,7 @@ impl Receipt {
 
 /// Queues the records in order, and stops at the first that the library does not accept.
 pub(super) fn hand_over(
-    producer: &ThreadedProducer<Reports>,
+    producer: &PolledProducer,
     records: &[Record<'_>],
     partition: Option<i32>,
 ) -> Result<Receipt, Undelivered> {

@@ -22,12 +22,12 @@ use std::{
 };
 
 use rdkafka::{
-    producer::{Producer, PurgeConfig, ThreadedProducer},
+    producer::{Producer, PurgeConfig},
     types::RDKafkaErrorCode,
 };
 use tokio::{sync::watch, time::Instant};
 
-use super::{doubts::Doubts, not_queued, producer::Reports, receipt::hand_over, record::Record};
+use super::{doubts::Doubts, not_queued, polled::PolledProducer, receipt::hand_over, record::Record};
 use crate::{client::DropElsewhere, fault::Undelivered};
 
 /// If the first record took longer, the others are not sent, because they may have expired or been cancelled meanwhile.
@@ -60,7 +60,7 @@ pub(super) struct RunProducer {
 }
 
 impl RunProducer {
-    pub fn new(native: ThreadedProducer<Reports>, batch_bytes: u64, next_batch_bytes: Arc<AtomicU64>) -> Self {
+    pub fn new(native: PolledProducer, batch_bytes: u64, next_batch_bytes: Arc<AtomicU64>) -> Self {
         let state = watch::Sender::new(State::Open(Arc::new(DropElsewhere::new(Native(native)))));
         Self { state, doubts: Doubts::default(), batch_bytes, next_batch_bytes }
     }
@@ -201,13 +201,12 @@ impl Drop for StopOnDrop<'_> {
     }
 }
 
-struct Native(ThreadedProducer<Reports>);
+struct Native(PolledProducer);
 
 impl Drop for Native {
     /// Requests in flight go first, because that is a fatal error after which the library sends nothing. Otherwise it could
     /// retry such a request after the records before it were taken from the queue.
     fn drop(&mut self) {
         self.0.purge(PurgeConfig::default().inflight());
-        self.0.purge(PurgeConfig::default().inflight().queue());
     }
 }

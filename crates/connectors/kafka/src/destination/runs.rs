@@ -22,13 +22,10 @@ use std::{
 };
 
 use parking_lot::RwLock;
-use rdkafka::{
-    ClientConfig,
-    error::KafkaResult,
-    producer::{Producer, ThreadedProducer},
-};
+use rdkafka::{ClientConfig, error::KafkaResult, producer::Producer};
 
 use super::{
+    polled::PolledProducer,
     producer::{BATCH_BYTES, Reports},
     record::Record,
     run_producer::{RETRY_PAUSE, RunProducer},
@@ -103,8 +100,7 @@ impl Runs {
     /// Blocks until the new producer has reached the cluster.
     fn start(&self, topic: &str) -> KafkaResult<RunProducer> {
         let (mut config, batch_bytes) = (self.config.clone(), self.batch_bytes.load(Ordering::Relaxed));
-        let native: ThreadedProducer<Reports> =
-            config.set("batch.size", batch_bytes.to_string()).create_with_context(self.reports.clone())?;
+        let native = PolledProducer::start(config.set("batch.size", batch_bytes.to_string()), self.reports.clone())?;
         native.client().fetch_metadata(Some(topic), CONNECT_MAX)?;
         Ok(RunProducer::new(native, batch_bytes, self.batch_bytes.clone()))
     }
