@@ -31,7 +31,7 @@ async fn bench_prints_the_documented_json() {
 #[tokio::test]
 async fn bench_measures_a_worker_process_under_each_workload() {
     let url = testkit::postgres().await.url();
-    let wanted = "forward,fan-out,no-key,steady,idle,pull-hot";
+    let wanted = "forward,fan-out,no-key,steady,idle,pull-hot,rates";
     let sizes = ["--messages", "90", "--messages-few", "16", "--keys", "8", "--idle-seconds", "1"];
     let words = ["bench", "--suite", wanted, "--output", "json", "--database-url", &url].into_iter().chain(sizes);
     let (status, stdout, stderr) = Process::queuebox(words).run(PATIENCE * 3).await;
@@ -39,7 +39,9 @@ async fn bench_measures_a_worker_process_under_each_workload() {
     let report: Value = serde_json::from_str(&stdout).unwrap();
     let suites = report["suites"].as_array().unwrap();
     let names: Vec<&str> = suites.iter().map(|suite| suite["suite"].as_str().unwrap()).collect();
-    assert_eq!(names, ["forward", "fan-out", "no-key", "steady-bare", "steady", "idle", "pull-hot"]);
+    assert_eq!(names[..7], ["forward", "fan-out", "no-key", "steady-bare", "steady", "idle", "pull-hot"]);
+    assert_eq!(names[7..], ["rate-2", "rate-20", "rate-200"]);
+    assert!(suites[8]["p95_ms"].as_f64().unwrap() > 0.0, "{report}");
     assert!(suites[5]["connections"].as_u64().unwrap() > 0, "{report}");
 }
 

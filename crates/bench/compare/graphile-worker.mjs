@@ -17,6 +17,11 @@ await utils.withPgClient(async (client) => {
     SELECT ROW('post', payload::json, NULL, NULL, NULL, NULL, NULL, NULL)::graphile_worker.job_spec
       FROM outbox ORDER BY sequence))`);
   await client.query("VACUUM ANALYZE");
+  // A later insert adds a job instead of a row.
+  await client.query(`DROP TRIGGER queuebox_wake ON outbox;
+    CREATE FUNCTION as_job() RETURNS trigger LANGUAGE plpgsql AS
+      $$ BEGIN PERFORM graphile_worker.add_job('post', NEW.payload::json); RETURN NULL; END $$;
+    CREATE TRIGGER as_job BEFORE INSERT ON outbox FOR EACH ROW EXECUTE FUNCTION as_job()`);
 });
 await utils.release();
 writeFileSync(prepared, "");

@@ -25,6 +25,9 @@ pub struct Measured {
     /// Median of: insert → received (`latency`, `steady`, `snapshot-…`), request → answer (`inbox-http`, `forward`),
     /// read or claim → outcome (the others).
     pub p50_ms: Option<f64>,
+    /// Of the same, 95 in 100 are below. In JSON only where each message is timed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub p95_ms: Option<f64>,
     /// Of the same, 99 in 100 are below.
     pub p99_ms: Option<f64>,
     /// Processor time of relay and database server together.
@@ -85,6 +88,7 @@ impl Measured {
     pub fn latencies(mut self, mut seconds: Vec<f64>) -> Self {
         seconds.sort_by(f64::total_cmp);
         self.p50_ms = quantile(&seconds, 0.5);
+        self.p95_ms = quantile(&seconds, 0.95);
         self.p99_ms = quantile(&seconds, 0.99);
         self
     }
@@ -148,6 +152,7 @@ impl Report {
             "messages",
             "messages/s",
             "p50 ms",
+            "p95 ms",
             "p99 ms",
             "CPU µs/message",
             "database CPU µs",
@@ -164,6 +169,7 @@ impl Report {
                 suite.messages.to_string(),
                 format!("{:.0}", suite.messages_per_second),
                 figure(suite.p50_ms, 2),
+                figure(suite.p95_ms, 2),
                 figure(suite.p99_ms, 2),
                 figure(suite.cpu_us_per_message, 1),
                 figure(suite.database_cpu_us, 1),

@@ -12,7 +12,7 @@ pub struct Options {
     /// inbox-http, inbox-nats, inbox-kafka, inbox-rabbitmq, latency, depth, held, snapshot, backlog, forward, fan-out,
     /// unique-keys, no-key, steady, idle, pull, pull-hot, sqs, failing-tenant, rate-limited, two-threads, import, outage,
     /// groups, report, paused, discard, conditions, bare-updates, batch, batch-far, batch-far-one-key, endpoints,
-    /// endpoints-failing, endpoints-table, kafka-keys. Default: those up to latency.
+    /// endpoints-failing, endpoints-table, kafka-keys, rates. Default: those up to latency.
     #[arg(long, alias = "rungs", value_delimiter = ',', value_name = "NAME,…")]
     suite: Vec<Suite>,
 
@@ -24,7 +24,8 @@ pub struct Options {
     #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
     messages: u64,
 
-    /// Messages of `naive`, `steady`, `pull`, `pull-hot` and `latency` (there at most 200).
+    /// Messages of `naive`, `steady`, `pull`, `pull-hot` and `latency` (there at most 200). Each rate of `rates` has at
+    /// most this many.
     #[arg(long, default_value_t = 4_000, value_parser = clap::value_parser!(u64).range(1..))]
     messages_few: u64,
 
@@ -52,7 +53,7 @@ pub struct Options {
     #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..))]
     idle_seconds: u64,
 
-    /// Length of `failing-tenant`, `rate-limited`, `two-threads`, `import` and `outage`, in seconds.
+    /// Length of `failing-tenant`, `rate-limited`, `two-threads`, `import`, `outage` and each rate of `rates`, in seconds.
     #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     receiver_seconds: u64,
 
@@ -88,7 +89,8 @@ pub struct Options {
 
     /// Measure another relay too. Its command runs in a shell with BENCH_DATABASE_URL (the filled outbox), BENCH_ROWS
     /// (number of messages) and BENCH_SINK_URL, to which it sends each message with POST. It can exit with 0 when it is
-    /// done. If it creates the file BENCH_PREPARED_FILE, the measurement starts then. Can be repeated.
+    /// done. If it creates the file BENCH_PREPARED_FILE, the measurement starts then. In `rates`, BENCH_ROWS is 0, and
+    /// the messages are inserted once that file exists. Can be repeated.
     #[arg(long, alias = "peer", value_name = "NAME=COMMAND")]
     compare: Vec<OtherRelay>,
 
@@ -104,7 +106,7 @@ enum Output {
     /// {"suites": [{"suite", "messages_per_second", "p50_ms", "p99_ms", "cpu_us_per_message",
     /// "log_bytes_per_message", "database_cpu_us_per_message"}]}. `idle` also has "transactions_per_second",
     /// "connections" and "memory_bytes". The suites from `failing-tenant` on have some of "requests", "delivered",
-    /// "dead_letters", "first_ms", "peak_memory_bytes", "database_cpu_percent", "peak_sockets" and "threads".
+    /// "dead_letters", "first_ms", "p95_ms", "peak_memory_bytes", "database_cpu_percent", "peak_sockets" and "threads".
     Json,
 }
 

@@ -1,6 +1,8 @@
 //! What the ratios refer to: the two usual ways of working an outbox, written with care, and other programs.
 
 use std::{
+    net::SocketAddr,
+    path::PathBuf,
     process::Stdio,
     sync::atomic::Ordering::Relaxed,
     time::{Duration, Instant},
@@ -9,7 +11,7 @@ use std::{
 use anyhow::{Context, bail};
 use queuebox_sql_client::{Connection, Kind};
 use sqlx::Row;
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use uuid::Uuid;
 
 use super::{PATIENCE, Spent, Stage};
@@ -124,18 +126,7 @@ pub async fn other(stage: &Stage<'_>, other: &OtherRelay, database: &Database) -
     let receiver = Receiver::start(&aside).await?;
     let mut spent = Spent::begin(database).await?;
     let mut started = Instant::now();
-    let prepared = std::env::temp_dir().join(crate::servers::fresh_name());
-    let mut child = Command::new("sh")
-        .args(["-c", &other.command])
-        .env("BENCH_DATABASE_URL", &database.url)
-        .env("BENCH_SINK_URL", format!("http://{}/", receiver.address))
-        .env("BENCH_ROWS", count.to_string())
-        .env("BENCH_PREPARED_FILE", &prepared)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()
-        .context("cannot start sh")?;
+    let (mut child, prepared) = start_other(other, database, receiver.address, count)?;
     let (mut seen, mut moved_at) = (0, Instant::now());
     let ended_by_itself = loop {
         if seen == 0 && std::fs::remove_file(&prepared).is_ok() {
@@ -168,4 +159,26 @@ pub async fn other(stage: &Stage<'_>, other: &OtherRelay, database: &Database) -
     // The program's own time is not known here.
     measured.cpu_us_per_message = None;
     Ok(measured)
+}
+
+/// Starts another relay on an outbox with `rows`. Returns its process, and the file that it may create when it is prepared.
+pub fn start_other(
+    other: &OtherRelay,
+    database: &Database,
+    sink: SocketAddr,
+    rows: u64,
+) -> anyhow::Result<(Child, PathBuf)> {
+    let prepared = std::env::temp_dir().join(crate::servers::fresh_name());
+    let child = Command::new("sh")
+        .args(["-c", &other.command])
+        .env("BENCH_DATABASE_URL", &database.url)
+        .env("BENCH_SINK_URL", format!("http://{sink}/"))
+        .env("BENCH_ROWS", rows.to_string())
+        .env("BENCH_PREPARED_FILE", &prepared)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .context("cannot start sh")?;
+    Ok((child, prepared))
 }

@@ -8,6 +8,7 @@ mod inbox;
 mod kafka_keys;
 mod outbox;
 mod pull;
+mod rates;
 mod receivers;
 mod routes;
 #[cfg(feature = "aws")]
@@ -124,11 +125,13 @@ pub enum Suite {
     EndpointsTable,
     /// To a Kafka that is 1 ms away, with many keys, ten and one, without and with `batch`.
     KafkaKeys,
+    /// Latencies at 2, 20 and 200 messages a second.
+    Rates,
 }
 
 impl Suite {
     /// All of them, in the order of the list.
-    pub const ALL: [Self; 47] = [
+    pub const ALL: [Self; 48] = [
         Self::Naive,
         Self::ClaimBatch,
         Self::Null,
@@ -176,6 +179,7 @@ impl Suite {
         Self::EndpointsFailing,
         Self::EndpointsTable,
         Self::KafkaKeys,
+        Self::Rates,
     ];
 
     /// What runs when nothing else is asked for: those up to `latency`.
@@ -233,6 +237,7 @@ impl Suite {
             Self::EndpointsFailing => "endpoints-failing",
             Self::EndpointsTable => "endpoints-table",
             Self::KafkaKeys => "kafka-keys",
+            Self::Rates => "rates",
         }
     }
 }
@@ -303,6 +308,7 @@ impl<'a> Stage<'a> {
             Suite::EndpointsFailing => Box::pin(endpoints::failing(self, &database)).await.map(one),
             Suite::EndpointsTable => Box::pin(endpoints::table_sizes(self, &database)).await,
             Suite::KafkaKeys => Box::pin(kafka_keys::run(self, &database)).await,
+            Suite::Rates => Box::pin(rates::run(self)).await,
             Suite::Groups => Box::pin(workloads::groups(self, &database)).await,
             Suite::Report => Box::pin(bad_days::report(self, &database)).await,
             Suite::Paused => Box::pin(bad_days::paused(self, &database)).await,

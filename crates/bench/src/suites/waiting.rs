@@ -8,6 +8,7 @@ use std::{
 use anyhow::Context;
 use futures::future::try_join_all;
 use queuebox_sql_client::{Bound, Connection};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde_json::json;
 
 use super::{PATIENCE, Spent, Stage, Suite};
@@ -134,7 +135,7 @@ async fn steady(stage: &Stage<'_>, database: &Database, held: bool) -> anyhow::R
     let measured = Measured::new(name, count, seen.verdict()?).latencies(between(&sent, &seen));
     let measured = spent.end(measured, database, aside.cpu()).await?;
     holder.close().await;
-    let poll = Measured { suite: format!("{name}-poll"), p50_ms, p99_ms, ..measured.clone() };
+    let poll = Measured { suite: format!("{name}-poll"), p50_ms, p95_ms: None, p99_ms, ..measured.clone() };
     Ok([measured, poll])
 }
 
@@ -143,6 +144,7 @@ async fn steady(stage: &Stage<'_>, database: &Database, held: bool) -> anyhow::R
 pub struct Load {
     rate: u64,
     per_producer: u64,
+    is_random: bool,
     /// Each producer has keys of its own: the order in which two of them commit is not that of their numbers.
     pub keys: u64,
 }
@@ -150,7 +152,26 @@ pub struct Load {
 impl Load {
     /// `count` and `keys` are rounded to what the producers can share.
     pub fn new(rate: u64, count: u64, keys: u64) -> Self {
-        Self { rate, per_producer: (count / PRODUCERS).max(1), keys: PRODUCERS * (keys / PRODUCERS).max(1) }
+        Self {
+            rate,
+            is_random: false,
+            per_producer: (count / PRODUCERS).max(1),
+            keys: PRODUCERS * (keys / PRODUCERS).max(1),
+        }
+    }
+
+    /// Makes the pauses between messages random, with the same average. Each run has the same pauses.
+    pub fn at_random(self) -> Self {
+        Self { is_random: true, ..self }
+    }
+
+    /// When each number is due, counted from the start.
+    fn times(self) -> impl Iterator<Item = Duration> {
+        let pause = Duration::from_nanos(1_000_000_000 / self.rate.max(1));
+        let mut rng = StdRng::seed_from_u64(self.rate);
+        std::iter::successors(Some(Duration::ZERO), move |at| {
+            Some(*at + if self.is_random { pause.mul_f64((1.0 - rng.random::<f64>()).ln().abs()) } else { pause })
+        })
     }
 
     pub fn count(self) -> u64 {
@@ -172,9 +193,9 @@ impl Load {
         start: tokio::time::Instant,
     ) -> anyhow::Result<Vec<(u64, Instant)>> {
         let mut sent = Vec::new();
-        for turn in 1..=self.per_producer {
-            let number = turn * PRODUCERS + producer;
-            tokio::time::sleep_until(start + Duration::from_micros(number * 1_000_000 / self.rate.max(1))).await;
+        let all = (PRODUCERS..PRODUCERS + self.count()).zip(self.times());
+        for (number, at) in all.filter(|(number, _)| number % PRODUCERS == producer) {
+            tokio::time::sleep_until(start + at).await;
             sent.push((number, Instant::now()));
             app.insert(number, self.keys).await?;
         }
