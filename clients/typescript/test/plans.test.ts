@@ -81,7 +81,9 @@ suite("plans", { skip: Boolean(process.env.QUEUEBOX_TEST_ONCE) }, () => {
     await add(database, 3);
     await database.sql("UPDATE inbox SET aggregate_id = '3' WHERE aggregate_id = '2'");
     await database.sql("BEGIN; SELECT FROM inbox ORDER BY scheduled_at LIMIT 1 FOR UPDATE");
-    const rows = await database.inbox().claim({ source: "orders", batch: 3, lease_ms: 60_000, cand_limit: 50 }, 60_000, true);
+    // The third argument is no part of the public interface.
+    const inbox: { claim(parameters: object, timeoutMs: number, hasBacklog: boolean): Promise<Record<string, unknown>[]> } = database.inbox();
+    const rows = await inbox.claim({ source: "orders", batch: 3, lease_ms: 60_000, cand_limit: 50 }, 60_000, true);
     assert.deepEqual(rows.map((row) => row.aggregate_id), ["1"]);
   });
 });
