@@ -128,3 +128,23 @@ async fn resting_worker_shares_its_lanes_with_one_that_joins() {
     assert!(!idle.rests(), "it must notice when the other one ends");
     idle.worker.abort();
 }
+
+#[tokio::test(start_paused = true)]
+async fn rows_of_a_paused_destination_keep_only_the_outbox_polled() {
+    let database = database();
+    let mut line = line(&database, Weather::CALM);
+    line.notifications = Some(Arc::default());
+    let calls = line.calls.clone();
+    database.commit(vec![row(&database, "a.x".to_owned(), None)]);
+    let worker = start_with(line, Some(Arc::<Receiver>::default()), |relay| {
+        relay.outbox = OutboxSettings { may_rest: true, ..OutboxSettings::default() };
+        relay.destinations.values_mut().for_each(|destination| destination.settings.paused = true);
+    });
+    sleep(QUIET).await;
+    *calls.lock().unwrap() = 0;
+    sleep(Duration::from_secs(60)).await;
+    let per_second = *calls.lock().unwrap() / 60;
+    assert!((9..=13).contains(&per_second), "{per_second}");
+    assert!(worker.state().lease.is_resting);
+    worker.abort();
+}

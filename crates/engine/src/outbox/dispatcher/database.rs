@@ -174,8 +174,10 @@ impl Dispatcher {
                     self.pace.found_rows(now);
                 } else if has_scanned {
                     let is_notified = self.parts.config.outbox.may_rest && self.parts.store.is_listening();
-                    let may_rest = is_notified && !self.scheduler.has_skipped_rows();
-                    self.pace.found_nothing(self.scheduler.is_idle(), may_rest, self.scheduler.next_scan_at(now), now);
+                    let interval = self.parts.config.outbox.poll_interval;
+                    let for_skipped_rows = self.scheduler.has_skipped_rows().then(|| now + interval);
+                    let scan_at = self.scheduler.next_scan_at(now).into_iter().chain(for_skipped_rows).min();
+                    self.pace.found_nothing(self.scheduler.is_idle(), is_notified, scan_at, now);
                 }
             }
             // Look once more: a row that was committed before the flag woke no worker.

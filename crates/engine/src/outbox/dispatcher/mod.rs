@@ -247,7 +247,7 @@ impl Dispatcher {
             self.perform(action, now);
         }
         self.scheduler.after_event(!self.evaluations.is_empty());
-        let rests = self.pace.is_resting && self.is_alone;
+        let rests = self.pace.is_quiet() && self.is_alone;
         self.parts.rests_alone.send_if_modified(|known| std::mem::replace(known, rests) != rests);
         if now >= self.show_state_at {
             self.show_state(now);

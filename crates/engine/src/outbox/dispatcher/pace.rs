@@ -21,6 +21,14 @@ const REST: Duration = Duration::from_secs(2);
 /// The quiet before it rests. A transaction that inserted while the worker was busy sends no notification.
 const QUIET: Duration = Duration::from_secs(10);
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Activity {
+    Busy,
+    /// It would rest, but goes on polling the outbox, because rows wait there or a scan is due soon.
+    Watching,
+    Resting,
+}
+
 pub struct Pace {
     interval: Duration,
     pub look_at: Instant,
@@ -34,7 +42,7 @@ pub struct Pace {
     pub idle_written: Option<bool>,
     scanned_at: Instant,
     quiet_since: Instant,
-    pub is_resting: bool,
+    activity: Activity,
     /// Rows came without a notification while the worker rested. It does not rest again before it gets one.
     misses_notifications: bool,
 }
@@ -53,9 +61,14 @@ impl Pace {
             idle_written: None,
             scanned_at: now,
             quiet_since: now,
-            is_resting: false,
+            activity: Activity::Busy,
             misses_notifications: false,
         }
+    }
+
+    /// Whether the worker's other tasks may ask the database less often.
+    pub fn is_quiet(&self) -> bool {
+        self.activity != Activity::Busy
     }
 
     pub fn scope(&self, now: Instant) -> PollScope {
@@ -90,12 +103,14 @@ impl Pace {
     }
 
     fn note_work(&mut self, now: Instant) {
-        self.misses_notifications |= self.is_resting;
-        (self.quiet_since, self.is_resting) = (now, false);
+        self.misses_notifications |= self.activity == Activity::Resting;
+        self.quiet_since = now;
+        self.activity = Activity::Busy;
     }
 
     pub fn look_now(&mut self, now: Instant) {
-        (self.quiet_since, self.is_resting) = (now, false);
+        self.quiet_since = now;
+        self.activity = Activity::Busy;
         if self.failing.is_none() {
             self.pauses.reset();
             self.look_at = now;
@@ -126,15 +141,21 @@ impl Pace {
         self.look_now(now);
     }
 
-    /// `may_rest`: the database notifies, and no row waits for a destination.
+    /// `may_rest`: the database notifies. `scan_at`: when a scan is needed in any case.
     pub fn found_nothing(&mut self, is_idle: bool, may_rest: bool, scan_at: Option<Instant>, now: Instant) {
         let pause = self.pauses.pause_without_jitter();
         if !is_idle {
             self.note_work(now);
         }
         let is_announced = may_rest && self.idle_written == Some(true) && !self.misses_notifications;
-        self.is_resting = is_announced && now >= self.quiet_since + QUIET && scan_at.is_none_or(|at| at > now + REST);
-        let pause = if self.is_resting { REST } else { pause };
+        self.activity = if !is_announced || now < self.quiet_since + QUIET {
+            Activity::Busy
+        } else if scan_at.is_some_and(|at| at <= now + REST) {
+            Activity::Watching
+        } else {
+            Activity::Resting
+        };
+        let pause = if self.activity == Activity::Resting { REST } else { pause };
         let next = self.stream_gathered_at(now).map_or(now + pause, |at| at.min(now + pause));
         self.look_at = self.look_at.min(next).min(scan_at.unwrap_or(self.look_at));
     }
@@ -143,7 +164,7 @@ impl Pace {
         let mut backoff = self.failing.take().map_or(Backoff::new(BACKOFF_FIRST, BACKOFF_MAX), |(_, backoff)| backoff);
         self.look_at = now + backoff.pause_without_jitter();
         self.failing = Some((why, backoff));
-        self.is_resting = false;
+        self.activity = Activity::Busy;
     }
 }
 
