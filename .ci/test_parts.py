@@ -1,6 +1,7 @@
 """Tests the rules by which .ci/parts divides tests."""
 
 import runpy
+import subprocess
 import unittest
 from pathlib import Path
 
@@ -32,6 +33,12 @@ class Parts(unittest.TestCase):
     def test_a_test_that_nothing_would_run_has_no_part(self):
         found = assign("a", "full::b::on_mysql", "on_sqlserver::c", ignored=["a", "on_sqlserver::c"])
         self.assertEqual(found, [None, None, "sqlserver"])
+
+    def test_dev_takes_the_name_of_a_part_for_that_part(self):
+        script = """eval "$(sed -n '/^expand()/,/^}/p' dev)" && expand "$0" """
+        for part in parts["PARTS"]:
+            steps = subprocess.check_output(["bash", "-c", script, part], cwd=Path(__file__).parent.parent, text=True)
+            self.assertIn(part, steps.split())
 
     def test_a_change_selects_the_parts_that_it_touches(self):
         self.assertEqual(parts["changed"](["docs/guide/faq.md", ""]), [])
