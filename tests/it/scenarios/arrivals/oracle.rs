@@ -87,7 +87,10 @@ pub async fn nothing_is_doubled(world: &World, sender: &Sender) {
         };
         assert_eq!(code.as_deref(), expected, "{}: {sent:?}", sender.name);
     }
-    assert!(passed_on.values().all(|rows| *rows == 1 || (may_repeat && *rows > 1)), "{}: {passed_on:?}", sender.name);
+    let query = format!("SELECT * FROM inbox WHERE source = '{}'", sender.name);
+    let is_once = passed_on.values().all(|rows| *rows == 1 || (may_repeat && *rows > 1));
+    let stored = world.db.rows(&query).await;
+    assert!(is_once, "{}: {passed_on:?}\nsent: {:?}\nstored: {stored:?}", sender.name, sender.sent);
 }
 
 /// Each message is counted, under the outcome that its row shows.
