@@ -158,6 +158,7 @@ async fn messages_leave_soon_at_every_rate_and_streams_do_not_notify() {
         let case = format!("{rate} a second, {workers} workers");
         let (median_max, p95_max) = if rate <= 200 { (7, 10) } else { (12, 20) };
         assert!(figures.median_ms <= median_max && figures.p95_ms <= p95_max, "{case}");
+        assert!(rate < 20 * workers || figures.notifying_percent <= 35, "{case}");
         assert!(rate < 50 * workers || figures.notifying_percent <= 3, "{case}");
         assert!(rate < 1_000 || figures.statements_per_second < f64::from(270 * workers), "{case}");
     }
@@ -171,8 +172,8 @@ async fn burst_ends_notifications_and_they_return_after_it() {
             let burst = relay.commit(1_000, 200).await;
             let notifying = burst.iter().filter(|(.., notifies)| *notifies).count();
             assert!(notifying <= 40, "{notifying} commits of a burst have notified");
-            relay.commit(15, 45).await;
-            let figures = relay.measure(15, 100).await;
+            relay.commit(8, 32).await;
+            let figures = relay.measure(8, 100).await;
             assert!(figures.p95_ms <= 10 && figures.notifying_percent >= 85);
         }
     }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Rows per second at which a stream begins. Commits of 5 ms then hold the lock for a sixth of the time.
-const STREAM_BEGINS: f64 = 32.0;
+/// Rows per second at which a stream begins. Commits of 5 ms then hold the lock for less than a tenth of the time.
+const STREAM_BEGINS: f64 = 19.0;
 /// The rate at which it ends. It is lower, because each change is a write to the database.
-const STREAM_ENDS: f64 = 25.0;
+const STREAM_ENDS: f64 = 15.0;
 /// A stream also ends after this time without a row.
 const SILENCE: Duration = Duration::from_millis(125);
 /// The time constant of the moving average.
@@ -19,7 +19,7 @@ const MEMORY: Duration = Duration::from_millis(500);
 /// [`SCAN_INTERVAL_MAX`] apart.
 const FAST: f64 = 750.0;
 const SCAN_INTERVAL_MAX: Duration = Duration::from_millis(12);
-const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(3);
+const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(4);
 
 /// The moving average of new rows per second. It is taken from `sequence`, so the rows of other workers count too.
 pub struct Arrivals {
