@@ -35,7 +35,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use queuebox::{demo, listen, log, manifests, output, process, receiver, serve, signals};
 
 /// A message needs a few dozen small allocations on several threads. With the allocator of the C library they take
-/// about a fifth of the relay's own processor time (`docs/design/performance.md`).
+/// about a fifth of the relay's own processor time (`design/performance.md`).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,4 +1,4 @@
-//! Rows of the two tables as the engine sees them. Column meanings are in `docs/design/contract.md` sections 2 and 3.
+//! Rows of the two tables as the engine sees them. Column meanings are in `design/contract.md` sections 2 and 3.
 
 use bytes::Bytes;
 use uuid::Uuid;

@@ -23,7 +23,7 @@ use sqlx::postgres::PgRow;
 use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader, values::Ticks};
 
 /// A statement of its own costs as much as settling some twenty rows; two at a time use the second core, and the flush of one does
-/// not keep the other waiting (measured, see docs/design/performance.md).
+/// not keep the other waiting (measured, see design/performance.md).
 const PARALLEL_SETTLES: usize = 256;
 
 /// Counts stop at the bound. The oldest row is looked for among the rows with the lowest sequences, where it stands unless a
