@@ -11,8 +11,15 @@ use crate::support::{Db, PATIENCE, World};
 const ORDERS: &str = "CREATE TABLE orders (id int PRIMARY KEY, status text, total int);
                       INSERT INTO orders VALUES (7, 'new', 30);";
 
+/// The guides and the walk-throughs.
+fn pages() -> impl Iterator<Item = std::fs::DirEntry> {
+    let list = |directory| std::fs::read_dir(testkit::workspace_root().join(directory)).unwrap();
+    ["docs/guide", "docs/tutorials"].into_iter().flat_map(list).map(Result::unwrap)
+}
+
 fn read_page(name: &str) -> String {
-    std::fs::read_to_string(testkit::workspace_root().join("docs/guide").join(name)).unwrap()
+    let page = pages().find(|page| page.file_name() == name).unwrap_or_else(|| panic!("no page {name}"));
+    std::fs::read_to_string(page.path()).unwrap()
 }
 
 /// The blocks of code in this language.
@@ -107,8 +114,9 @@ impl Managed {
 
     /// Runs the first command of a page that contains `words` on the manifests of the world, and returns its output.
     async fn printed(&self, page: &str, words: &str) -> String {
-        let commands = blocks(page, "sh").concat();
-        let command = commands.lines().find(|line| line.contains(words)).unwrap_or_else(|| panic!("no {words}"));
+        let (script, terminal) = (blocks(page, "sh").concat(), blocks(page, "console").concat());
+        let mut commands = script.lines().chain(terminal.lines().filter_map(|line| line.strip_prefix("$ ")));
+        let command = commands.find(|line| line.contains(words)).unwrap_or_else(|| panic!("no {words}"));
         let mut arguments: Vec<&str> = command.split_whitespace().skip(1).take_while(|word| *word != ">").collect();
         let manifests = arguments.iter().position(|word| *word == "-f").unwrap();
         arguments.drain(manifests..manifests + 2);
@@ -125,8 +133,7 @@ impl Managed {
 #[test]
 fn every_guide_that_sets_up_a_database_has_a_test() {
     let sets_up = |block: &String| ["CREATE ", "ALTER ", "GRANT ", "DROP "].iter().any(|word| block.contains(word));
-    let pages = std::fs::read_dir(testkit::workspace_root().join("docs/guide")).unwrap();
-    let mut names: Vec<String> = pages.map(|page| page.unwrap().file_name().into_string().unwrap()).collect();
+    let mut names: Vec<String> = pages().map(|page| page.file_name().into_string().unwrap()).collect();
     names.retain(|name| blocks(&read_page(name), "sql").iter().any(sets_up));
     assert!(names.iter().any(|name| name == "postgresql.md"), "{names:?}");
     names.retain(|name| !include_str!("guide_sql.rs").contains(&format!("page(\"{name}\")")));
@@ -223,8 +230,8 @@ async fn publishing_as_documented() {
 #[tokio::test]
 async fn a_table_of_debezium_is_taken_over_as_documented() {
     let shop = Managed::with_login("relay").await;
-    let page = shop.page("existing-tables.md");
-    let shop = shop.with_relay_of(&page, "events");
+    let page = shop.page("replace-debezium.md");
+    let shop = shop.with_relay_of(&page, "receiver");
     let [table, insert] = sql(&page);
     let role = inline_sql(&page, "CREATE ROLE").replace('…', "PASSWORD");
     shop.run("admin", &format!("{role} {table} {}", insert.repeat(50))).await;
@@ -249,14 +256,8 @@ async fn a_table_of_debezium_is_taken_over_as_documented() {
 async fn endpoints_are_set_up_as_documented_on_postgres() {
     let shop = Managed::with_own_schema().await;
     let page = shop.page("customer-webhooks.md");
-    let local = json!({ "http": { "endpointsFrom": { "allowHttp": true, "allowPrivateAddresses": true } } });
-    let shop = shop.change(|world| {
-        world
-            .destination("customers", first_spec(&page))
-            .destination("customers", local)
-            .routes(&[("**", &["customers"])])
-    });
-    let [view, test_event, delivery_log] = sql(&page);
+    let shop = shop.change(|world| world.destination("customers", first_spec(&page)).routes(&[("**", &["customers"])]));
+    let [test_event, delivery_log, view] = sql(&page);
     let test_event = test_event.replace("outbox", "queuebox.outbox");
     let row = |path| format!("'42', 'acme', '{}', 'whsec_{}'", shop.world.receiver.url_for(path), "a2V5".repeat(8));
 
@@ -296,17 +297,19 @@ async fn changes_of_a_table_are_published_as_documented_on_postgres() {
     shop.run("admin", ORDERS).await;
     let program =
         |line: &str| shop.world.program(&line.split(' ').skip(1).take_while(|word| *word != ">").collect::<Vec<_>>());
-    let commands = blocks(&page, "sh").concat();
-    let [migrate, trigger, _psql, run] = commands.lines().collect::<Vec<_>>().try_into().unwrap();
+    let command = |start| page.lines().filter_map(|line| line.strip_prefix("$ ")).find(|it| it.starts_with(start));
+    let [migrate, trigger, run] =
+        ["queuebox migrate", "queuebox trigger", "queuebox run"].map(|start| command(start).unwrap());
     assert!(program(migrate).run(PATIENCE).await.0.success());
     let (_, script, log) = program(trigger).run(PATIENCE).await;
     // The server of the tests allows two-phase commits, which is not the default.
     assert!(log.lines().all(|line| line.contains("max_prepared_transactions")), "{log}");
     shop.run("admin", &script).await;
     let _worker = program(run).spawn();
-    let [update] = sql(&page);
-    shop.run("admin", &update).await;
-    let request = shop.world.receiver.wait_for(1, PATIENCE).await.remove(0);
+    let update = page.split('"').find(|text| text.starts_with("UPDATE orders SET status")).unwrap();
+    shop.run("admin", update).await;
+    // The first request is that of the existing row.
+    let request = shop.world.receiver.wait_for(2, PATIENCE).await.remove(1);
     assert_eq!((request.header("x-topic"), request.header("x-message-key")), ("orders.updated", "orders:7"));
     assert_eq!(request.json(), serde_json::from_str::<Value>(&blocks(&page, "json")[0]).unwrap());
 }

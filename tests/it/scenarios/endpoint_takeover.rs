@@ -48,7 +48,7 @@ async fn the_libraries_of_github_stripe_and_svix_accept_our_requests_on_sqlite()
     let previous = "whsec_cHJldmlvdXM=";
     for (vendor, secret) in [("github", "It's no base64"), ("stripe", "whsec_Zq7xT"), ("svix", "whsec_Y3VycmVudA==")] {
         let mut manifest: Value =
-            serde_saphyr::from_str(&block("guide/customer-webhooks.md", &format!("yaml {vendor}"))).unwrap();
+            serde_saphyr::from_str(&block("tutorials/customer-webhooks.md", &format!("yaml {vendor}"))).unwrap();
         let world =
             with_printed_table(World::on(Kind::Sqlite).await).await.destination("customers", manifest["spec"].take());
         add(&world, "1", "a").await;
@@ -107,7 +107,7 @@ async fn test_events_and_resends_reach_one_endpoint_of_their_tenant(kind: Kind) 
         add(&world, id, tenant).await;
     }
     world.db.execute("UPDATE hooks SET topics = 'order.*' WHERE id = '42'").await;
-    let test = block("guide/customer-webhooks.md", "sql test").replace("'{}'", r#"'{"n": 1}'"#);
+    let test = block("tutorials/customer-webhooks.md", "sql test").replace("'{}'", r#"'{"n": 1}'"#);
     for statement in [test.replace("acme", "globex"), test.replace("webhook.test", "other"), test] {
         world.db.execute(&statement).await;
     }
