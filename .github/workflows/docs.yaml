@@ -2,7 +2,7 @@
 name: docs
 on:
   push: {branches: [main]}
-  pull_request: {paths: ["docs/**", "clients/**/README.md", ".github/workflows/docs.yaml"]}
+  pull_request: {paths: ["docs/**", "clients/*/*.md", ".github/workflows/docs.yaml"]}
 
 permissions: {contents: read}
 

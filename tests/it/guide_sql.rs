@@ -11,14 +11,13 @@ use crate::support::{Db, PATIENCE, World};
 const ORDERS: &str = "CREATE TABLE orders (id int PRIMARY KEY, status text, total int);
                       INSERT INTO orders VALUES (7, 'new', 30);";
 
-/// The guides and the walk-throughs.
-fn pages() -> impl Iterator<Item = std::fs::DirEntry> {
-    let list = |directory| std::fs::read_dir(testkit::workspace_root().join(directory)).unwrap();
-    ["docs/guide", "docs/tutorials"].into_iter().flat_map(list).map(Result::unwrap)
+fn pages_in(directory: &str) -> impl Iterator<Item = std::fs::DirEntry> {
+    std::fs::read_dir(testkit::workspace_root().join("docs").join(directory)).unwrap().map(Result::unwrap)
 }
 
 fn read_page(name: &str) -> String {
-    let page = pages().find(|page| page.file_name() == name).unwrap_or_else(|| panic!("no page {name}"));
+    let mut pages = ["guide", "tutorials", "reference"].into_iter().flat_map(pages_in);
+    let page = pages.find(|page| page.file_name() == name).unwrap_or_else(|| panic!("no page {name}"));
     std::fs::read_to_string(page.path()).unwrap()
 }
 
@@ -133,7 +132,8 @@ impl Managed {
 #[test]
 fn every_guide_that_sets_up_a_database_has_a_test() {
     let sets_up = |block: &String| ["CREATE ", "ALTER ", "GRANT ", "DROP "].iter().any(|word| block.contains(word));
-    let mut names: Vec<String> = pages().map(|page| page.file_name().into_string().unwrap()).collect();
+    let pages = ["guide", "tutorials"].into_iter().flat_map(pages_in);
+    let mut names: Vec<String> = pages.map(|page| page.file_name().into_string().unwrap()).collect();
     names.retain(|name| blocks(&read_page(name), "sql").iter().any(sets_up));
     assert!(names.iter().any(|name| name == "postgresql.md"), "{names:?}");
     names.retain(|name| !include_str!("guide_sql.rs").contains(&format!("page(\"{name}\")")));

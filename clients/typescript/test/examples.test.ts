@@ -23,14 +23,14 @@ const examples = {
   psycopg: { page: "clients/python/README.md", rest: "python", prepare: installFromGit, run: `${python} worker.py`, publishes: false },
   fastapi: { page: "clients/python/README.md", rest: "python", prepare: `${python} -m pytest --keep-duplicates test_app.py test_app.py >log; cat log; grep "^=* 2 passed" log`, run: `${python} serve.py`, publishes: false },
   django: {
-    page: "docs/guide/django.md",
+    page: "clients/python/django.md",
     rest: "django",
     prepare: `for run in 1 2; do ${python} manage.py test --keepdb shop.tests.ShipTest || exit; done`,
     run: `${python} manage.py queuebox_worker orders`,
     publishes: true,
   },
   jdbc: { page: "clients/java/README.md", rest: "java", prepare: `${javac} Worker*.java RunTwice.java && ${java} RunTwice WorkerTest`, run: `${java} Worker`, publishes: false },
-  spring: { page: "docs/guide/spring.md", rest: "java", prepare: `${javac} *.java && ${java} RunTwice shop.ShipOrderTest`, run: `${java} shop.Shop`, publishes: true },
+  spring: { page: "clients/java/spring.md", rest: "java", prepare: `${javac} *.java && ${java} RunTwice shop.ShipOrderTest`, run: `${java} shop.Shop`, publishes: true },
 };
 
 suite("examples", { concurrency: 2 }, () => {

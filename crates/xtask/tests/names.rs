@@ -47,7 +47,10 @@ fn the_manual_names_only_fields_and_flags_that_exist() {
     };
     assert!(["pod.volumes", "maxTries: 3", "queuebox run --manifest x"].into_iter().all(is_unknown));
     let mut unknown = Vec::new();
-    for (page, text) in ["docs/guide", "docs/tutorials", "docs/reference"].into_iter().flat_map(files) {
+    let libraries = files("clients/python").chain(files("clients/java"));
+    let frameworks = libraries.filter(|(page, _)| ["django.md", "spring.md"].contains(&page.as_str()));
+    for (page, text) in ["docs/guide", "docs/tutorials", "docs/reference"].into_iter().flat_map(files).chain(frameworks)
+    {
         for event in Parser::new(&text).filter(|_| !OTHER_PAGES.contains(&page.as_str())) {
             if let Event::Code(code) = event
                 && is_unknown(&code)

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::support::{Answered, Kind, OutboxRow, PATIENCE, World, number, text};
 
-const GUIDE: &str = include_str!("../../../docs/guide/workload-identity.md");
+const GUIDE: &str = include_str!("../../../docs/guide/fleet.md");
 const TOKEN_LIFETIME: Duration = Duration::from_secs(20);
 
 struct Keycloak {
@@ -98,7 +98,8 @@ async fn logins_go_on_through_rotation_expiry_and_a_restart() {
     let keycloak = Keycloak::install().await;
     let server = keycloak.start().await;
     let world = World::on(Kind::Sqlite).await;
-    let manifests = GUIDE.split("```").nth(1).unwrap().trim_start_matches("yaml");
+    let manifests =
+        GUIDE.split("```").find(|it| it.contains("clientAssertionFrom")).unwrap().trim_start_matches("yaml");
     let manifests = manifests
         .replace("https://login.example", &keycloak.url())
         .replace("https://warehouse.example/events", &world.receiver.url())

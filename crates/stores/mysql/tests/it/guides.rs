@@ -23,7 +23,7 @@ async fn the_statements_block_no_application(server: MySql) {
         applications.push((key, connection));
     }
     for _ in 0..2 {
-        for statement in statements("pause.md", "START TRANSACTION") {
+        for statement in statements("replay.md", "START TRANSACTION") {
             for (key, connection) in &mut applications {
                 connection.execute(AssertSqlSafe(statement.replace("sku-7", key))).await.unwrap();
             }
