@@ -23,7 +23,7 @@ fn order() -> OutboxRow {
 async fn sent_for(broker: BrokerKind, rows: &[&str]) -> Arrived {
     let line = Broker::shared(broker).await.line().await;
     let mut world = World::on(Kind::Sqlite).await.destination("out", line.as_destination()).routes(&[("**", &["out"])]);
-    let page = guide("formats");
+    let page = guide("binary");
     for start in rows {
         let row = page.lines().find(|row| row.starts_with(&format!("| {start} |"))).unwrap();
         for setting in row.split('`').skip(1).step_by(2) {
