@@ -11,7 +11,7 @@ use pulldown_cmark::{Event, Parser};
 const OTHER_NAMES: &str = "--dupe-window --features --help --job --no-default-features --volumes bodySHA256 database.yml \
     failedAttemptsDropped github.yaml limits.memory maxReceiveCount maxReplicaCount neededWorkers neverSent \
     outbox.publish packageSourceMapping payloadBase64 relay.yaml retryInterval scaleTargetRef schemaFilter stoppedAt \
-    subjectAltName --version --delete-emptydir-data emptyDir setAside unreadableNamespaces";
+    subjectAltName --version --delete-emptydir-data emptyDir setAside unreadableNamespaces outbox.event.order";
 /// These pages describe other formats than manifests.
 const OTHER_PAGES: [&str; 4] = ["admin-api.md", "configuration-file.md", "connection-strings.md", "status.md"];
 
