@@ -19,8 +19,8 @@ use queuebox_core::{
 use queuebox_sql::{
     Admission,
     admission::{PlainInsert, insert_new, insert_together, parts},
-    payload,
-    rows::{Cells, consumption, push_row, stored_message},
+    backlog, payload,
+    rows::{Cells, push_row, stored_message},
     template::fill,
 };
 
@@ -31,9 +31,6 @@ use crate::{
     row_reader::RowReader,
     values::{id_list, json},
 };
-
-/// Rows that the backlog looks at for each row that it may count per source.
-const BACKLOG_FACTOR: i64 = 16;
 
 /// Keys that one statement looks up.
 const KEYS: usize = 500;
@@ -126,7 +123,7 @@ UPDATE {inbox} i FORCE INDEX (PRIMARY)
 /// Through `idx_inbox_state_created`, oldest first. No index knows sources, so the look is bounded over all of them together.
 const BACKLOG: &str = "
 SELECT r.source, r.consumption, SUM(r.state = 'pending') DIV 1, SUM(r.state = 'dead') DIV 1,
-       TIMESTAMPDIFF(MICROSECOND, MIN(IF(r.state = 'pending', r.created_at, NULL)), UTC_TIMESTAMP(6))
+       {us MIN(IF(r.state = 'pending', r.created_at, NULL))}, {us UTC_TIMESTAMP(6)}
   FROM ((SELECT i.{i.source} AS source, i.{i.consumption} AS consumption, i.{i.state} AS state, i.{i.created_at} AS created_at
            FROM {inbox} i WHERE i.{i.state} = 'pending' ORDER BY i.{i.created_at} LIMIT ?)
         UNION ALL
@@ -330,22 +327,9 @@ impl Inbox for MysqlStore {
     }
 
     async fn inbox_backlog(&self, bound: u64) -> Result<Vec<SourceBacklog>, Fault> {
-        let look = i64::try_from(bound).unwrap_or(i64::MAX).saturating_mul(BACKLOG_FACTOR);
-        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(look).bind(look)).await?;
-        let mut sources = Vec::with_capacity(rows.len());
-        for row in &rows {
-            let mut cells = RowReader::of(row);
-            let (source, word) = (cells.text()?.unwrap_or_default(), cells.text()?.unwrap_or_default());
-            let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
-            sources.push(SourceBacklog {
-                source,
-                consumption: consumption(&word),
-                pending: pending.unsigned_abs().min(bound),
-                dead: dead.unsigned_abs().min(bound),
-                oldest_pending_age_us: cells.next::<Option<i64>>()?.unwrap_or_default().max(0),
-            });
-        }
-        Ok(sources)
+        let limit = backlog::inbox_rows(bound);
+        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(limit).bind(limit)).await?;
+        rows.iter().map(|row| Ok(backlog::of_source(&mut RowReader::of(row), bound)?)).collect()
     }
 
     async fn next_push_due_in_us(&self, lanes: LaneSet) -> Result<Option<i64>, Fault> {

@@ -18,12 +18,9 @@ use queuebox_core::{
     },
 };
 use queuebox_sql::{
-    Admission, Condition, payload,
-    rows::{Cells, consumption, push_row, stored_message},
+    Admission, Condition, backlog, payload,
+    rows::{Cells, push_row, stored_message},
 };
-
-/// Rows that the backlog looks at for each row that it may count per source.
-const BACKLOG_FACTOR: i64 = 16;
 
 /// Room for the parameters of a row besides its payload and its headers.
 const OTHER_COLUMNS_BYTES: usize = 2048;
@@ -157,14 +154,13 @@ SELECT NULL::uuid FROM fence UNION ALL SELECT id FROM moved";
 const BACKLOG: &str = "
 WITH rows AS (
     (SELECT i.{i.source} AS source, i.{i.consumption} AS consumption, i.{i.state} AS state, i.{i.created_at} AS created_at
-       FROM {inbox} i WHERE i.{i.state} = 'pending' ORDER BY i.{i.created_at} LIMIT $2)
+       FROM {inbox} i WHERE i.{i.state} = 'pending' ORDER BY i.{i.created_at} LIMIT $1)
     UNION ALL
     (SELECT i.{i.source}, i.{i.consumption}, i.{i.state}, i.{i.created_at}
-       FROM {inbox} i WHERE i.{i.state} = 'dead' ORDER BY i.{i.created_at} LIMIT $2)
+       FROM {inbox} i WHERE i.{i.state} = 'dead' ORDER BY i.{i.created_at} LIMIT $1)
 )
-SELECT r.source, r.consumption, least(count(*) FILTER (WHERE r.state = 'pending'), $1),
-       least(count(*) FILTER (WHERE r.state = 'dead'), $1), statement_timestamp(),
-       min(r.created_at) FILTER (WHERE r.state = 'pending')
+SELECT r.source, r.consumption, count(*) FILTER (WHERE r.state = 'pending'), count(*) FILTER (WHERE r.state = 'dead'),
+       min(r.created_at) FILTER (WHERE r.state = 'pending'), statement_timestamp()
   FROM rows r GROUP BY r.source, r.consumption ORDER BY r.source, r.consumption";
 
 const NEXT_PUSH: &str = "
@@ -404,24 +400,8 @@ impl Inbox for PostgresStore {
     }
 
     async fn inbox_backlog(&self, bound: u64) -> Result<Vec<SourceBacklog>, Fault> {
-        let bound = i64::try_from(bound).unwrap_or(i64::MAX);
-        let args = Args::new().bind(bound).bind(bound.saturating_mul(BACKLOG_FACTOR));
-        let rows = self.db.rows(&self.sql(BACKLOG), args).await?;
-        let mut sources = Vec::with_capacity(rows.len());
-        for row in &rows {
-            let mut cells = RowReader::of(row);
-            let (source, word) = (cells.text()?.unwrap_or_default(), cells.text()?.unwrap_or_default());
-            let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
-            let (now, oldest) = (cells.ticks()?, cells.ticks()?);
-            sources.push(SourceBacklog {
-                source,
-                consumption: consumption(&word),
-                pending: pending.unsigned_abs(),
-                dead: dead.unsigned_abs(),
-                oldest_pending_age_us: now.zip(oldest).map_or(0, |(now, oldest)| now.since(oldest).max(0)),
-            });
-        }
-        Ok(sources)
+        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(backlog::inbox_rows(bound))).await?;
+        rows.iter().map(|row| Ok(backlog::of_source(&mut RowReader::of(row), bound)?)).collect()
     }
 
     async fn next_push_due_in_us(&self, lanes: LaneSet) -> Result<Option<i64>, Fault> {

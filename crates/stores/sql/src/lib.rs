@@ -4,7 +4,7 @@
 //! |---|---|
 //! | Write statements | [`template`], [`conditions`], [`names`], [`columns`], [`optional`] |
 //! | Know the tables | [`tables`], [`snapshot`], [`refresh`], [`adaptations`], [`constraints`] |
-//! | Read rows | [`rows`], [`payload`], [`header_columns`], [`unreadable`], [`loaded`], [`dead_keys`] |
+//! | Read rows | [`rows`], [`payload`], [`header_columns`], [`unreadable`], [`loaded`], [`dead_keys`], [`backlog`] |
 //! | Connect | [`server`], [`connection_string`], [`sqlx_pool`], [`hanging`], [`tls_bridge`], [`pool`] for other drivers, [`errors`] |
 //! | Check and create tables | [`schema`], [`migrations`], [`own_tables`], [`takeover`], [`ownership`] |
 //! | Store received messages | [`admission`], [`digests`], [`backdate`], [`records`] |
@@ -22,6 +22,7 @@
 pub mod adaptations;
 pub mod admission;
 pub mod backdate;
+pub mod backlog;
 pub mod cancel;
 pub mod columns;
 pub mod conditions;

@@ -2,10 +2,7 @@
 
 use queuebox_core::Fault;
 
-use crate::{
-    Dialect,
-    portable::{Execution, Portable, Statement, TextColumns, Value},
-};
+use crate::portable::{Execution, Portable, Statement, TextColumns, Value};
 
 const READ: &str = "SELECT l.worker FROM {lane} l WHERE l.scope = {?} AND l.lane = 0 AND l.worker IS NOT NULL";
 
@@ -18,11 +15,6 @@ pub async fn read<P: Portable>(store: &P, scope: &str) -> Result<Option<String>,
 
 pub async fn save<P: Portable>(store: &P, scope: &str, content: &str) -> Result<(), Fault> {
     // MySQL's statement names the content twice.
-    let values = || [scope, content, content].map(Value::from);
-    let run = || store.change(Statement::new::<P>(SAVE, values()).run_as(Execution::Prepared));
-    match run().await {
-        // SQL Server's insert fails if another worker saves the same record for the first time as well.
-        Err(_) if P::DIALECT == Dialect::SqlServer => run().await,
-        saved => saved,
-    }
+    let values = [scope, content, content].map(Value::from);
+    store.change(Statement::new::<P>(SAVE, values).run_as(Execution::Prepared)).await
 }

@@ -13,9 +13,10 @@ use queuebox_core::{
     },
 };
 use queuebox_sql::{
+    backlog,
     optional::INBOX_BYTES,
     payload,
-    rows::{consumption, push_row, stored_message},
+    rows::{push_row, stored_message},
 };
 use serde_json::{Value, json};
 use sqlx::{Row as _, Sqlite, query::Query, sqlite::SqliteArguments};
@@ -108,7 +109,7 @@ UPDATE {inbox} SET {i.crashes} = {i.crashes} + 1
 /// The oldest pending rows, up to the bound, by source: exact below the bound; behind a larger backlog a source whose rows
 /// are all younger is not seen. Counting each source by itself would read the whole backlog.
 pub(crate) const BACKLOG: &str = "
-SELECT source, consumption, SUM(state = 'pending'), SUM(state = 'dead'), MIN(CASE WHEN state = 'pending' THEN at END)
+SELECT source, consumption, SUM(state = 'pending'), SUM(state = 'dead'), MIN(CASE WHEN state = 'pending' THEN at END), ?2
   FROM (SELECT * FROM (SELECT {i.source} AS source, {i.consumption} AS consumption, {i.state} AS state, {i.created_at} AS at
           FROM {inbox} WHERE {i.state} = 'pending' ORDER BY {i.created_at} LIMIT ?1)
         UNION ALL
@@ -410,24 +411,12 @@ impl Inbox for SqliteStore {
         let mut session = self.read(None).await?;
         let rows = sqlx::query(self.sql(BACKLOG))
             .bind(i64::try_from(bound).unwrap_or(i64::MAX))
+            .bind(session.now.clone())
             .fetch_all(session.connection())
             .await
             .map_err(|error| classify(&error))?;
-        let now_us = session.now_us;
         session.commit().await?;
-        rows.iter()
-            .map(|row| {
-                let oldest = read::text(row, 4);
-                Ok(SourceBacklog {
-                    source: read::text(row, 0).unwrap_or_default(),
-                    consumption: consumption(&read::text(row, 1).unwrap_or_default()),
-                    pending: row.try_get::<i64, _>(2)?.unsigned_abs(),
-                    dead: row.try_get::<i64, _>(3)?.unsigned_abs(),
-                    oldest_pending_age_us: oldest.and_then(|at| ticks::parse(&at)).map_or(0, |at| (now_us - at).max(0)),
-                })
-            })
-            .collect::<Result<_, sqlx::Error>>()
-            .map_err(|error| classify(&error))
+        rows.iter().map(|row| backlog::of_source(&mut RowReader::at(row, 0), bound)).collect()
     }
 
     async fn next_push_due_in_us(&self, lanes: LaneSet) -> Result<Option<i64>, Fault> {

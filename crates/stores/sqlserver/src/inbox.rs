@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, LaneSet, Uuid,
+    Fault, FaultCode, LaneSet, Uuid,
     message::{Forward, NewInboxRow, PushRow},
     ports::{
         Admitted, Fence, Inbox, Record,
@@ -18,8 +18,8 @@ use queuebox_core::{
 use queuebox_sql::{
     Admission,
     admission::{PlainInsert, insert_new, insert_together, key, parts},
-    payload,
-    rows::{Cells, consumption, push_row, stored_message},
+    backlog, payload,
+    rows::{push_row, stored_message},
 };
 use tiberius::Row;
 
@@ -29,9 +29,6 @@ use crate::{
     fence_args,
     values::{Args, RowReader, Ticks, hex, id_list, json, json_value, ticks, time_text, us},
 };
-
-/// Rows that the backlog looks at for each row that it may count per source.
-const BACKLOG_FACTOR: i64 = 16;
 
 /// Messages in one statement. From 5,000 locks on the server may lock the whole table instead.
 const ROWS_MAX: usize = 1_000;
@@ -338,7 +335,14 @@ impl Inbox for SqlServerStore {
     }
 
     async fn save_record(&self, record: Record<'_>, content: &str) -> Result<(), Fault> {
-        queuebox_sql::records::save(self, &record.scope(self.names.inbox()), content).await
+        let scope = record.scope(self.names.inbox());
+        match queuebox_sql::records::save(self, &scope, content).await {
+            // Another worker saves the same record for the first time as well.
+            Err(fault) if fault.code == FaultCode::UniqueViolation => {
+                queuebox_sql::records::save(self, &scope, content).await
+            }
+            saved => saved,
+        }
     }
 
     async fn stored_message(&self, source: &str, key: &str) -> Result<Option<StoredMessage>, Fault> {
@@ -395,22 +399,8 @@ impl Inbox for SqlServerStore {
     }
 
     async fn inbox_backlog(&self, bound: u64) -> Result<Vec<SourceBacklog>, Fault> {
-        let look = i64::try_from(bound).unwrap_or(i64::MAX).saturating_mul(BACKLOG_FACTOR);
-        let mut sources = Vec::new();
-        for row in self.db.rows(&self.sql(BACKLOG), Args::new().number(look)).await? {
-            let mut cells = RowReader::of(row);
-            let (source, word) = (cells.text()?.unwrap_or_default(), cells.text()?.unwrap_or_default());
-            let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
-            let (oldest, Ticks(now)): (Option<Ticks>, Ticks) = (cells.next()?, cells.next()?);
-            sources.push(SourceBacklog {
-                source,
-                consumption: consumption(&word),
-                pending: pending.unsigned_abs().min(bound),
-                dead: dead.unsigned_abs().min(bound),
-                oldest_pending_age_us: oldest.map_or(0, |Ticks(oldest)| us(now - oldest).max(0)),
-            });
-        }
-        Ok(sources)
+        let rows = self.db.rows(&self.sql(BACKLOG), Args::new().number(backlog::inbox_rows(bound))).await?;
+        rows.into_iter().map(|row| Ok(backlog::of_source(&mut RowReader::of(row), bound)?)).collect()
     }
 
     async fn next_push_due_in_us(&self, lanes: LaneSet) -> Result<Option<i64>, Fault> {

@@ -75,17 +75,7 @@ impl Outbox for MysqlStore {
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {
         let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(bound).bind(bound).bind(bound)).await?;
         let Some(row) = rows.first() else { return Ok(OutboxBacklog::default()) };
-        let mut cells = RowReader::of(row);
-        let (pending, now): (i64, i64) = (cells.next()?, cells.next()?);
-        let (created, due): (Option<i64>, Option<i64>) = (cells.next()?, cells.next()?);
-        let age = |since: Option<i64>| since.map_or(0, |since| (now - since).max(0));
-        Ok(OutboxBacklog {
-            pending: pending.unsigned_abs(),
-            dead: cells.next::<i64>()?.unsigned_abs(),
-            oldest_pending_age_us: age(created),
-            oldest_due_age_us: age(due),
-            next_due_in_us: due.map_or(0, |due| (due - now).max(0)),
-        })
+        Ok(queuebox_sql::backlog::of_outbox(&mut RowReader::of(row))?)
     }
 
     async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {

@@ -20,7 +20,7 @@ use queuebox_core::{
 };
 use sqlx::postgres::PgRow;
 
-use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader, values::Ticks};
+use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader};
 
 /// A statement of its own costs as much as settling some twenty rows; two at a time use the second core, and the flush of one does
 /// not keep the other waiting (measured, see design/performance.md).
@@ -31,8 +31,8 @@ const PARALLEL_SETTLES: usize = 256;
 ///
 /// Ages end at the start of the statement: during a slow count, the rows that it sees may have left.
 const BACKLOG: &str = "
-SELECT count(*), (SELECT count(*) FROM (SELECT FROM {outbox} o WHERE o.{o.state} = 'dead' LIMIT $1) dead),
-       statement_timestamp(), min(created_at), min(scheduled_at)
+SELECT count(*), statement_timestamp(), min(created_at), min(scheduled_at),
+       (SELECT count(*) FROM (SELECT FROM {outbox} o WHERE o.{o.state} = 'dead' LIMIT $1) dead)
   FROM (SELECT o.{o.created_at} AS created_at, {due_at o} AS scheduled_at
           FROM {outbox} o WHERE o.{o.state} = 'processing'
          UNION ALL
@@ -99,17 +99,7 @@ impl Outbox for PostgresStore {
         let bound = i64::try_from(bound).unwrap_or(i64::MAX);
         let rows = self.db.rows(&self.sql(BACKLOG), Args::new().bind(bound)).await?;
         let Some(row) = rows.first() else { return Ok(OutboxBacklog::default()) };
-        let mut cells = RowReader::of(row);
-        let (pending, dead): (i64, i64) = (cells.next()?, cells.next()?);
-        let (now, created, due) = (cells.ticks()?, cells.ticks()?, cells.ticks()?);
-        let age = |since: Option<Ticks>| now.zip(since).map_or(0, |(now, since)| now.since(since).max(0));
-        Ok(OutboxBacklog {
-            pending: pending.unsigned_abs(),
-            dead: dead.unsigned_abs(),
-            oldest_pending_age_us: age(created),
-            oldest_due_age_us: age(due),
-            next_due_in_us: due.zip(now).map_or(0, |(due, now)| due.since(now).max(0)),
-        })
+        Ok(queuebox_sql::backlog::of_outbox(&mut RowReader::of(row))?)
     }
 
     async fn writers(&self, after: i64) -> Result<Option<Writers>, Fault> {

@@ -19,10 +19,7 @@ use queuebox_core::{
     },
 };
 
-use crate::{
-    SqlServerStore,
-    values::{Args, Ticks, us},
-};
+use crate::{SqlServerStore, values::Args};
 
 /// As on PostgreSQL: two statements at a time use the second core, and the flush of one does not keep the other waiting.
 const PARALLEL_SETTLES: usize = 128;
@@ -72,16 +69,7 @@ impl Outbox for SqlServerStore {
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {
         let mut cells = self.db.row(&self.sql(BACKLOG), Args::new().number(bound)).await?;
-        let (pending, Ticks(now)) = (cells.next::<i64>()?, cells.next()?);
-        let (created, due): (Option<Ticks>, Option<Ticks>) = (cells.next()?, cells.next()?);
-        let age = |since: Option<Ticks>| since.map_or(0, |since| us(now - since.0).max(0));
-        Ok(OutboxBacklog {
-            next_due_in_us: due.as_ref().map_or(0, |due| us(due.0 - now).max(0)),
-            pending: pending.unsigned_abs(),
-            dead: cells.next::<i64>()?.unsigned_abs(),
-            oldest_pending_age_us: age(created),
-            oldest_due_age_us: age(due),
-        })
+        Ok(queuebox_sql::backlog::of_outbox(&mut cells)?)
     }
 
     async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault> {
