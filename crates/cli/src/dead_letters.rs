@@ -6,12 +6,12 @@ mod edit;
 
 use std::sync::Arc;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use clap::{Args, Subcommand, ValueEnum};
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
 use queuebox_admin::replay::{DryRun, Request, RequestError, Verb, discard, list, replay, show};
 use queuebox_api::checked;
-use queuebox_catalog::{Catalog, open_store};
+use queuebox_catalog::Catalog;
 use queuebox_core::{
     Uuid,
     ending::Ending,
@@ -25,6 +25,7 @@ use crate::{
     caller::caller,
     manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
+    store::checked_store,
 };
 
 /// `queuebox dead-letters`.
@@ -280,13 +281,6 @@ async fn open(given: &Given) -> anyhow::Result<(Arc<checked::Relay>, Arc<dyn Sto
     let loaded = manifests::load(given)?;
     let store = checked_store(&loaded).await?;
     Ok((loaded.relay, store))
-}
-
-pub(crate) async fn checked_store(loaded: &Loaded) -> anyhow::Result<Arc<dyn Store>> {
-    loaded.needs_database()?;
-    let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
-    store.check().await.context("cannot use the database")?;
-    Ok(store)
 }
 
 /// Builds the HTTP Sources for a replay in `table`. Only the inbox has refused webhooks.

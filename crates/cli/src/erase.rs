@@ -6,9 +6,9 @@ use queuebox_catalog::Catalog;
 
 use crate::{
     caller::caller,
-    dead_letters::checked_store,
     manifests::{self, Given, WrongUsage},
     output::{Output, Progress, print_json},
+    store::checked_store,
 };
 
 /// `queuebox erase`.

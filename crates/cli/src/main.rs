@@ -24,6 +24,7 @@ mod pause;
 mod sample;
 mod send;
 mod status;
+mod store;
 mod tail;
 mod takeover;
 mod trigger;

@@ -5,9 +5,9 @@ use queuebox_admin::{pause::set_paused, replay::RequestError};
 
 use crate::{
     caller::caller,
-    dead_letters::checked_store,
     manifests::{self, Given, WrongUsage},
     output::{Output, print_json},
+    store::checked_store,
 };
 
 /// `queuebox pause` and `queuebox resume`.

@@ -1,15 +1,15 @@
 //! `queuebox wait`: until everything that was committed before is delivered, by looking at the Relay's database.
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use clap::Args;
 use queuebox_admin::wait::{Request, Status, TIMEOUT, wait};
-use queuebox_catalog::open_store;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
     manifests::{self, Given, WrongUsage},
     output::{Output, Progress, print_json},
+    store::checked_store,
 };
 
 /// `queuebox wait`. It is serialized with the field names of the admin API.
@@ -56,12 +56,10 @@ pub struct Options {
 /// A dead letter, the time-out, an invalid filter, or the database.
 pub async fn run(options: &Options) -> anyhow::Result<()> {
     let loaded = manifests::load(&options.given)?;
-    loaded.needs_database()?;
     let Value::Object(mut fields) = serde_json::to_value(options)? else { bail!("options must be a struct") };
     fields.retain(|_, value| *value != json!([]));
     let request = Request::parse(&loaded.relay, fields).map_err(|error| WrongUsage(error.to_string()))?;
-    let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
-    store.check().await.context("cannot use the database")?;
+    let store = checked_store(&loaded).await?;
     let progress = Progress::of_time("Waiting", options.output);
     let outcome = wait(store.as_ref(), store.as_ref(), &loaded.relay, &request).await?;
     drop(progress);

@@ -3,7 +3,7 @@
 use queuebox_admin::endpoints::{self, Summary};
 
 use super::duration;
-use crate::{dead_letters::checked_store, manifests::Loaded};
+use crate::{manifests::Loaded, store::checked_store};
 
 const NAMED_MAX: usize = 10;
 

@@ -14,9 +14,9 @@ use super::{
     ANSWER_MAX, advice::with_manifests, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors,
 };
 use crate::{
-    dead_letters::checked_store,
     manifests::{Loaded, WrongUsage},
     output::{Output, print_json},
+    store::checked_store,
 };
 
 /// How long the explanation of one message waits for a worker, which it can do without.
