@@ -9,6 +9,10 @@ use crate::support::merge;
 /// SQS takes this many messages in one request.
 const MESSAGES_PER_ROUND: usize = 10;
 
+/// An unreadable message is stored under its broker's id, which the emulator of Pub/Sub counts from 1. An event with the
+/// same id would conflict with it.
+const FIRST_ID: usize = 1_000_000_000;
+
 /// How the manifest chooses the idempotency key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Key {
@@ -125,7 +129,9 @@ impl Sender {
 
     fn draw_message(&self, n: usize, rng: &mut StdRng) -> Sent {
         let event = |id: usize, total: &str| {
-            let event = format!(r#"{{"id":{id},"customer":{},"version":{n},"total":"{total}"}}"#, id % 3);
+            let customer = id % 3;
+            let id = FIRST_ID + id;
+            let event = format!(r#"{{"id":{id},"customer":{customer},"version":{n},"total":"{total}"}}"#);
             if self.splits { format!("[{event}]") } else { event }
         };
         // A broker's message that cannot be read has no key, so only a webhook can be known as a repeat of one.
