@@ -40,6 +40,12 @@ fn every_combination_passes_check_or_is_refused() {
         let destination = choices.destination.to_possible_value().unwrap();
         assert!(text.contains(&format!("\n    {}:", database.get_name())), "{text}");
         assert_eq!(report.relays[0].destinations[0].connector.kind(), destination.get_name());
+        assert_eq!(
+            report.relays[0].destinations[0].batch.is_some(),
+            choices.destination == Destination::Kafka,
+            "{text}"
+        );
+        assert_eq!(text.matches("deadMaxAge: 90d").count(), 2, "{text}");
         assert!(
             !text.contains("shop") && text.contains(choices.address.as_ref().map_or("", |it| it.as_str())),
             "{text}"
