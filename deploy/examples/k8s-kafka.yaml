@@ -13,6 +13,9 @@ spec:
   routes:
     - topics: ["**"]
       destinations: [analytics]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Destination
@@ -26,6 +29,9 @@ spec:
       mechanism: SCRAM-SHA-512
       username: queuebox
       passwordFrom: {secretKeyRef: {name: kafka, key: password}}
+  # Sends the waiting messages of a key together, which is much faster. Remove it if the topic is compacted:
+  # after a time-out, an old record can arrive behind newer ones, and compaction would keep the old value.
+  batch: {}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Source

@@ -13,6 +13,9 @@ spec:
   routes:
     - topics: ["**"]
       destinations: [events]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Destination

@@ -14,7 +14,9 @@ spec:
   routes:
     - topics: ["order.**"]
       destinations: [warehouse]
-  retention: {outbox: {maxAge: 7d}, inbox: {maxAge: 30d}}
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}
   autoscaling: {minReplicas: 1, maxReplicas: 4, targetPending: 5000, targetOldestAge: 30s}
 ---
 apiVersion: queuebox.io/v1alpha1

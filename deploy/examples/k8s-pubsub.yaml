@@ -20,6 +20,9 @@ spec:
       destinations: [orders]
     - topics: ["invoice.**"]
       destinations: [invoices]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Destination

@@ -15,6 +15,9 @@ spec:
       destinations: [orders]
     - topics: ["stock.**"]
       destinations: [stock-service]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Destination

@@ -17,6 +17,9 @@ spec:
   routes:
     - topics: ["github.**"]
       destinations: [ci]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Source

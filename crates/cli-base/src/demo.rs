@@ -209,12 +209,11 @@ fn write_manifests(folder: &Path, receiver: u16, ports: (u16, u16)) -> anyhow::R
     std::fs::create_dir_all(&manifests).with_context(|| format!("cannot create {}", manifests.display()))?;
     let database = folder.join("queuebox.db");
     let own = format!(
-        "spec:\n  database:\n    sqlite:\n      path: {}\n  http:\n    port: {}\n    managementPort: {}\n  outbox:\n    claimTimeout: 3s\n",
-        database.display(),
-        ports.0,
-        ports.1
+        "spec:\n  http:\n    port: {}\n    managementPort: {}\n  outbox:\n    claimTimeout: 3s\n",
+        ports.0, ports.1
     );
     let relay = RELAY.replacen("spec:\n", &own, 1).replacen("[\"order.**\"]", "[\"order.**\", \"github.**\"]", 1);
+    let relay = relay.replacen("path: queuebox.db", &format!("path: {}", database.display()), 1);
     std::fs::write(manifests.join("relay.yaml"), relay)?;
     std::fs::write(manifests.join("github.yaml"), GITHUB)?;
     std::fs::write(

@@ -18,8 +18,8 @@ spec:
     enabled: true
     auth: {bearer: {tokenFrom: {env: SHOP_CONSOLE_TOKEN}}}
   retention:
-    outbox: {maxAge: 7d}
-    inbox: {maxAge: 30d}
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Destination

@@ -27,6 +27,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: adyen}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["adyen.**", "adyen."]   # with and without a type
       destinations: [adyen]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -25,4 +25,10 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: app-store}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes: [{topics: [app-store], destinations: [app-store]}]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -23,6 +23,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: event-grid-cloudevents}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["event-grid-cloudevents.**", "event-grid-cloudevents."]   # with and without a type
       destinations: [event-grid-cloudevents]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -28,6 +28,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: event-grid}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["event-grid.**", "event-grid."]   # with and without a type
       destinations: [event-grid]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -25,6 +25,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: github}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["github.**", "github."]   # with and without a type
       destinations: [github]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -27,6 +27,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: gitlab}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["gitlab.**", "gitlab."]   # with and without a type
       destinations: [gitlab]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -42,6 +42,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: hubspot}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["hubspot.**", "hubspot."]   # with and without a type
       destinations: [hubspot]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

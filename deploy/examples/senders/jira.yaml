@@ -33,6 +33,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: jira}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["jira.**", "jira."]   # with and without a type
       destinations: [jira]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

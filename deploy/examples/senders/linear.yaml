@@ -38,6 +38,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: linear}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["linear.**", "linear."]   # with and without a type
       destinations: [linear]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -29,6 +29,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: mailgun}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["mailgun.**", "mailgun."]   # with and without a type
       destinations: [mailgun]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

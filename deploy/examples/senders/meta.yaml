@@ -30,7 +30,13 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: meta}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   inbox: {maxBodySize: 4MiB}                    # WhatsApp sends up to 3 MB
   routes:
     - topics: ["meta.**", "meta."]   # with and without a type
       destinations: [meta]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

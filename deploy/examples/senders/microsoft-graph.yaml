@@ -31,6 +31,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: microsoft-graph}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["microsoft-graph.**", "microsoft-graph."]   # with and without a type
       destinations: [microsoft-graph]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -27,4 +27,10 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: mollie}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes: [{topics: [mollie], destinations: [mollie]}]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -25,6 +25,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: paddle}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["paddle.**", "paddle."]   # with and without a type
       destinations: [paddle]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -27,6 +27,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: paypal}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["paypal.**", "paypal."]   # with and without a type
       destinations: [paypal]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

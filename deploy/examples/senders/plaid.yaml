@@ -28,6 +28,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: plaid}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["plaid.**", "plaid."]   # with and without a type
       destinations: [plaid]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

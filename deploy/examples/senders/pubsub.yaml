@@ -25,4 +25,10 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: pubsub}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes: [{topics: [pubsub], destinations: [pubsub]}]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -28,6 +28,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: sendgrid}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["sendgrid.**", "sendgrid."]   # with and without a type
       destinations: [sendgrid]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -28,6 +28,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: shopify}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["shopify.**", "shopify."]   # with and without a type
       destinations: [shopify]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

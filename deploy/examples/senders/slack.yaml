@@ -26,4 +26,10 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: slack}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes: [{topics: [slack], destinations: [slack]}]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -40,6 +40,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: square}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["square.**", "square."]   # with and without a type
       destinations: [square]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -25,6 +25,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: stripe}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["stripe.**", "stripe."]   # with and without a type
       destinations: [stripe]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

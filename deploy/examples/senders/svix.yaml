@@ -24,6 +24,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: svix}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["svix.**", "svix."]   # with and without a type
       destinations: [svix]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

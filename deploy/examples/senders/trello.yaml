@@ -44,6 +44,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: trello}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["trello.**", "trello."]   # with and without a type
       destinations: [trello]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

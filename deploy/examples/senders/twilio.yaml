@@ -35,4 +35,10 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: twilio}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes: [{topics: [twilio], destinations: [twilio]}]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

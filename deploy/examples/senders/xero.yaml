@@ -34,6 +34,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: xero}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["xero.**", "xero."]   # with and without a type
       destinations: [xero]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

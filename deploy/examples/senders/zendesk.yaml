@@ -39,6 +39,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: zendesk}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["zendesk.**", "zendesk."]   # with and without a type
       destinations: [zendesk]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

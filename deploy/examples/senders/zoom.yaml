@@ -46,6 +46,12 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: zoom}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: ["zoom.**", "zoom."]   # with and without a type
       destinations: [zoom]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}

@@ -53,6 +53,7 @@ pub async fn world_of(kind: Kind, files: &[String], signed: &Value) -> World {
     }
     for name in manifests.split("{env: ").skip(1).map(|rest| rest.split('}').next().unwrap()) {
         let value = match name {
+            "DATABASE_URL" => continue,
             "SENDGRID_PUBLIC_KEY" => text(signed, "publicKey"),
             "META_VERIFY_TOKEN" => "the token",
             "HANDLER_TOKEN" => testkit::CANARY,
@@ -179,8 +180,8 @@ async fn every_example_receives_its_sender_and_satisfies_its_handler_on_postgres
 async fn every_sender_of_the_guide_is_verified_answered_and_stored_once() {
     let signed = python("senders.py", &[]).await;
     let mut files = examples();
-    // The guide has these two itself.
-    files.retain(|name, _| name != "github" && name != "stripe");
+    // The guide has this one itself.
+    files.retain(|name, _| name != "github");
     let guide = read("docs/guide/webhooks.md");
     let blocks = guide.split("```yaml\n").skip(1).map(|block| block.split("```").next().unwrap().to_owned());
     let world = world_of(Kind::Sqlite, &Vec::from_iter(files.into_values().chain(blocks)), &signed).await;
@@ -235,6 +236,6 @@ async fn every_sender_of_the_guide_is_verified_answered_and_stored_once() {
         assert!(!headers.contains("hmac"), "{row}");
     }
     let verified = verify_as_handlers(&forwarded(&world, rows.len()).await).await;
-    assert_eq!(verified, json!(["paddle", "shopify", "slack", "svix", "twilio"]));
+    assert_eq!(verified, json!(["paddle", "shopify", "slack", "stripe", "svix", "twilio"]));
     world.finish().await;
 }

@@ -20,9 +20,15 @@ apiVersion: queuebox.io/v1alpha1
 kind: Relay
 metadata: {name: shop}
 spec:
+  database:
+    postgres:
+      urlFrom: {env: DATABASE_URL}
   routes:
     - topics: [\"order.**\"]
       destinations: [warehouse]
+  retention:
+    outbox: {maxAge: 7d, deadMaxAge: 90d}
+    inbox: {maxAge: 30d, deadMaxAge: 90d}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Destination
