@@ -41,11 +41,13 @@ class Parts(unittest.TestCase):
             self.assertIn(part, steps.split())
 
     def test_a_change_selects_the_parts_that_it_touches(self):
-        self.assertEqual(parts["changed"](["docs/guide/faq.md", ""]), [])
+        self.assertEqual(parts["changed"](["docs/guide/concepts.md", ""]), [])
         self.assertEqual(parts["changed"](["crates/stores/mysql/src/lib.rs"]), ["mysql"])
         self.assertEqual(parts["changed"](["crates/stores/sql/src/lib.rs"]), ["scenarios", "databases", "mysql", "sqlserver"])
         self.assertEqual(parts["changed"](["crates/engine/src/forward.rs"]), ["scenarios", "worlds"])
         self.assertEqual(parts["changed"](["crates/cli/src/completions.rs"]), ["scenarios"])
+        self.assertEqual(parts["changed"](["docs/tutorials/handlers.md"]), ["scenarios"])
+        self.assertEqual(parts["changed"](["docs/tutorials/postgres-to-kafka.md"]), ["brokers"])
         self.assertEqual(parts["changed"](["Cargo.lock"]), list(parts["PARTS"]))
 
 
