@@ -20,14 +20,20 @@ pub(super) fn check(
     secrets: &Arc<dyn SecretResolver>,
     waits_for_secrets: bool,
 ) -> anyhow::Result<()> {
+    // Users may delete the previous secret of a rotation before they remove its field.
+    let (previous, required): (Vec<_>, Vec<_>) =
+        references.iter().cloned().partition(|used| used.path.contains("previous"));
+    for text in without_value(relay, &previous, secrets) {
+        tracing::warn!("{text}; only the current secret is used");
+    }
     if waits_for_secrets {
         // Secrets of the database are left to `wait`.
-        let others = references.iter().filter(|used| used.kind != Kind::Relay).cloned();
+        let others = required.iter().filter(|used| used.kind != Kind::Relay).cloned();
         for text in without_value(relay, &others.collect::<Vec<_>>(), secrets) {
             tracing::warn!("{text}; retrying until it exists");
         }
     } else {
-        manifests::refuse_without_value(&without_value(relay, references, secrets))?;
+        manifests::refuse_without_value(&without_value(relay, &required, secrets))?;
     }
     for oddity in manifests::odd_secrets(references, secrets.as_ref()) {
         tracing::warn!("{oddity}");
@@ -40,8 +46,6 @@ fn without_value(relay: &Relay, references: &[UsedReference], secrets: &Arc<dyn 
     references
         .iter()
         .filter(|used| manifests::belongs(relay, used))
-        // The last value of a rotation disappears at some time.
-        .filter(|used| !used.path.contains("previous"))
         .filter_map(|used| {
             let error = secrets.resolve(&used.reference).err()?;
             Some(format!("{}/{}: {}: {error}", used.kind, used.name, used.path))
