@@ -13,7 +13,11 @@ pub(super) fn with_manifests(text: &str, given: &Given) -> String {
     let complete = |part: &str| {
         let command = part.strip_prefix("queuebox ").and_then(|rest| rest.split(' ').next());
         let needs_manifests = command.is_some_and(|command| COMMANDS.contains(&command));
-        if needs_manifests { format!("{part}{options}") } else { part.to_owned() }
+        if !needs_manifests || options.is_empty() {
+            return part.to_owned();
+        }
+        // A bare -f only says that the command needs the manifests.
+        format!("{}{options}", part.trim_end_matches(" -f"))
     };
     text.split('`').map(complete).collect::<Vec<_>>().join("`")
 }
@@ -40,6 +44,13 @@ fn for_shell(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bare_option_gets_the_manifests() {
+        let given = Given { files: vec!["shop.yaml".into()], ..Given::default() };
+        assert_eq!(with_manifests("`queuebox explain -f`", &given), "`queuebox explain -f shop.yaml`");
+        assert_eq!(with_manifests("`queuebox explain -f`", &Given::default()), "`queuebox explain -f`");
+    }
 
     #[test]
     fn a_path_stays_one_word() {
