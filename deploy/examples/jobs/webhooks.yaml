@@ -19,7 +19,7 @@ spec:
   relayRef: {name: shop}
   topic: "stripe.{{ eventType }}"   # such as stripe.invoice.paid
   eventTypePath: $.type
-  aggregateIdPath: [$.data.object.customer, $.data.object.id]  # the events of one stay in order
+  aggregateIdPath: [$.data.object.customer, $.data.object.id]  # keeps each customer's events in order
   http:
     path: /stripe                   # POST /inbox/stripe on port 8080
     auth: {stripe: {secretFrom: {env: STRIPE_WEBHOOK_SECRET}}}
