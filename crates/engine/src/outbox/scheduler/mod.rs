@@ -587,7 +587,7 @@ impl Scheduler {
                 self.search.revisit(Holder::Router, position);
                 continue;
             }
-            let Some(to) = self.queues.offer(row, now) else { continue };
+            let Some(to) = self.queues.offer(row, scan.after, now) else { continue };
             if is_gaining || position > passed[to] || !self.flow(to).takes_messages(now) {
                 self.search.revisit(Holder::Destination(to), position);
             } else {

@@ -117,6 +117,21 @@ mod thorough {
         }
     }
 
+    /// The pause changes which scan is running when the first probe succeeds.
+    #[tokio::test(start_paused = true)]
+    async fn healthy_end_of_a_failing_backlog_does_not_open_the_breaker_again() {
+        for pause in (0..8).map(|step| SECOND / 1_000 * 37 * step) {
+            let relay = Relay::start(1, defaults, failing_for_broken(status(500))).await;
+            sleep(pause).await;
+            relay.insert("broken", 1_000);
+            relay.insert("healthy", 20);
+            sleep(5 * SECOND).await;
+            relay.insert("later", 1);
+            sleep(SECOND).await;
+            assert_eq!(relay.count(State::Sent), 21, "after a pause of {pause:?}");
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn receiver_that_fails_again_under_its_backlog_is_relieved_again() {
         let relay = Relay::start(1, defaults, |request| match request.at.as_secs() {

@@ -31,19 +31,20 @@ impl Queues {
     /// Takes a pending row, whose queue is to be read if its destination has capacity.
     pub fn found(&mut self, row: FoundRow, now: Instant) {
         let position = row.position;
-        if let Some(to) = self.admit(row, false, now) {
+        if let Some(to) = self.admit(row, None, now) {
             self.effects.push_back(Effect::Revisit { reader: Holder::Destination(to), row: position });
         }
     }
 
-    /// Takes a row of a scan. Returns its destination if that has no capacity to read the row and learn its group.
-    pub fn offer(&mut self, row: FoundRow, now: Instant) -> Option<usize> {
-        self.admit(row, true, now)
+    /// Takes a row of a scan that began at `scan_start`. Returns its destination if that has no capacity to read the row
+    /// and learn its group.
+    pub fn offer(&mut self, row: FoundRow, scan_start: Position, now: Instant) -> Option<usize> {
+        self.admit(row, Some(scan_start), now)
     }
 
     /// Gives a row to the router, to its buffer or to a new one, or skips it. Returns the destination of a row that is
     /// left to the caller.
-    fn admit(&mut self, row: FoundRow, is_from_scan: bool, now: Instant) -> Option<usize> {
+    fn admit(&mut self, row: FoundRow, scan_start: Option<Position>, now: Instant) -> Option<usize> {
         if row.due_in_us > 0 {
             self.effects.push_back(Effect::ComesDue { in_us: row.due_in_us });
         }
@@ -60,11 +61,12 @@ impl Queues {
         }
         if row.due_in_us <= 0 && !self.blocked.blocks(&queue, &row) {
             let cohort = self.expected_cohort(to, &queue, &row);
-            // A probe is chosen among the rows of a scan. A row that has just come due may be the last probe again.
-            let waits_for_scan = |cohort| {
-                !is_from_scan
-                    && self.outlets[to].probes(cohort, now)
-                    && self.outlets[to].will_scan(cohort, row.position)
+            let outlet = &self.outlets[to];
+            let waits_for_scan = |cohort: Cohort| match scan_start {
+                // A backlog is tried from its front. After successes at its end, a failing front would look like an outage.
+                Some(start) => cohort.kind == Kind::Backlog && outlet.will_scan(cohort, start),
+                // A probe is chosen among the rows of a scan. A row that has just come due may be the last probe again.
+                None => outlet.probes(cohort, now) && outlet.will_scan(cohort, row.position),
             };
             if self.has_capacity(to, cohort, now) && !cohort.is_some_and(waits_for_scan) {
                 self.want(queue, Holder::Destination(to), cohort, row.position, row.lane);
@@ -75,7 +77,6 @@ impl Queues {
                 && (stored_group(row.destination.as_deref()).is_none() || self.has_capacity(to, None, now))
             {
                 // The rows of a held group are still read from time to time, in case users have moved them to another.
-                let outlet = &self.outlets[to];
                 if cohort.is_some_and(|id| outlet.flow.access(id, &outlet.ready, now) == Access::Free) {
                     self.blocked.confirm(&queue, row.position, now);
                 }
