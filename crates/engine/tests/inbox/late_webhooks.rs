@@ -1,6 +1,9 @@
 //! Webhooks that the inbox does not take while their senders wait.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use queuebox_core::{
     Fault, FaultCode,
@@ -78,6 +81,27 @@ async fn those_of_a_batch_whose_response_was_lost_are_no_repeats() {
     assert_eq!(*world.inbox.batches.lock().unwrap(), [3, 1, 1, 1]);
     assert_eq!(world.counted.count("source: Stored"), 2);
     assert_eq!(world.counted.count("source: Repeat"), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_whose_repeat_was_stored_without_a_response_is_stored_once() {
+    let world = in_an_outage(source(SourceKind::Http));
+    // With an aggregate, the repeat would wait for its turn.
+    let send = || world.admit(message(r#"{"id":1}"#));
+    assert!(matches!(send().await, Admission::Failed(_)));
+    // Only the first try of the repeat gets through.
+    let has_passed = AtomicBool::new(false);
+    *world.inbox.on_admit.lock().unwrap() = Some(Box::new(move |batch| {
+        let passes = !batch.is_empty() && !has_passed.swap(true, Ordering::SeqCst);
+        if passes { Ok(()) } else { Err(Fault::transient("io", "gone")) }
+    }));
+    *world.inbox.lost_response.lock().unwrap() = Some(Fault::transient("io", "gone"));
+    assert!(matches!(send().await, Admission::Failed(_)));
+    assert_eq!(world.inbox.keys(), ["1"]);
+    *world.inbox.on_admit.lock().unwrap() = None;
+    world.intake.drained().await;
+    assert_eq!(world.inbox.keys(), ["1"]);
+    assert_eq!(world.counted.count("source: Stored") + world.counted.count("source: Repeat"), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,9 @@
 //! Compares what a sender has sent with the rows, the counters and the requests of the receiver.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 use super::{
     entrance::Protocol,
@@ -93,28 +96,47 @@ pub async fn nothing_is_doubled(world: &World, sender: &Sender) {
     assert!(is_once, "{}: {passed_on:?}\nsent: {:?}\nstored: {stored:?}", sender.name, sender.sent);
 }
 
+/// Of a webhook and its repeats, only one waits for the database, and the others are counted as repeats at once. If the
+/// insert of another one has succeeded without a response, the one that waits is a repeat too.
+fn may_count_as_repeat(sender: &Sender, sent: &Sent) -> bool {
+    let is_alike = |other: &Sent| other.n != sent.n && event(sender, other) == event(sender, sent);
+    sender.protocol == Protocol::Http && sender.round_of(sent).iter().any(is_alike)
+}
+
+fn outcome_of(row: &Row) -> &'static str {
+    match row.code.as_deref() {
+        None => "stored",
+        Some("doubtful_repeat") => "doubtful_repeat",
+        Some(_) => "dead_letter",
+    }
+}
+
 /// Each message is counted, under the outcome that its row shows.
 pub async fn counters_agree(world: &World, worker: &Worker, sender: &Sender) -> Result<(), String> {
-    let rows = rows(world, sender).await;
-    let stored = rows.iter().filter(|row| row.code.is_none()).count();
-    let doubtful = rows.iter().filter(|row| row.code.as_deref() == Some("doubtful_repeat")).count();
-    let filtered = sender.sent.iter().filter(|sent| sent.content == Content::Filtered).count();
-    for (outcome, expected) in [
-        ("stored", stored),
-        ("doubtful_repeat", doubtful),
-        ("dead_letter", rows.len() - stored - doubtful),
-        ("filtered", filtered),
-        ("repeat", sender.sent.len().saturating_sub(rows.len() + filtered)),
-        ("refused", 0),
-        ("given_up", 0),
-    ] {
+    let require = async |outcome: &str, expected: RangeInclusive<usize>| {
         let labels = [("source", sender.name.as_str()), ("outcome", outcome)];
         let counted = worker.metric("queuebox_source_messages_total", &labels).await.unwrap() as usize;
-        // A broker may deliver a message again at any time.
-        let may_exceed = sender.protocol != Protocol::Http && matches!(outcome, "filtered" | "repeat");
-        if counted < expected || (counted > expected && !may_exceed) {
-            return Err(format!("Source {} counts {counted} as {outcome}, and not {expected}", sender.name));
+        if expected.contains(&counted) {
+            return Ok(counted);
         }
+        Err(format!("Source {} counts {counted} as {outcome}, and not {expected:?}", sender.name))
+    };
+    let rows = rows(world, sender).await;
+    let mut counted_rows = 0;
+    for outcome in ["stored", "doubtful_repeat", "dead_letter"] {
+        let own = Vec::from_iter(rows.iter().filter(|row| outcome_of(row) == outcome));
+        let certain = own.iter().filter(|row| !may_count_as_repeat(sender, row.sent)).count();
+        counted_rows += require(outcome, certain..=own.len()).await?;
+    }
+    let filtered = sender.sent.iter().filter(|sent| sent.content == Content::Filtered).count();
+    let repeats = sender.sent.len().saturating_sub(counted_rows + filtered);
+    for (outcome, expected) in [("filtered", filtered), ("repeat", repeats)] {
+        // A broker may deliver a message again at any time.
+        let most = if sender.protocol == Protocol::Http { expected } else { usize::MAX };
+        require(outcome, expected..=most).await?;
+    }
+    for outcome in ["refused", "given_up"] {
+        require(outcome, 0..=0).await?;
     }
     Ok(())
 }

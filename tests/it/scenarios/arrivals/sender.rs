@@ -127,6 +127,12 @@ impl Sender {
         self.sent[first..].to_vec()
     }
 
+    /// The messages that were sent at the same time as this one, and the message itself.
+    pub fn round_of(&self, sent: &Sent) -> &[Sent] {
+        let first = sent.n - sent.n % MESSAGES_PER_ROUND;
+        &self.sent[first..first + MESSAGES_PER_ROUND]
+    }
+
     fn draw_message(&self, n: usize, rng: &mut StdRng) -> Sent {
         let event = |id: usize, total: &str| {
             let customer = id % 3;
