@@ -256,13 +256,8 @@ fn storing(relay: &checked::Relay, state: &WorkerState) -> Option<Cause> {
     Some(Cause { components, ..cause })
 }
 
-/// The last value of a rotation disappears at some time.
-pub(crate) fn is_needed(used: &UsedReference) -> bool {
-    !used.path.contains("previous")
-}
-
 fn missing(missing: &[UsedReference]) -> Vec<Cause> {
-    let missing: Vec<&UsedReference> = missing.iter().filter(|used| is_needed(used)).collect();
+    let missing: Vec<&UsedReference> = missing.iter().filter(|used| used.is_needed()).collect();
     let mut names: Vec<(Kind, &str)> = missing.iter().map(|used| (used.kind, used.name.as_str())).collect();
     names.dedup();
     let cause = |(kind, name): (Kind, &str)| {

@@ -28,7 +28,7 @@ pub(crate) fn text(parts: &ManagementParts) -> String {
     let causes = causes::find(parts, &state, None);
     metrics.triggers_broken.set(causes.iter().map(|it| i64::from(it.kind == CauseKind::TriggerBroken)).sum());
     let has_secrets =
-        |kind: Kind, name: &str| !missing.iter().any(|it| it.kind == kind && it.name == name && causes::is_needed(it));
+        |kind: Kind, name: &str| !missing.iter().any(|it| it.kind == kind && it.name == name && it.is_needed());
     for source in &parts.relay.sources {
         let name = source.name.as_str();
         let is_up = causes::source_state(source, &causes).0 == SourceState::Up && has_secrets(Kind::Source, name);

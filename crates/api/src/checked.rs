@@ -471,3 +471,25 @@ pub struct UsedReference {
     /// What it refers to.
     pub reference: Reference,
 }
+
+impl UsedReference {
+    /// Whether it is the previous secret of a rotation. A worker starts without its value.
+    pub fn is_previous(&self) -> bool {
+        self.path.rsplit('.').next().is_some_and(|field| field.starts_with("previous") && field.ends_with("From"))
+    }
+
+    /// Whether its object cannot work without its value. Requests with the current secret are accepted without the
+    /// previous one. A Destination signs with both, because its receiver may know only the previous one.
+    pub fn is_needed(&self) -> bool {
+        !self.is_previous() || self.kind == Kind::Destination
+    }
+
+    /// What a worker does while the reference has no value, as the end of a sentence about that.
+    pub fn effect_of_absence(&self) -> &'static str {
+        match (self.is_previous(), self.is_needed()) {
+            (false, _) => "`queuebox run` requires it",
+            (true, true) => "the messages of this Destination wait until you set it or remove the field",
+            (true, false) => "only the current secret is accepted, and other requests get 503",
+        }
+    }
+}

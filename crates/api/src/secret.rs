@@ -47,9 +47,11 @@ impl Secret {
         self.0.is_empty()
     }
 
-    /// What is probably not meant to be a part of the value. It stays there, since it may be meant.
+    /// What is probably a mistake in the value. It stays as it is, since it may be meant.
     pub fn oddity(&self) -> Option<&'static str> {
-        if self.0.contains("-----BEGIN") {
+        if self.0.is_empty() {
+            Some("the value is empty")
+        } else if self.0.contains("-----BEGIN") {
             None
         } else if self.0.ends_with(['\n', '\r']) {
             Some("the value ends with an empty line, which counts as a part of it")

@@ -165,12 +165,19 @@ pub fn belongs(relay: &checked::Relay, used: &UsedReference) -> bool {
     }
 }
 
-/// What is probably not meant to be a part of a secret, each with manifest and field.
+/// The manifest and field of a reference that has no value, and the reason.
+pub fn absence(used: &UsedReference, secrets: &dyn SecretResolver) -> Option<String> {
+    let error = secrets.resolve(&used.reference).err()?;
+    Some(format!("{}/{}: {}: {error}", used.kind, used.name, used.path))
+}
+
+/// What is probably a mistake in a secret, each with manifest and field.
 pub fn odd_secrets(references: &[UsedReference], secrets: &dyn SecretResolver) -> Vec<String> {
     // White space around a URL does not count.
     let others = references.iter().filter(|used| !used.path.ends_with("urlFrom"));
     let odd = others.filter_map(|used| Some((used, secrets.resolve(&used.reference).ok()?.oddity()?)));
-    odd.map(|(used, oddity)| format!("{}/{}: {}: {}: {oddity}", used.kind, used.name, used.path, used.reference))
+    // The reference comes last: before a colon, a name such as TOKEN would make the redaction hide what follows.
+    odd.map(|(used, oddity)| format!("{}/{}: {}: {oddity} ({})", used.kind, used.name, used.path, used.reference))
         .collect()
 }
 

@@ -81,8 +81,8 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     }
     // A secret may be missing where the check runs, but not where QueueBox runs.
     for used in report.references.iter().filter(|_| target == Target::Local && options.explain.is_none()) {
-        if let Err(error) = manifests.secrets.resolve(&used.reference) {
-            eprintln!("note: {}/{}: {}: {error}; `queuebox run` requires it", used.kind, used.name, used.path);
+        if let Some(absence) = manifests::absence(used, secrets.as_ref()) {
+            eprintln!("note: {absence}; {}", used.effect_of_absence());
         }
     }
     if !report.problems.is_empty() {

@@ -5,6 +5,7 @@
 
 mod endpoints;
 mod retention;
+mod secrets;
 
 use std::{fmt::Write as _, sync::Arc, time::Duration};
 
@@ -54,6 +55,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     drop(shown);
     let vanishing = container::vanishing_database(&loaded.relay);
     findings.extend(vanishing.map(|(warning, fix)| finding("volume", Level::Warning, &warning, Some(&fix))));
+    findings.extend(secrets::examine(&loaded));
     findings.extend(destinations.into_iter().chain(sources));
     for finding in findings.iter_mut().filter(|finding| finding.level == Level::Error) {
         finding.detail = container::with_hint(&finding.detail);

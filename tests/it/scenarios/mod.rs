@@ -22,6 +22,7 @@ mod pull;
 mod refused_rows;
 mod relay;
 mod retrying;
+mod secrets;
 mod sending;
 mod stand_by;
 mod wait;

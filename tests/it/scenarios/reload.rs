@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use queuebox_testkit::{CANARY, Recorder, Signal};
-use serde_json::{Value, json};
+use queuebox_testkit::{Recorder, Signal};
+use serde_json::json;
 
 use crate::support::{Answered, Kind, OutboxRow, PATIENCE, World, on_databases};
 
@@ -57,24 +57,6 @@ async fn a_reload_loses_and_repeats_nothing(kind: Kind) {
     assert_eq!(numbers, (0..=last).collect::<Vec<_>>());
     assert!(new.count() > 0);
     worker.wait_component("destination.new", "up").await;
-    world.finish().await;
-}
-
-#[tokio::test]
-async fn a_previous_secret_without_a_value_is_named_on_sqlite() {
-    let bearer = |previous: Value| json!({ "http": { "auth": { "bearer": { "tokenFrom": { "env": "TOKEN" }, "previousTokenFrom": previous } } } });
-    let world = World::on(Kind::Sqlite).await.env("TOKEN", CANARY).source("hooks", bearer(Value::Null));
-    let worker = world.start().await;
-
-    let world = world.source("hooks", bearer(json!({ "env": "OLD_TOKEN" })));
-    world.write_manifests(worker.http, worker.management);
-    worker.process.signal(Signal::Hup);
-    worker.process.wait_output("reloaded the manifests", PATIENCE).await;
-    let log = worker.process.output();
-    let is_warning = |line: &str| line.contains("OLD_TOKEN") && line.contains("only the current secret is used");
-    assert!(log.lines().any(is_warning), "{log}");
-    let authorization = format!("Bearer {CANARY}");
-    worker.post_with("hooks", &[("authorization", &authorization)], r#"{"id": 1}"#).await.accepted();
     world.finish().await;
 }
 

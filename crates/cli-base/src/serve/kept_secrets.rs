@@ -14,8 +14,7 @@ pub(super) struct KeptSecrets {
 
 impl KeptSecrets {
     pub fn new(current: Arc<dyn SecretResolver>, references: &[UsedReference]) -> Self {
-        // The last value of a rotation is removed on purpose.
-        let kept = references.iter().filter(|used| !used.path.contains("previous"));
+        let kept = references.iter().filter(|used| used.is_needed());
         let last = kept.map(|used| (used.reference.clone(), current.resolve(&used.reference).ok())).collect();
         Self { current, last: Mutex::new(last) }
     }

@@ -20,37 +20,24 @@ pub(super) fn check(
     secrets: &Arc<dyn SecretResolver>,
     waits_for_secrets: bool,
 ) -> anyhow::Result<()> {
-    // Users may delete the previous secret of a rotation before they remove its field.
-    let (previous, required): (Vec<_>, Vec<_>) =
-        references.iter().cloned().partition(|used| used.path.contains("previous"));
-    for text in without_value(relay, &previous, secrets) {
-        tracing::warn!("{text}; only the current secret is used");
-    }
-    if waits_for_secrets {
-        // Secrets of the database are left to `wait`.
-        let others = required.iter().filter(|used| used.kind != Kind::Relay).cloned();
-        for text in without_value(relay, &others.collect::<Vec<_>>(), secrets) {
-            tracing::warn!("{text}; retrying until it exists");
+    let mut refused = Vec::new();
+    for used in references.iter().filter(|used| manifests::belongs(relay, used)) {
+        let Some(absence) = manifests::absence(used, secrets.as_ref()) else { continue };
+        if used.is_previous() {
+            // Users may delete the previous secret of a rotation before they remove its field.
+            tracing::warn!("{absence}; {}", used.effect_of_absence());
+        } else if !waits_for_secrets {
+            refused.push(absence);
+        } else if used.kind != Kind::Relay {
+            // Secrets of the database are left to `wait`.
+            tracing::warn!("{absence}; retrying until it exists");
         }
-    } else {
-        manifests::refuse_without_value(&without_value(relay, &required, secrets))?;
     }
+    manifests::refuse_without_value(&refused)?;
     for oddity in manifests::odd_secrets(references, secrets.as_ref()) {
         tracing::warn!("{oddity}");
     }
     Ok(())
-}
-
-/// References of this Relay and its parts that have no value, each with manifest, field and reason.
-fn without_value(relay: &Relay, references: &[UsedReference], secrets: &Arc<dyn SecretResolver>) -> Vec<String> {
-    references
-        .iter()
-        .filter(|used| manifests::belongs(relay, used))
-        .filter_map(|used| {
-            let error = secrets.resolve(&used.reference).err()?;
-            Some(format!("{}/{}: {}: {error}", used.kind, used.name, used.path))
-        })
-        .collect()
 }
 
 /// In a cluster a Secret may be created after the pod that needs it. Until then the worker is alive but not ready.

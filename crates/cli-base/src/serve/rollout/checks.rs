@@ -40,8 +40,7 @@ pub struct Checks {
 
 impl Checks {
     pub fn new(Loaded { relay, secrets, references, .. }: &Loaded, running: Arc<RelayConfig>) -> Self {
-        // The last value of a rotation disappears at some time.
-        let references = references.iter().filter(|used| !used.path.contains("previous")).cloned().collect();
+        let references = references.iter().filter(|used| used.is_needed()).cloned().collect();
         let (relay, secrets) = (relay.clone(), secrets.clone());
         Self { relay, running, secrets, references, values: Default::default(), last: Mutex::default() }
     }
