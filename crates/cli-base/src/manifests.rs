@@ -52,6 +52,11 @@ pub struct Given {
 }
 
 impl Given {
+    /// Whether manifests or a configuration file are named.
+    pub fn has_manifests(&self) -> bool {
+        !self.files.is_empty() || self.config.is_some()
+    }
+
     /// Whether manifests or the configuration file come from standard input.
     pub fn reads_standard_input(&self) -> bool {
         self.files.iter().chain(self.config.iter().flatten()).any(|path| text_file::is_standard_input(path))

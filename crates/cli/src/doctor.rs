@@ -25,6 +25,7 @@ use queuebox_core::{
 };
 
 use crate::{
+    advice::with_manifests,
     manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
     serve::{forwards, lacking_column, token_login_fix},
@@ -62,7 +63,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     }
     match options.output {
         Output::Json => print_json(&findings)?,
-        Output::Text => out!("{}", lines(&findings)),
+        Output::Text => out!("{}", with_manifests(&lines(&findings), &options.given)),
     }
     let errors = findings.iter().filter(|finding| finding.level == Level::Error).count();
     if errors > 0 {

@@ -5,6 +5,7 @@
 #[macro_use]
 extern crate queuebox;
 
+mod advice;
 #[cfg(feature = "brokers")]
 mod bench;
 mod caller;

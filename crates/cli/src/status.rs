@@ -4,7 +4,6 @@
 //! Invariant: they only read. They need only the port, except to explain one message or key.
 
 mod admin_api;
-mod advice;
 mod endpoints;
 pub mod explain;
 mod groups;
@@ -19,6 +18,7 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use crate::{
+    advice::with_manifests,
     manifests::{self, Given, Loaded, WrongUsage},
     output::{Output, print_json},
 };
@@ -86,7 +86,7 @@ pub async fn status(options: &Options) -> anyhow::Result<()> {
     let (status, whole) = read_with_errors(&base, loaded.as_ref()).await?;
     match options.output {
         Output::Json => outln!("{whole}"),
-        Output::Text => out!("{}", overview(&status)),
+        Output::Text => out!("{}", with_manifests(&overview(&status), &options.given)),
     }
     Ok(())
 }
@@ -132,8 +132,7 @@ pub fn address(url: &str) -> Result<String, WrongUsage> {
 
 /// The management port of the selected worker, and its manifests if they are given.
 fn base(options: &Options) -> anyhow::Result<(String, Option<Loaded>)> {
-    let has_manifests = !options.given.files.is_empty() || options.given.config.is_some();
-    let loaded = has_manifests.then(|| manifests::load(&options.given)).transpose()?;
+    let loaded = options.given.has_manifests().then(|| manifests::load(&options.given)).transpose()?;
     let url = match (&options.url, &loaded) {
         (Some(url), _) => address(url)?,
         (None, Some(loaded)) => loaded.management_url(),

@@ -8,6 +8,7 @@ use queuebox_core::ports::{
 };
 
 use crate::{
+    advice::with_manifests,
     manifests::{self, Given},
     output::{Output, print_json},
 };
@@ -68,7 +69,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let Some(table) = &options.table else {
         let tables = store.published_tables(Search::All).await;
         store.close().await;
-        return print_list(&tables?, options.output);
+        return print_list(&tables?, options);
     };
     let trimmed = |names: &[String]| names.iter().map(|name| name.trim().to_owned()).collect();
     let trigger = Trigger {
@@ -99,8 +100,8 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print_list(tables: &[PublishedTable], output: Output) -> anyhow::Result<()> {
-    if output == Output::Json {
+fn print_list(tables: &[PublishedTable], options: &Options) -> anyhow::Result<()> {
+    if options.output == Output::Json {
         return print_json(&tables);
     }
     if tables.is_empty() {
@@ -112,7 +113,7 @@ fn print_list(tables: &[PublishedTable], output: Output) -> anyhow::Result<()> {
         outln!("  Key:     {key_prefix}:<{}>", key_from.join(">:<"));
         outln!("  Columns: {}", columns.join(", "));
         if let (Some(problem), Some(fix)) = (problem, fix) {
-            outln!("  Problem: {problem}\n  Fix:     {fix}");
+            outln!("  Problem: {problem}\n  Fix:     {}", with_manifests(fix, &options.given));
         }
     }
     Ok(())

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
+    advice::with_manifests,
     manifests::{self, Given, WrongUsage},
     output::{Output, Progress, print_json},
     store::checked_store,
@@ -63,13 +64,14 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let progress = Progress::of_time("Waiting", options.output);
     let outcome = wait(store.as_ref(), store.as_ref(), &loaded.relay, &request).await?;
     drop(progress);
+    let message = with_manifests(&outcome.message, &options.given);
     match (options.output, outcome.status) {
         (Output::Json, _) => print_json(&outcome)?,
-        (Output::Text, Status::Delivered) => outln!("{}", outcome.message),
+        (Output::Text, Status::Delivered) => outln!("{message}"),
         (Output::Text, _) => {}
     }
     if outcome.status != Status::Delivered {
-        bail!(outcome.message);
+        bail!(message);
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! What users rely on, one module per topic.
 
 // `./dev test` runs these on SQLite, or needs their helpers. They use no client of a broker.
+mod advice;
 mod apis;
 mod batches;
 mod cancel;

@@ -65,7 +65,7 @@ pub(super) async fn timed_out(
     for group in largest(open) {
         let diagnosis = explainer.row(group.0, group.1.example).await.ok().flatten();
         let reason = diagnosis.filter(|it| it.shows_a_reason()).map(|it| it.explanation());
-        text += &line(group, reason.as_deref().unwrap_or("check that a worker runs, and see queuebox explain"));
+        text += &line(group, reason.as_deref().unwrap_or("check that a worker runs, and see `queuebox explain`"));
     }
     text
 }

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::{Filters, TableName, count, open, print_dry_run};
 use crate::{
+    advice::with_manifests,
     caller::caller,
     manifests::WrongUsage,
     output::{Output, Progress, print_json},
@@ -64,7 +65,9 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         (_, done) => {
             let table = if filters.table == TableName::Inbox { " --table inbox" } else { "" };
             outln!("{} cancelled.", count(done, "message"));
-            outln!("To undo that, run `queuebox dead-letters replay{table} --code cancelled` with the same filters.");
+            let undo =
+                with_manifests(&format!("`queuebox dead-letters replay{table} --code cancelled`"), &filters.given);
+            outln!("To undo that, run {undo} with the same filters.");
         }
     }
     if *output != Output::Json {

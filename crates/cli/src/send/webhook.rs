@@ -22,6 +22,7 @@ use super::{
     follow::{self, Mark},
 };
 use crate::{
+    advice::with_manifests,
     manifests::{Loaded, WrongUsage},
     output::{Output, print_json},
 };
@@ -128,9 +129,8 @@ pub async fn run(options: &Options, name: &str, loaded: &Loaded) -> anyhow::Resu
         None => None,
     };
     if found.as_ref().is_some_and(|found| found.is_cut) {
-        eprintln!(
-            "warning: not all rows were read, so this result may be incomplete; see `queuebox dead-letters list`"
-        );
+        let list = with_manifests("`queuebox dead-letters list`", &options.given);
+        eprintln!("warning: not all rows were read, so this result may be incomplete; see {list}");
     }
     // An incomplete search without a result does not show that nothing was stored.
     let rows = found.filter(|found| !found.is_cut || !found.rows.is_empty()).map(|found| found.rows);

@@ -10,10 +10,9 @@ use queuebox_core::{Uuid, ports::Scope};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{
-    ANSWER_MAX, advice::with_manifests, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors,
-};
+use super::{ANSWER_MAX, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors};
 use crate::{
+    advice::with_manifests,
     manifests::{Loaded, WrongUsage},
     output::{Output, print_json},
     store::checked_store,

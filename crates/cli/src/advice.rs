@@ -1,25 +1,46 @@
-//! Completes the commands in an explanation, so that they run as they are printed.
+//! Completes the commands that a text advises, so that they run as they are printed.
 
 use std::path::Path;
 
 use crate::manifests::Given;
 
-/// The commands that an explanation suggests, and that need manifests.
-const COMMANDS: [&str; 7] = ["dead-letters", "resume", "pause", "cancel", "explain", "doctor", "migrate"];
+/// The commands that are advised, and that need manifests.
+const COMMANDS: [&str; 12] = [
+    "dead-letters",
+    "replay",
+    "resume",
+    "pause",
+    "cancel",
+    "explain",
+    "tail",
+    "doctor",
+    "migrate",
+    "run",
+    "send",
+    "trigger",
+];
 
-/// Adds the user's choice of manifests to each command in backticks.
-pub(super) fn with_manifests(text: &str, given: &Given) -> String {
+/// Adds the user's choice of manifests to each command in backticks. If there is none, a last line asks for it.
+pub fn with_manifests(text: &str, given: &Given) -> String {
+    if !given.has_manifests() {
+        let has_commands = text.split('`').any(needs_manifests);
+        let request = if has_commands { "To run these commands, add -f with your manifests.\n" } else { "" };
+        return format!("{text}{request}");
+    }
     let options = options(given);
     let complete = |part: &str| {
-        let command = part.strip_prefix("queuebox ").and_then(|rest| rest.split(' ').next());
-        let needs_manifests = command.is_some_and(|command| COMMANDS.contains(&command));
-        if !needs_manifests || options.is_empty() {
+        if !needs_manifests(part) {
             return part.to_owned();
         }
         // A bare -f only says that the command needs the manifests.
         format!("{}{options}", part.trim_end_matches(" -f"))
     };
     text.split('`').map(complete).collect::<Vec<_>>().join("`")
+}
+
+fn needs_manifests(command: &str) -> bool {
+    let name = command.strip_prefix("queuebox ").and_then(|rest| rest.split(' ').next());
+    name.is_some_and(|name| COMMANDS.contains(&name))
 }
 
 fn options(given: &Given) -> String {
@@ -49,7 +70,6 @@ mod tests {
     fn a_bare_option_gets_the_manifests() {
         let given = Given { files: vec!["shop.yaml".into()], ..Given::default() };
         assert_eq!(with_manifests("`queuebox explain -f`", &given), "`queuebox explain -f shop.yaml`");
-        assert_eq!(with_manifests("`queuebox explain -f`", &Given::default()), "`queuebox explain -f`");
     }
 
     #[test]

@@ -1,0 +1,47 @@
+//! Commands speak of the manifests that they were given, and the commands that they advise run as printed.
+
+use queuebox_testkit::Answer;
+
+use super::causes::said;
+use crate::support::{Kind, OutboxRow, PATIENCE, Worker, World};
+
+/// Runs a command with manifests that have the ports of `worker`. Returns whether it has succeeded, and all its text.
+async fn ask(world: &World, worker: &Worker, arguments: &[&str]) -> (bool, String) {
+    let manifests = world.write_manifests(worker.http, worker.management);
+    let (status, out, log) = world.program(arguments).arg("-f").arg(manifests).run(PATIENCE).await;
+    (status.success(), out + &log)
+}
+
+/// Runs the first command in `text` that begins with these words, and returns its output.
+async fn follow(world: &World, text: &str, words: &str) -> String {
+    let command = text.split('`').find(|part| part.starts_with(&format!("queuebox {words}"))).expect(text);
+    let (status, out, log) = world.program(&Vec::from_iter(command.split(' ').skip(1))).run(PATIENCE).await;
+    assert!(status.success(), "{command}: {log}");
+    out
+}
+
+#[tokio::test]
+async fn advised_commands_run_as_printed_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await.relay(serde_json::json!({ "outbox": { "maxAttempts": 1 } }));
+    world.receiver.answer_always(Answer::status(422));
+    let worker = world.start().await;
+    world.db.insert(OutboxRow::new("order.refused", 1)).await;
+    for command in ["explain", "status"] {
+        said(&world, &worker, command, &["1 dead letter", "add -f with your manifests"]).await;
+    }
+    for command in ["explain", "status", "doctor"] {
+        let (_, text) = ask(&world, &worker, &[command]).await;
+        assert!(follow(&world, &text, "dead-letters list").await.contains("order.refused"), "{text}");
+    }
+
+    world.printed(&["pause", "receiver"]).await;
+    said(&world, &worker, "explain", &["Destination receiver paused"]).await;
+    world.db.insert(OutboxRow::new("order.paid", 2)).await;
+    let (_, cancelled) = ask(&world, &worker, &["cancel", "--topic", "order.paid"]).await;
+    assert!(follow(&world, &cancelled, "dead-letters replay").await.contains("1 message moved"), "{cancelled}");
+    world.receiver.answer_always(Answer::status(200));
+    let (_, waited) = ask(&world, &worker, &["wait", "--topic", "order.paid", "--timeout", "0s"]).await;
+    follow(&world, &waited, "resume").await;
+    world.printed(&["wait", "--topic", "order.paid"]).await;
+    world.finish().await;
+}
