@@ -7,6 +7,7 @@ mod admin_api;
 mod endpoints;
 pub mod explain;
 mod groups;
+pub mod identity;
 
 use std::{fmt::Write as _, time::Duration};
 
@@ -17,6 +18,7 @@ use queuebox_api::status::{Backlog, CauseKind, DestinationState, WorkerStatus};
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use self::identity::Worker;
 use crate::{
     advice::with_manifests,
     manifests::{self, Given, Loaded, WrongUsage},
@@ -84,6 +86,9 @@ pub async fn probe(options: &Probe) -> anyhow::Result<()> {
 pub async fn status(options: &Options) -> anyhow::Result<()> {
     let (base, loaded) = base(options)?;
     let (status, whole) = read_with_errors(&base, loaded.as_ref()).await?;
+    if let Some(loaded) = &loaded {
+        Worker { base: &base, status: &status, is_chosen: options.url.is_some() }.confirm(loaded).await?;
+    }
     match options.output {
         Output::Json => outln!("{whole}"),
         Output::Text => out!("{}", with_manifests(&overview(&status), &options.given)),
@@ -163,7 +168,7 @@ async fn read_with_errors(base: &str, loaded: Option<&Loaded>) -> anyhow::Result
 }
 
 /// The status, and the whole response, which has more if the worker is of a later release.
-async fn read(url: &str) -> anyhow::Result<(WorkerStatus, Value)> {
+pub async fn read(url: &str) -> anyhow::Result<(WorkerStatus, Value)> {
     let answer = get(url)
         .await
         .map_err(|error| anyhow!("{error}; check that the worker is running, or use --url with its management port"))?;

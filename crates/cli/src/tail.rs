@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::{
     manifests::{self, Given, WrongUsage},
     output::Output,
-    status,
+    status::{self, identity::Worker},
 };
 
 /// Time limit without data. The worker sends a line at least every ten seconds.
@@ -84,7 +84,7 @@ impl Options {
 ///
 /// # Errors The worker is unreachable, has no admin API, or refuses the credentials.
 pub async fn run(options: &Options) -> anyhow::Result<()> {
-    let (url, credential) = place(options)?;
+    let (url, credential) = Box::pin(place(options)).await?;
     let following = follow(options, &url, credential);
     match options.duration {
         None => following.await,
@@ -93,7 +93,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
 }
 
 /// The URL of the worker, and the credentials.
-fn place(options: &Options) -> anyhow::Result<(String, Option<(String, Secret)>)> {
+async fn place(options: &Options) -> anyhow::Result<(String, Option<(String, Secret)>)> {
     let named = options.url.as_deref().map(status::address).transpose()?;
     let open = |base: String| {
         if options.topic.is_some() || options.key.is_some() {
@@ -103,11 +103,15 @@ fn place(options: &Options) -> anyhow::Result<(String, Option<(String, Secret)>)
         }
         Ok((format!("{base}/tail"), None))
     };
-    if options.given.files.is_empty() && options.given.config.is_none() {
+    if !options.given.has_manifests() {
         return open(named.unwrap_or_else(|| status::USUAL_URL.to_owned()));
     }
     let loaded = manifests::load(&options.given)?;
     let base = named.unwrap_or_else(|| loaded.management_url());
+    // If the worker does not respond, the request for its outcomes will say so.
+    if let Ok((status, _)) = status::read(&format!("{base}/status")).await {
+        Worker { base: &base, status: &status, is_chosen: options.url.is_some() }.confirm(&loaded).await?;
+    }
     let Some(admin) = &loaded.relay.admin else { return open(base) };
     let credential = admin.auth.as_ref().map(|auth| credential("tail", auth, loaded.secrets.as_ref())).transpose()?;
     Ok((format!("{base}/admin/tail"), credential))

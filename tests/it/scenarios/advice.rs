@@ -3,7 +3,7 @@
 use queuebox_testkit::Answer;
 
 use super::causes::said;
-use crate::support::{Kind, OutboxRow, PATIENCE, Worker, World};
+use crate::support::{Kind, OutboxRow, PATIENCE, Worker, World, on_every_database, on_sqlserver};
 
 /// Runs a command with manifests that have the ports of `worker`. Returns whether it has succeeded, and all its text.
 async fn ask(world: &World, worker: &Worker, arguments: &[&str]) -> (bool, String) {
@@ -18,6 +18,47 @@ async fn follow(world: &World, text: &str, words: &str) -> String {
     let (status, out, log) = world.program(&Vec::from_iter(command.split(' ').skip(1))).run(PATIENCE).await;
     assert!(status.success(), "{command}: {log}");
     out
+}
+
+const ASKING: [&[&str]; 4] = [&["explain"], &["explain", "--output", "json"], &["status"], &["tail", "--for", "1ms"]];
+
+async fn a_worker_of_another_database_is_not_taken_for_ours(kind: Kind) {
+    let (ours, theirs) = (World::on(Kind::Sqlite).await, World::on(kind).await);
+    let forgotten = theirs.start().await;
+    theirs.printed(&["pause", "receiver"]).await;
+    said(&theirs, &forgotten, "explain", &["Destination receiver paused"]).await;
+
+    let (_, text) = ask(&ours, &forgotten, &["explain"]).await;
+    assert!(text.contains("cannot tell whether") && !text.contains("CREATE"), "{text}");
+    ours.migrate().await;
+    ours.db.insert(OutboxRow::new("order", 1).key("k")).await;
+    for command in ASKING {
+        let (is_ok, text) = ask(&ours, &forgotten, command).await;
+        assert!(!is_ok && text.contains("uses another database") && !text.contains("paused"), "{command:?}: {text}");
+        let (is_ok, text) = ask(&theirs, &forgotten, command).await;
+        assert!(is_ok && !text.contains("warning"), "{command:?}: {text}");
+    }
+    let (is_ok, text) = ask(&ours, &forgotten, &["explain", "--key", "k"]).await;
+    assert!(is_ok && text.contains("1 waiting") && !text.contains("paused"), "{text}");
+    let (is_ok, text) = ask(&ours, &forgotten, &["explain", "--url", &forgotten.management_url("")]).await;
+    assert!(is_ok && text.contains("paused"), "{text}");
+    theirs.finish().await;
+    ours.finish().await;
+}
+
+#[tokio::test]
+async fn a_worker_of_another_relay_is_not_taken_for_ours_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await;
+    let worker = world.start().await;
+    let (ours, url) = (World::on(Kind::Sqlite).await.named("billing"), worker.management_url(""));
+    for command in ASKING {
+        let (is_ok, text) = ask(&ours, &worker, command).await;
+        assert!(!is_ok && text.contains("worker of Relay shop, not of billing"), "{command:?}: {text}");
+        let (is_ok, text) = ask(&ours, &worker, &[command, &["--url", &url]].concat()).await;
+        assert!(is_ok && text.contains("worker of Relay shop, not of billing"), "{command:?}: {text}");
+    }
+    world.finish().await;
+    ours.finish().await;
 }
 
 #[tokio::test]
@@ -45,3 +86,6 @@ async fn advised_commands_run_as_printed_on_sqlite() {
     world.printed(&["wait", "--topic", "order.paid"]).await;
     world.finish().await;
 }
+
+on_every_database!(a_worker_of_another_database_is_not_taken_for_ours);
+on_sqlserver!(a_worker_of_another_database_is_not_taken_for_ours);

@@ -10,7 +10,7 @@ use queuebox_core::{Uuid, ports::Scope};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{ANSWER_MAX, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors};
+use super::{ANSWER_MAX, Worker, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors};
 use crate::{
     advice::with_manifests,
     manifests::{Loaded, WrongUsage},
@@ -50,7 +50,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let Some(loaded) = loaded else {
         bail!(WrongUsage("--id and --key read the database: name the manifests with -f".to_owned()));
     };
-    let (store, causes) = tokio::join!(checked_store(&loaded), causes_of_worker(&base, &loaded));
+    let (store, causes) = tokio::join!(checked_store(&loaded), causes_of_worker(&base, &loaded, common));
     let store = store?;
     if let (Err(error), Some(_)) = (&causes, &options.common.url) {
         eprintln!("using only the database: {error:#}");
@@ -65,12 +65,12 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn causes_of_worker(base: &str, loaded: &Loaded) -> anyhow::Result<Vec<Cause>> {
+async fn causes_of_worker(base: &str, loaded: &Loaded, options: &super::Options) -> anyhow::Result<Vec<Cause>> {
     let response = timeout(WORKER_PATIENCE, read(&format!("{base}/status"))).await;
     let (status, _) = response.with_context(|| format!("no response from {base}"))??;
-    match status.relay {
-        Some(relay) if relay.name != loaded.relay.name => bail!("{base} is a worker of Relay {}", relay.name),
-        _ => Ok(status.causes),
+    match (Worker { base, status: &status, is_chosen: options.url.is_some() }).difference(loaded).await {
+        Some(difference) => bail!(difference),
+        None => Ok(status.causes),
     }
 }
 
@@ -126,6 +126,9 @@ async fn explain_relay(base: &str, loaded: Option<&Loaded>, options: &super::Opt
     let (mut status, _) = read_with_errors(base, loaded)
         .await
         .map_err(|error| anyhow!("{error:#}. With --id or --key, the database is enough"))?;
+    if let Some(loaded) = loaded {
+        Worker { base, status: &status, is_chosen: options.url.is_some() }.confirm(loaded).await?;
+    }
     if options.output == Output::Json {
         print_json(&causes(&status).collect::<Vec<_>>())?;
         return Ok(());
