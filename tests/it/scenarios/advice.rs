@@ -79,6 +79,7 @@ async fn advised_commands_run_as_printed_on_sqlite() {
     said(&world, &worker, "explain", &["Destination receiver paused"]).await;
     world.db.insert(OutboxRow::new("order.paid", 2)).await;
     let (_, cancelled) = ask(&world, &worker, &["cancel", "--topic", "order.paid"]).await;
+    assert!(cancelled.contains("may have sent some of them"), "{cancelled}");
     assert!(follow(&world, &cancelled, "dead-letters replay").await.contains("1 message moved"), "{cancelled}");
     world.receiver.answer_always(Answer::status(200));
     let (_, waited) = ask(&world, &worker, &["wait", "--topic", "order.paid", "--timeout", "0s"]).await;

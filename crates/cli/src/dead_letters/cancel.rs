@@ -71,6 +71,9 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         }
     }
     if *output != Output::Json {
+        if outcome.dry_run.is_none() && outcome.done > 0 && filters.table != TableName::Inbox {
+            outln!("Unless their destination was paused, a worker may have sent some of them meanwhile.");
+        }
         for warning in outcome.not_stopped.warnings() {
             outln!("{warning}");
         }
