@@ -22,6 +22,7 @@
 //! Producers are replaced only when a secret was rotated (noticed when the cluster is asked), when the library reports
 //! a fatal error, and when a lease ends while nothing gets through.
 
+mod advertised;
 mod doubts;
 mod partitions;
 mod polled;
@@ -202,13 +203,27 @@ impl KafkaDestination {
 
     /// Fails for a partition without a leader. Missing replicas are a remark, because the others may be enough.
     async fn examine_partitions(&self) -> Result<Option<String>, Fault> {
-        self.probe().await?;
-        let (Some(producers), Some(topic)) = (self.current(), &self.declared) else { return Ok(None) };
+        let producers = self.reached().await.map_err(|fault| classify(&fault))?;
+        let Some(topic) = &self.declared else {
+            return Ok(Some("the topic depends on the message, so it was not checked".to_owned()));
+        };
         let mut partitions = producers.partitions(topic, ASK_MAX).await.unwrap_or_default();
         partitions.sort_by_key(|partition| (partition.has_leader, partition.in_sync));
         let Some((code, problem)) = partitions.iter().find_map(Partition::problem) else { return Ok(None) };
         let text = format!("topic {topic:?}: {problem}");
         if partitions[0].has_leader { Ok(Some(text)) } else { Err(Fault::transient(code, text)) }
+    }
+
+    /// Producers of a cluster that has the declared topic, and a broker that can be reached at its own address.
+    async fn reached(&self) -> Result<Arc<Producers>, KafkaFault> {
+        let producers = self.usable().await?;
+        let deadline = Instant::now() + self.config.settings.timeout.min(ASK_MAX);
+        match producers.ask(self.declared.as_deref(), deadline).await?.problem().await {
+            Some(reason) => {
+                Err(KafkaFault::Unreachable { servers: self.config.cluster.bootstrap_servers.clone(), reason })
+            }
+            None => Ok(producers),
+        }
     }
 
     /// Producers of a cluster that is believed to be reachable.

@@ -23,6 +23,7 @@ use rdkafka::{
 use tokio::{runtime::Handle, time::Instant};
 
 use super::{
+    advertised::Advertised,
     doubts::Doubts,
     not_queued,
     partitions::Partition,
@@ -344,11 +345,16 @@ impl Producers {
         }
     }
 
-    /// Asks the cluster for `topic`, or, without one, just whether it responds.
-    pub(super) async fn ask(self: &Arc<Self>, topic: Option<&str>, deadline: Instant) -> Result<(), KafkaFault> {
+    /// Asks the cluster for `topic`, or, without one, just whether it responds. Returns the brokers' addresses.
+    pub(super) async fn ask(
+        self: &Arc<Self>,
+        topic: Option<&str>,
+        deadline: Instant,
+    ) -> Result<Advertised, KafkaFault> {
         loop {
-            let fault = match self.metadata(topic, deadline).await? {
-                None => return Ok(()),
+            let (advertised, topic_error) = self.metadata(topic, deadline).await?;
+            let fault = match topic_error {
+                None => return Ok(advertised),
                 Some(RDKafkaErrorCode::UnknownTopic | RDKafkaErrorCode::UnknownTopicOrPartition) => {
                     KafkaFault::TopicMissing {
                         topic: topic.unwrap_or_default().to_owned(),
@@ -383,7 +389,7 @@ impl Producers {
         self: &Arc<Self>,
         topic: Option<&str>,
         deadline: Instant,
-    ) -> Result<Option<RDKafkaErrorCode>, KafkaFault> {
+    ) -> Result<(Advertised, Option<RDKafkaErrorCode>), KafkaFault> {
         let producers = self.clone();
         let topic = topic.map(str::to_owned);
         let wait = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
@@ -392,7 +398,8 @@ impl Producers {
             let metadata = client
                 .fetch_metadata(topic.as_deref(), wait)
                 .map_err(|error| producers.link.unreachable(&producers.servers, &reason_of(&error)))?;
-            Ok(topic.and_then(|_| metadata.topics().first()?.error()).map(RDKafkaErrorCode::from))
+            let topic_error = topic.and_then(|_| metadata.topics().first()?.error()).map(RDKafkaErrorCode::from);
+            Ok((Advertised::of(&metadata), topic_error))
         });
         answer.await.unwrap_or_else(|_| Err(self.link.unreachable(&self.servers, "the runtime is stopping")))
     }

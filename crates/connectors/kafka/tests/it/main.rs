@@ -3,6 +3,7 @@
 
 mod support;
 
+mod advertised;
 mod auto_created_topics;
 mod contract;
 mod deleted_records;
