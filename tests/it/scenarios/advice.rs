@@ -1,6 +1,6 @@
 //! Commands speak of the manifests that they were given, and the commands that they advise run as printed.
 
-use queuebox_testkit::Answer;
+use queuebox_testkit::{Answer, Recorder, Signal, eventually};
 
 use super::causes::said;
 use crate::support::{Kind, OutboxRow, PATIENCE, Worker, World, on_every_database, on_sqlserver};
@@ -59,6 +59,31 @@ async fn a_worker_of_another_relay_is_not_taken_for_ours_on_sqlite() {
     }
     world.finish().await;
     ours.finish().await;
+}
+
+/// A recorder repeats the worker's responses from before and after a reload, so that the command always meets that race.
+#[tokio::test]
+async fn a_worker_that_reloads_meanwhile_is_still_ours_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await;
+    let worker = world.start().await;
+    let status_of_other_than = async |former: &serde_json::Value| {
+        let is_new = |it: &serde_json::Value| it["worker"].is_string() && it["worker"] != *former;
+        eventually("a registration", PATIENCE, || async { Some(worker.get("/status").await.json()).filter(is_new) })
+            .await
+    };
+    let before = status_of_other_than(&serde_json::Value::Null).await;
+    worker.process.signal(Signal::Hup);
+    let after = status_of_other_than(&before["worker"]).await;
+
+    let port = Recorder::start().await;
+    port.answer_always(Answer::ok().body(after.to_string()));
+    let manifests = world.write_manifests(worker.http, port.port());
+    for command in ["status", "explain"] {
+        port.answer_next([Answer::ok().body(before.to_string())]);
+        let (status, _, log) = world.program(&[command, "-f"]).arg(&manifests).run(PATIENCE).await;
+        assert!(status.success() && log.is_empty(), "{log}");
+    }
+    world.finish().await;
 }
 
 #[tokio::test]

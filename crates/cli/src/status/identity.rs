@@ -3,13 +3,18 @@
 //! All Relays have the same default port, and their names are often the same too. Without this check, a forgotten
 //! worker would report that all is well while the messages of the manifests wait.
 
-use anyhow::{Context as _, bail};
-use queuebox_api::status::WorkerStatus;
-use queuebox_core::ports::Scope;
-use tokio::time::timeout;
+use std::time::Duration;
 
-use super::ANSWER_MAX;
+use anyhow::{Context as _, bail};
+use queuebox_api::status::{Readiness, WorkerStatus};
+use queuebox_core::ports::Scope;
+use tokio::time::{sleep, timeout};
+
+use super::{ANSWER_MAX, read};
 use crate::{manifests::Loaded, store::checked_store};
+
+/// A worker reports its name for a moment after it has removed its row.
+const LEAVING: Duration = Duration::from_secs(1);
 
 /// A worker that has responded.
 pub struct Worker<'a> {
@@ -51,6 +56,7 @@ impl Worker<'_> {
             .flatten()
         {
             Ok(true) => None,
+            Ok(false) if self.has_left().await => None,
             Ok(false) => Some(format!("{base} is a worker that uses another database than these manifests")),
             Err(error) => {
                 // Further lines are the statements that would create the tables.
@@ -60,6 +66,13 @@ impl Worker<'_> {
                 None
             }
         }
+    }
+
+    /// Whether it has given up its registration since it responded, as it does in a stop or a reload.
+    async fn has_left(&self) -> bool {
+        sleep(LEAVING).await;
+        let later = read(&format!("{}/status", self.base)).await;
+        !later.is_ok_and(|(later, _)| later.worker == self.status.worker && later.readiness == Readiness::Ready)
     }
 }
 
