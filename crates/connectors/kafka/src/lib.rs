@@ -8,11 +8,13 @@
 //! Nothing here reads manifests or files. Configuration is plain structs, and [`Secret`] is asked whenever a client is
 //! created. [`fault::classify`] decides what each error means.
 
+mod advertised;
 mod client;
 pub mod config;
 pub mod destination;
 pub mod fault;
 pub mod source;
+mod stuck;
 mod token;
 
 pub use config::{Cluster, Compression, DestinationConfig, OffsetReset, Sasl, SourceConfig};

@@ -20,9 +20,8 @@
 //! ```
 //!
 //! Producers are replaced only when a secret was rotated (noticed when the cluster is asked), when the library reports
-//! a fatal error, and when a lease ends while nothing gets through.
+//! a fatal error, when a lease ends while nothing gets through, and when one is [stuck](crate::stuck).
 
-mod advertised;
 mod doubts;
 mod partitions;
 mod polled;
@@ -31,6 +30,7 @@ mod receipt;
 mod record;
 mod run_producer;
 mod runs;
+mod watch;
 
 use std::{sync::Arc, time::Duration};
 
@@ -94,6 +94,13 @@ impl KafkaDestination {
         }
     }
 
+    /// Creates a destination for checks. It has a producer of its own, since asking for a topic may create it.
+    fn harmless(config: &DestinationConfig) -> Self {
+        let mut config = config.clone();
+        config.settings.allow_auto_create_topics = false;
+        Self::new(config)
+    }
+
     /// Says whether the Destination has `batch`, which needs a warning for a compacted topic.
     #[must_use]
     pub fn with_batches(self, has_batches: bool) -> Self {
@@ -126,6 +133,7 @@ impl KafkaDestination {
             producers.link().give_up();
         } else if failed.doubts_the_connection() {
             producers.link().doubt("a record was not acknowledged in time");
+            watch::start(&producers, &self.config);
         }
         let mut fault = from_delivery(failed, &about);
         match &mut fault {
@@ -218,7 +226,8 @@ impl KafkaDestination {
     async fn reached(&self) -> Result<Arc<Producers>, KafkaFault> {
         let producers = self.usable().await?;
         let deadline = Instant::now() + self.config.settings.timeout.min(ASK_MAX);
-        match producers.ask(self.declared.as_deref(), deadline).await?.problem().await {
+        let advertised = producers.ask(self.declared.as_deref(), deadline).await?;
+        match tokio::task::spawn_blocking(move || advertised.problem()).await.unwrap_or_default() {
             Some(reason) => {
                 Err(KafkaFault::Unreachable { servers: self.config.cluster.bootstrap_servers.clone(), reason })
             }
@@ -258,7 +267,11 @@ impl KafkaDestination {
     async fn ask(&self, deadline: Instant) -> Result<Arc<Producers>, KafkaFault> {
         let producers = self.usable().await?;
         let deadline = deadline.min(Instant::now() + ASK_MAX);
-        producers.ask(self.declared.as_deref(), deadline).await?;
+        let answer = producers.ask(self.declared.as_deref(), deadline).await;
+        if let Err(KafkaFault::Unreachable { .. }) = answer {
+            watch::start(&producers, &self.config);
+        }
+        answer?;
         producers.link().up();
         self.warned.call_once(|| {
             let Some(topic) = self.declared.clone().filter(|_| self.has_batches) else { return };
@@ -347,11 +360,8 @@ impl Destination for KafkaDestination {
         answer.map(|_| ()).map_err(|fault| classify(&fault))
     }
 
-    /// With a producer of its own, since asking for a topic may create it.
     async fn examine(&self) -> Result<Option<String>, Fault> {
-        let mut config = self.config.clone();
-        config.settings.allow_auto_create_topics = false;
-        let harmless = Self::new(config);
+        let harmless = Self::harmless(&self.config);
         let answer = harmless.examine_partitions().await;
         harmless.close().await;
         answer

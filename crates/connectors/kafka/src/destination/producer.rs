@@ -5,7 +5,7 @@ use std::{
     error::Error,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicU8, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -23,7 +23,6 @@ use rdkafka::{
 use tokio::{runtime::Handle, time::Instant};
 
 use super::{
-    advertised::Advertised,
     doubts::Doubts,
     not_queued,
     partitions::Partition,
@@ -33,6 +32,7 @@ use super::{
     runs::Runs,
 };
 use crate::{
+    advertised::Advertised,
     client::{DropElsewhere, Fingerprint, log, overrides, properties},
     config::{Compression, DestinationConfig},
     fault::{KafkaFault, Undelivered, reason_of},
@@ -205,6 +205,8 @@ pub(super) struct Producers {
     pub runs: Arc<Runs>,
     /// The keys that must not begin a run, because a record that was sent without one has failed.
     pub doubts: Doubts,
+    /// Whether a task [watches](super::watch) them.
+    pub is_watched: AtomicBool,
     /// Topics whose limit is below our batch size, so their records are sent alone.
     narrow: RwLock<HashMap<String, Instant>>,
     limits: tokio::sync::Mutex<HashMap<String, (Instant, Option<u64>)>>,
@@ -260,6 +262,7 @@ impl Producers {
             single: OnceLock::new(),
             runs,
             doubts: Doubts::default(),
+            is_watched: AtomicBool::new(false),
             narrow: RwLock::default(),
             limits: tokio::sync::Mutex::default(),
         })
@@ -404,6 +407,22 @@ impl Producers {
         answer.await.unwrap_or_else(|_| Err(self.link.unreachable(&self.servers, "the runtime is stopping")))
     }
 
+    /// Whether the cluster responds to each producer within `wait`. They all have connections of their own.
+    pub(super) async fn all_get_responses(self: &Arc<Self>, topic: Option<&str>, wait: Duration) -> bool {
+        let (producers, topic) = (self.clone(), topic.map(str::to_owned));
+        let asking = tokio::task::spawn_blocking(move || {
+            let gets_response = |it: &PolledProducer| it.client().fetch_metadata(topic.as_deref(), wait).is_ok();
+            producers.ordinary().all(gets_response) && producers.runs.with_open(gets_response).unwrap_or(true)
+        });
+        asking.await.unwrap_or(true)
+    }
+
+    /// The producers that send no runs.
+    fn ordinary(&self) -> impl Iterator<Item = &PolledProducer> {
+        let single = self.single.get().and_then(Option::as_ref);
+        std::iter::once(&self.batching).chain(single).filter_map(DropElsewhere::get)
+    }
+
     /// The partitions of a topic, if the cluster tells them within `wait`.
     pub(super) async fn partitions(self: &Arc<Self>, topic: &str, wait: Duration) -> Option<Vec<Partition>> {
         let (producers, topic) = (self.clone(), topic.to_owned());
@@ -460,8 +479,7 @@ impl Producers {
     /// the gap breaks the idempotent sequence.
     pub(super) fn take_back(&self) {
         self.runs.stop();
-        let single = self.single.get().and_then(Option::as_ref);
-        for producer in std::iter::once(&self.batching).chain(single).filter_map(DropElsewhere::get) {
+        for producer in self.ordinary() {
             producer.purge(PurgeConfig::default().queue().inflight());
         }
     }
@@ -469,8 +487,7 @@ impl Producers {
     /// Waits until nothing is in flight, at most `wait`.
     pub(super) async fn flush(self: Arc<Self>, wait: Duration) {
         let flushed = tokio::task::spawn_blocking(move || {
-            let singles = self.single.get().and_then(Option::as_ref);
-            for producer in std::iter::once(&self.batching).chain(singles).filter_map(DropElsewhere::get) {
+            for producer in self.ordinary() {
                 if producer.flush(wait).is_err() {
                     tracing::warn!(
                         servers = self.servers,

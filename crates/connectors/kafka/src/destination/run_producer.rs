@@ -69,6 +69,15 @@ impl RunProducer {
         matches!(*self.state.borrow(), State::Open(_))
     }
 
+    /// Calls `ask` with the library's producer, if it is open.
+    pub fn with_open<T>(&self, ask: impl FnOnce(&PolledProducer) -> T) -> Option<T> {
+        let native = match &*self.state.borrow() {
+            State::Open(native) => native.clone(),
+            State::Draining | State::Stopped => return None,
+        };
+        native.get().map(|native| ask(&native.0))
+    }
+
     pub fn has_stopped(&self) -> bool {
         matches!(*self.state.borrow(), State::Stopped)
     }

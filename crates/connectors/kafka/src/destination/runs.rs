@@ -79,6 +79,12 @@ impl Runs {
         self.current.read().as_ref().filter(|producer| producer.doubts.has(record) && !producer.has_stopped()).cloned()
     }
 
+    /// Calls `ask` with the library's producer, if one is open. No lock is held meanwhile.
+    pub fn with_open<T>(&self, ask: impl FnOnce(&PolledProducer) -> T) -> Option<T> {
+        let producer = self.current.read().clone()?;
+        producer.with_open(ask)
+    }
+
     pub fn stop(&self) {
         self.current.read().iter().for_each(|producer| producer.stop());
     }

@@ -34,6 +34,7 @@ use crate::{
     client::{DropElsewhere, Fingerprint, properties},
     config::SourceConfig,
     fault::reason_of,
+    stuck::Suspicion,
 };
 
 /// Longest time between two polls of the consumer.
@@ -80,8 +81,8 @@ enum End {
     Stopped,
     /// The next consumer starts at once, because a topic is gone.
     Again(String),
-    /// The same, but the old consumer can no longer log in, so nothing waits for it to leave its group.
-    Rotated(String),
+    /// The same, but the old consumer cannot reach its cluster or log in, so nothing waits for it to leave its group.
+    CutOff(String),
     Failed(String),
 }
 
@@ -106,7 +107,7 @@ impl Worker {
                 End::Stopped => return,
                 _ if self.stopped => return,
                 // Receives a message when the old consumer is gone, with what it may still have committed.
-                End::Again(why) | End::Rotated(why) => {
+                End::Again(why) | End::CutOff(why) => {
                     self.health.down(why);
                     continue;
                 }
@@ -126,7 +127,7 @@ impl Worker {
         match Session::open(self) {
             Ok(mut session) => {
                 let end = session.run();
-                if let End::Rotated(_) = end {
+                if let End::CutOff(_) = end {
                     drop(DropElsewhere::new((session.partitions, session.consumer)));
                 }
                 end
@@ -166,6 +167,7 @@ struct Session<'w> {
     /// `None` while a check is running.
     next_check: Option<Instant>,
     check_pauses: Backoff,
+    suspicion: Suspicion,
     /// When every queue was last read, whatever its callback reported.
     swept: Instant,
 }
@@ -196,6 +198,7 @@ impl<'w> Session<'w> {
             problem: None,
             next_check: Some(Instant::now() + BACKOFF_MIN),
             check_pauses: Backoff::new(BACKOFF_MIN, CHECK_PAUSE),
+            suspicion: Suspicion::default(),
             swept: Instant::now(),
         })
     }

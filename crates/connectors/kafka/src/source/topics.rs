@@ -14,6 +14,7 @@ use super::{
     properties::consumer_properties,
 };
 use crate::{
+    advertised::Advertised,
     client::{DropElsewhere, properties},
     config::SourceConfig,
     fault::reason_of,
@@ -29,14 +30,24 @@ const LEADERS_MAX: Duration = Duration::from_secs(3);
 pub(super) enum Wrong {
     /// The topic does not exist.
     Missing(String),
+    /// The cluster does not respond, with the library's reason.
+    NoResponse(String),
+    /// The same, although it responds to a new consumer.
+    NoResponseToThisOne(String),
     /// Anything else, with its message.
     Other(String),
 }
 
-pub(super) fn check_topic(consumer: &BaseConsumer<Group>, topic: &str) -> Result<(), Wrong> {
-    let metadata = consumer.fetch_metadata(Some(topic), CHECK_MAX).map_err(|error| Wrong::Other(reason_of(&error)))?;
+/// Returns the addresses of the brokers if all topics exist.
+pub(super) fn check_topics(consumer: &BaseConsumer<Group>, topics: &[String]) -> Result<Advertised, Wrong> {
+    topics.iter().try_fold(Advertised::default(), |_, topic| check_topic(consumer, topic))
+}
+
+fn check_topic(consumer: &BaseConsumer<Group>, topic: &str) -> Result<Advertised, Wrong> {
+    let metadata =
+        consumer.fetch_metadata(Some(topic), CHECK_MAX).map_err(|error| Wrong::NoResponse(reason_of(&error)))?;
     match metadata.topics().first().and_then(|found| found.error()).map(RDKafkaErrorCode::from) {
-        None => Ok(()),
+        None => Ok(Advertised::of(&metadata)),
         Some(RDKafkaErrorCode::UnknownTopic | RDKafkaErrorCode::UnknownTopicOrPartition) => {
             Err(Wrong::Missing(topic.to_owned()))
         }
@@ -64,12 +75,15 @@ pub(super) fn examine(config: &SourceConfig) -> Result<(), String> {
         first_complaint(consumer);
         tokens.failure().map_or(Ok(()), Err)?;
     }
+    let advertised = check_topics(consumer, &config.settings.topics).map_err(|wrong| match wrong {
+        Wrong::Missing(topic) => format!("topic {topic:?} does not exist"),
+        Wrong::NoResponse(reason) | Wrong::NoResponseToThisOne(reason) | Wrong::Other(reason) => {
+            first_complaint(consumer).unwrap_or(reason)
+        }
+    })?;
+    advertised.problem().map_or(Ok(()), Err)?;
     let mut partitions = TopicPartitionList::new();
     for topic in &config.settings.topics {
-        check_topic(consumer, topic).map_err(|wrong| match wrong {
-            Wrong::Missing(topic) => format!("topic {topic:?} does not exist"),
-            Wrong::Other(reason) => first_complaint(consumer).unwrap_or(reason),
-        })?;
         partitions.add_partition(topic, 0);
     }
     let offsets = consumer.committed_offsets(partitions, CHECK_MAX);

@@ -9,7 +9,7 @@ use crate::{
     client::fingerprint,
     source::{
         lag::lag,
-        topics::{CHECK_MAX, Wrong, check_leaders, check_topic},
+        topics::{CHECK_MAX, Wrong, check_leaders, check_topics, examine},
         topics_text,
     },
 };
@@ -48,11 +48,16 @@ impl Session<'_> {
         // The result sets the next time.
         self.next_check = None;
         let consumer = self.consumer.clone();
-        let topics = self.worker.config.settings.topics.clone();
+        let config = self.worker.config.clone();
+        let has_problem = self.problem.is_some();
         let (wake, health) = (self.worker.wake.clone(), self.worker.health.clone());
         self.worker.runtime.spawn_blocking(move || {
-            let check_topics = || topics.iter().try_for_each(|topic| check_topic(&consumer, topic));
-            let mut found = check_topics();
+            let check_topics = || check_topics(&consumer, &config.settings.topics);
+            // A bootstrap server responds even if no broker can be reached at its own address.
+            let mut found = check_topics().and_then(|advertised| {
+                let problem = if has_problem { advertised.problem() } else { None };
+                problem.map_or(Ok(()), |problem| Err(Wrong::Other(problem)))
+            });
             let lag = found.as_ref().ok().and_then(|()| lag(&consumer));
             health.set_lag(lag);
             if found.is_ok() && lag.is_none() {
@@ -60,6 +65,10 @@ impl Session<'_> {
                 found = check_leaders(&consumer).or_else(|wrong| check_topics().and(Err(wrong)));
             }
             drop(consumer);
+            let found = found.map_err(|wrong| match wrong {
+                Wrong::NoResponse(reason) if examine(&config).is_ok() => Wrong::NoResponseToThisOne(reason),
+                other => other,
+            });
             let _ = wake.send(Wake::Checked(found));
         });
     }
@@ -77,19 +86,20 @@ impl Session<'_> {
         }
     }
 
-    /// Handles the result of a check. Returns a reason if the consumer must be replaced: other secrets, or a topic that
-    /// is gone while its partitions are still owned. A topic that is created again begins at 0, and this consumer would
-    /// continue at the old offset.
+    /// Handles the result of a check. Returns a reason if the consumer must be replaced: it is [stuck](crate::stuck),
+    /// its secrets have changed, or a topic is gone while its partitions are still owned. A topic that is created again
+    /// begins at 0, and this consumer would continue at the old offset.
     pub(super) fn checked(&mut self, found: Result<(), Wrong>) -> Option<End> {
         // No check is running any more.
         self.next_check = Some(Instant::now());
+        let is_stuck = self.suspicion.observe(matches!(found, Err(Wrong::NoResponseToThisOne(_))), Instant::now());
         let (problem, gone) = match found {
             Ok(()) => (None, false),
             Err(Wrong::Missing(topic)) => {
                 let held = self.forget(&topic);
                 (Some(format!("topic {topic:?} does not exist")), held)
             }
-            Err(Wrong::Other(reason)) => {
+            Err(Wrong::NoResponse(reason) | Wrong::NoResponseToThisOne(reason) | Wrong::Other(reason)) => {
                 let no_token = self.consumer.context().tokens.as_ref().and_then(|tokens| tokens.failure());
                 (no_token.or(Some(reason)), false)
             }
@@ -100,8 +110,8 @@ impl Session<'_> {
         if gone {
             return Some(End::Again(self.down_text()));
         }
-        if !well && rotated() {
-            return Some(End::Rotated(self.down_text()));
+        if is_stuck || (!well && rotated()) {
+            return Some(End::CutOff(self.down_text()));
         }
         let pause = if well {
             self.check_pauses.reset();

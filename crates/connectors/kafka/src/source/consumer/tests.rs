@@ -33,6 +33,6 @@ async fn consumer_with_an_old_login_is_replaced_without_waiting() {
     assert!(session.checked(refused()).is_none(), "the login is still the same");
     *password.lock().unwrap() = "new";
     session.next_check = None;
-    assert!(matches!(session.checked(refused()), Some(End::Rotated(_))));
+    assert!(matches!(session.checked(refused()), Some(End::CutOff(_))));
     assert!(session.next_check.is_some(), "the end of the session would wait for a check that has ended");
 }
