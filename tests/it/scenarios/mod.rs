@@ -1,7 +1,6 @@
 //! What users rely on, one module per topic.
 
 // `./dev test` runs these on SQLite, or needs their helpers. They use no client of a broker.
-mod advice;
 mod apis;
 mod batches;
 mod cancel;
@@ -23,11 +22,12 @@ mod pull;
 mod refused_rows;
 mod relay;
 mod retrying;
-mod secrets;
 mod sending;
 mod stand_by;
 mod wait;
 
+#[cfg(feature = "all")]
+mod advice;
 #[cfg(feature = "all")]
 mod arrivals;
 #[cfg(feature = "all")]
@@ -146,6 +146,8 @@ mod rollout;
 mod rotation;
 #[cfg(feature = "all")]
 mod schema;
+#[cfg(feature = "all")]
+mod secrets;
 #[cfg(feature = "all")]
 mod sender_needs;
 #[cfg(feature = "all")]
