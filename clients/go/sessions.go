@@ -61,11 +61,15 @@ func (w *InboxWorker) nameOnPostgreSQL(ctx context.Context, tx transaction, row 
 	name.isProbe = w.options.Isolation == sql.LevelDefault &&
 		(w.probes.Add(1) <= maxProbes || row.Attempt > 0 && w.retryProbes.Add(1) <= maxProbes)
 	name.hasSnapshot = !name.isProbe && !w.avoidsSnapshot.Load()
+	const setMark = "SET LOCAL queuebox.handler = 'on'"
 	if !name.hasSnapshot {
-		return name, tx.execAll(ctx, "SET LOCAL queuebox.handler = 'on'", fmt.Sprintf("SET LOCAL application_name = 'queuebox %s %.8s'", id, token))
+		return name, tx.execAll(ctx, setMark, fmt.Sprintf("SET LOCAL application_name = 'queuebox %s %.8s'", id, token))
 	}
-	_, err := tx.exec(ctx, locks.text, locks.arguments(given)...)
-	return name, err
+	if _, err := tx.exec(ctx, locks.text, locks.arguments(given)...); err != nil {
+		return name, err
+	}
+	// The query keeps its snapshot, which holds back VACUUM, until the next statement.
+	return name, tx.execAll(ctx, setMark)
 }
 
 // learn ends the probes. If the handler chooses its level, the worker names its transactions without a query from now on.

@@ -91,7 +91,10 @@ internal sealed class ContractWorker(string? schema, Task go)
         {
             await Run((string)first!["text"]!);
         }
-        await Run($"INSERT INTO effects VALUES ('{message.IdempotencyKey}')");
+        if (steps.All(step => (string?)step!["do"] != "skip"))
+        {
+            await Run($"INSERT INTO effects VALUES ('{message.IdempotencyKey}')");
+        }
         foreach (var step in steps)
         {
             var text = (string?)step!["text"] ?? "";

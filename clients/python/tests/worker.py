@@ -102,7 +102,8 @@ async def handle(message: Message, tx: Any) -> None:
     for step in steps:
         if step["do"] == "first":
             await done(stack.execute(tx, step["text"]))
-    await done(stack.execute(tx, f"INSERT INTO effects VALUES ('{message.idempotency_key}')"))
+    if all(step["do"] != "skip" for step in steps):
+        await done(stack.execute(tx, f"INSERT INTO effects VALUES ('{message.idempotency_key}')"))
     for step in steps:
         text = step.get("text")
         match step["do"]:

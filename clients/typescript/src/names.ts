@@ -11,11 +11,13 @@ export function applicationName({ id, token }: Claim): string {
 
 /** Names a transaction of PostgreSQL, and marks it with the setting `queuebox.handler`. */
 export async function nameTransaction(session: Session, claim?: Claim): Promise<void> {
-  if (claim && !claim.usesApplicationName) {
+  const settings = ["SET LOCAL queuebox.handler = 'on'"];
+  if (claim?.usesApplicationName) {
+    settings.push(`SET LOCAL application_name = '${applicationName(claim)}'`);
+  } else if (claim) {
+    // This query keeps its snapshot, which holds back VACUUM, until the next statement. So the setting must follow it.
     await session.query(...bind(postgresql.name, { id: claim.id, token: claim.token }));
-    return;
   }
-  const settings = ["SET LOCAL queuebox.handler = 'on'", ...(claim ? [`SET LOCAL application_name = '${applicationName(claim)}'`] : [])];
   for (const sql of session.alwaysPrepares ? settings : [settings.join("; ")]) await session.execute(sql, []);
 }
 

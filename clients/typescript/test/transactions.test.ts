@@ -7,6 +7,7 @@ import { addPgBouncer } from "./pgbouncer.ts";
 import { effects, exists, inbox, insert, keys, type Step, servers, shortLeaseMs, testEach, testFrameworks } from "./processes.ts";
 
 const wait: Step = { do: "wait" };
+const skipWrite: Step = { do: "skip" };
 const sql = (text: string): Step => ({ do: "sql", text });
 const setTransaction: Step = { do: "first", text: "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE" };
 const writeLevel = sql("INSERT INTO effects SELECT current_setting('transaction_isolation')");
@@ -119,6 +120,18 @@ suite("transactions", { concurrency: 6, skip: Boolean(process.env.QUEUEBOX_TEST_
     await worker.exited();
     assert.deepEqual([await effects(database), worker.messages().length], [[...keys(2), "serializable"], 2]);
   });
+
+  const holdsNoSnapshot: Parameters<typeof testEach>[2] = async ({ database, start }) => {
+    // By then the worker names its transactions with locks, and drivers have prepared its statements.
+    await insert(database, [...Array(7).fill({}), { steps: [skipWrite, wait] }]);
+    await start({ maxConcurrency: 1 }).waiting();
+    const sessions = await database.sql(`SELECT DISTINCT backend_xmin FROM pg_stat_activity JOIN pg_locks USING (pid)
+      WHERE datname = current_database() AND locktype = 'advisory'`);
+    assert.deepEqual(sessions, [{ backend_xmin: null }]);
+  };
+  const waitsWithoutSnapshot = "41 a handler that waits before its first statement holds no snapshot";
+  testEach(waitsWithoutSnapshot, ["postgresql"], holdsNoSnapshot);
+  testFrameworks(waitsWithoutSnapshot, ["spring", "django", "sqlalchemy"], holdsNoSnapshot);
 
   for (const [what, options, ending, names] of [
     ["no attempt with the option isolation", { isolation: "read committed" }, [], 0],

@@ -62,7 +62,7 @@ function work<Tx extends Parameters<typeof publish>[0]>(database: InboxDatabase<
     print("begin", message);
     if (options.trace) console.error(`in trace ${traces.getStore()}`);
     for (const step of message.payload.steps ?? []) if (step.do === "first") await run(tx, step.text ?? "");
-    await run(tx, `INSERT INTO effects VALUES ('${message.idempotencyKey}')`);
+    if (!message.payload.steps?.some((step) => step.do === "skip")) await run(tx, `INSERT INTO effects VALUES ('${message.idempotencyKey}')`);
     for (const { do: action, text = "", attempt = message.attempt } of message.payload.steps ?? []) {
       if (attempt !== message.attempt) continue;
       if (action === "sql") await run(tx, text);

@@ -111,6 +111,9 @@ func (h handler) handle(ctx context.Context, message queuebox.Message, tx *sql.T
 		return err
 	}
 	write := step{Do: "sql", Text: "INSERT INTO effects VALUES ('" + message.IdempotencyKey + "')"}
+	if slices.ContainsFunc(payload.Steps, func(s step) bool { return s.Do == "skip" }) {
+		write.Do = "skip"
+	}
 	position := slices.IndexFunc(payload.Steps, func(s step) bool { return s.Do == "first" }) + 1
 	for _, s := range slices.Insert(payload.Steps, position, write) {
 		if s.Attempt != nil && *s.Attempt != message.Attempt {

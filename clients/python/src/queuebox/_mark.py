@@ -19,6 +19,7 @@ CONFLICTS = (1213, 1205, 1020)
 IDLE_IN_TRANSACTION = 2
 # The server tells psycopg when this application_name ends with its transaction, which saves the query for the mark.
 NAME = "queuebox handler"
+SET_MARK = "SET LOCAL queuebox.handler = 'on'"
 
 
 class EndedError(AttemptError, DeadLetterError):
@@ -49,11 +50,11 @@ async def set_mark(dialect: str, tx: Transaction[Any], claim: Row, *, may_query:
         await tx.execute("SAVEPOINT queuebox_handler")
     elif may_query:
         [sql] = statements(dialect, None, "name")
-        if hasattr(tx.driver, "pgconn"):
-            sql = f"SELECT named.*, set_config('application_name', '{NAME}', true) FROM ({sql}) named"
         await tx.execute(sql, claim)
+        # The query keeps its snapshot, which holds back VACUUM, until the next statement.
+        await tx.execute(f"SET LOCAL application_name = '{NAME}'" if hasattr(tx.driver, "pgconn") else SET_MARK)
     else:
-        await tx.execute("SET LOCAL queuebox.handler = 'on'")
+        await tx.execute(SET_MARK)
         await tx.execute(f"SET LOCAL application_name = 'queuebox {UUID(claim['id'])} {UUID(claim['token']).hex[:8]}'")
 
 

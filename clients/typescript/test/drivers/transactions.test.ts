@@ -47,6 +47,16 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, connect: (
       assert.deepEqual(await effects(database), ["serializable"]);
     });
 
+    await t.test("41 a handler that waits before its first statement holds no snapshot", async () => {
+      await receive(database, null);
+      let sessions: unknown[] = [];
+      await worker({ isolation: "read committed" }).handleDue(async () => {
+        sessions = await database.sql(`SELECT DISTINCT backend_xmin FROM pg_stat_activity JOIN pg_locks USING (pid)
+          WHERE datname = current_database() AND locktype = 'advisory'`);
+      });
+      assert.deepEqual(sessions, [{ backend_xmin: null }]);
+    });
+
     await t.test("36 a renewal fails a handler at repeatable read, and the advised lease cures that", async () => {
       await receive(database, null);
       const lease = async (): Promise<number> => Number((await columns(database, "lease_expires_at"))[0][0]);

@@ -57,6 +57,7 @@ enum Action {
     Try,
     Ignore,
     First,
+    Skip,
     Fail,
     Dead,
     Crash,
@@ -170,10 +171,12 @@ async fn take_steps<D: Backend>(
     if let Some(first) = steps.iter().find(|step| matches!(step.r#do, Action::First)) {
         D::run_in(tx, &first.text).await?;
     }
-    D::write(tx, &message.idempotency_key).await?;
+    if !steps.iter().any(|step| matches!(step.r#do, Action::Skip)) {
+        D::write(tx, &message.idempotency_key).await?;
+    }
     for step in steps {
         match step.r#do {
-            Action::First => {}
+            Action::First | Action::Skip => {}
             Action::Ignore => drop(D::run_in(tx, &step.text).await),
             Action::Sql => D::run_in(tx, &step.text).await?,
             Action::Try => D::run_in(tx, &step.text).await.map_err(|_| "cannot reserve")?,

@@ -100,12 +100,14 @@ final class ContractWorker {
                 execute(tx, step.get("text").getAsString());
             }
         }
-        execute(tx, "INSERT INTO effects VALUES ('" + message.idempotencyKey() + "')");
+        if (steps.stream().noneMatch(step -> step.get("do").getAsString().equals("skip"))) {
+            execute(tx, "INSERT INTO effects VALUES ('" + message.idempotencyKey() + "')");
+        }
         for (var step : steps) {
             String text = step.has("text") ? step.get("text").getAsString() : "";
             switch (step.get("do").getAsString()) {
                 case "sql" -> execute(tx, text);
-                case "first" -> { }
+                case "first", "skip" -> { }
                 case "ignore" -> {
                     try {
                         execute(tx, text);

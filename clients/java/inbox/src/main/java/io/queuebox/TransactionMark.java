@@ -11,6 +11,7 @@ import java.util.Set;
 record TransactionMark(Dialect dialect, Connection tx, String value) {
     // MySQL may roll back after a deadlock, a lock that was not granted in time, and a row that changed since it was read.
     private static final Set<Integer> CONFLICTS = Set.of(1213, 1205, 1020);
+    private static final String SET_MARK = "SET LOCAL queuebox.handler = 'on'";
 
     /** On PostgreSQL the mark also names the transaction for evict.sql, with a query only if {@code mayQuery}. */
     static TransactionMark set(InboxTable inbox, Connection tx, ClaimedRow row, boolean mayQuery) throws SQLException {
@@ -18,11 +19,14 @@ record TransactionMark(Dialect dialect, Connection tx, String value) {
         if (dialect != Dialect.POSTGRESQL) {
             return set(dialect, tx);
         } else if (mayQuery) {
-            return new TransactionMark(dialect, tx, inbox.query(tx, "name", row.claim()).get(0));
+            inbox.query(tx, "name", row.claim());
+            // The query keeps its snapshot, which holds back VACUUM, until the next statement.
+            Sql.run(tx, SET_MARK);
+            return new TransactionMark(dialect, tx, null);
         }
         String name = "queuebox " + row.rowId() + " " + row.token().substring(0, 8);
         try (var statement = tx.createStatement()) {
-            statement.execute("SET LOCAL queuebox.handler = 'on'; SET LOCAL application_name = '" + name + "'");
+            statement.execute(SET_MARK + "; SET LOCAL application_name = '" + name + "'");
         }
         return new TransactionMark(dialect, tx, null);
     }
