@@ -6,6 +6,7 @@ package queuebox
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"runtime/debug"
@@ -70,7 +71,7 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 			return err
 		}
 	}
-	running := start(func() error { return a.runHandler(ctx, handler, message, tx) })
+	running := start(func() error { return a.runHandler(ctx, handler, message, tx, name) })
 	err = running.wait(ctx)
 	if ctx.Err() != nil {
 		a.place.activity.abandon(row.ID, running.done)
@@ -78,7 +79,7 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 		return ctx.Err()
 	}
 	defer tx.close(ctx, name.remove)
-	if name.hasSnapshot && !errors.Is(err, errEnded) && mentionsSetTransaction(err) {
+	if name.hasSnapshot && !errors.Is(err, errEnded) && (errors.Is(err, errRestart) || mentionsSetTransaction(err)) {
 		w.learn(true)
 		return errRestart
 	}
@@ -110,12 +111,11 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 
 // isSnapshotConflict says whether PostgreSQL or MariaDB has refused a write because of a change after the transaction's snapshot.
 func isSnapshotConflict(err error) bool {
-	var server interface{ SQLState() string }
-	return errors.As(err, &server) && server.SQLState() == "40001" || strings.Contains(err.Error(), "Error 1020")
+	return sqlState(err) == "40001" || strings.Contains(err.Error(), "Error 1020")
 }
 
 // runHandler calls the handler under its time limit. That also covers the check afterwards, which waits for a query that still runs.
-func (a attempt) runHandler(ctx context.Context, handler anyHandler, message Message, tx transaction) error {
+func (a attempt) runHandler(ctx context.Context, handler anyHandler, message Message, tx transaction, name sessionName) error {
 	options := &a.worker.options
 	if limit := options.HandlerTimeout; limit != 0 {
 		timer := time.AfterFunc(limit, func() {
@@ -126,7 +126,8 @@ func (a attempt) runHandler(ctx context.Context, handler anyHandler, message Mes
 		})
 		defer timer.Stop()
 	}
-	return guard(ctx, options.Dialect, tx, func() error {
+	mayRestart := name.hasSnapshot && options.Isolation == sql.LevelDefault
+	return guard(ctx, options.Dialect, tx, mayRestart, func() error {
 		return recovering(func() error { return handler(ctx, message, tx) })
 	})
 }

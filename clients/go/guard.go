@@ -20,8 +20,9 @@ var (
 	mysqlConflict = regexp.MustCompile(`Error (1213|1205|1020)\b`)
 )
 
-// guard runs work. If the transaction has ended by then, the error is a dead letter that says so.
-func guard(ctx context.Context, dialect Dialect, tx transaction, work func() error) error {
+// guard runs work. If the transaction has ended by then, the error is a dead letter that says so. With mayRestart, it is
+// errRestart if work hides the error of a statement, which may have been SET TRANSACTION.
+func guard(ctx context.Context, dialect Dialect, tx transaction, mayRestart bool, work func() error) error {
 	isOpen, err := mark(ctx, dialect, tx)
 	if err != nil {
 		return err
@@ -34,6 +35,9 @@ func guard(ctx context.Context, dialect Dialect, tx transaction, work func() err
 		return failure
 	}
 	open, err := isOpen()
+	if mayRestart && hidesFailedStatement(failure, err) {
+		return errRestart
+	}
 	if ctx.Err() != nil || err != nil && !errors.Is(err, sql.ErrTxDone) && !saysEnded.MatchString(err.Error()) {
 		// The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
 		if failure != nil {

@@ -58,8 +58,7 @@ func (w *InboxWorker) nameOnPostgreSQL(ctx context.Context, tx transaction, row 
 	given := parameters{"id": id, "token": token}
 	locks, kill := w.statements["name"][0], w.statements["kill"][0]
 	name := sessionName{kill: kill.text, killArguments: kill.arguments(given)}
-	name.isProbe = w.options.Isolation == sql.LevelDefault &&
-		(w.probes.Add(1) <= maxProbes || row.Attempt > 0 && w.retryProbes.Add(1) <= maxProbes)
+	name.isProbe = w.options.Isolation == sql.LevelDefault && w.probes.Add(1) <= maxProbes
 	name.hasSnapshot = !name.isProbe && !w.avoidsSnapshot.Load()
 	const setMark = "SET LOCAL queuebox.handler = 'on'"
 	if !name.hasSnapshot {
@@ -76,7 +75,7 @@ func (w *InboxWorker) nameOnPostgreSQL(ctx context.Context, tx transaction, row 
 func (w *InboxWorker) learn(choosesLevel bool) {
 	if choosesLevel && !w.avoidsSnapshot.Swap(true) {
 		const cost = "so each attempt gets its own application_name; set the option Isolation instead"
-		w.options.Logger.Warn("a handler or its connection chooses the isolation level, "+cost, "source", w.options.Source)
+		w.options.Logger.Warn("a handler or its connection may choose the isolation level, "+cost, "source", w.options.Source)
 	}
 	w.probes.Store(maxProbes)
 }
@@ -87,6 +86,21 @@ func mentionsSetTransaction(err error) bool {
 		return true
 	}
 	return err != nil && (strings.Contains(fmt.Sprint(err), "SET TRANSACTION") || mentionsSetTransaction(errors.Unwrap(err)))
+}
+
+// hidesFailedStatement says whether a statement has failed on PostgreSQL, and the handler's error doesn't show that it was another one
+// than SET TRANSACTION. checkError is the error of the worker's next statement.
+func hidesFailedStatement(failure, checkError error) bool {
+	const refusedLevel, alreadyFailed = "25001", "25P02"
+	return sqlState(checkError) == alreadyFailed && slices.Contains([]string{"", refusedLevel, alreadyFailed}, sqlState(failure))
+}
+
+func sqlState(err error) string {
+	var server interface{ SQLState() string }
+	if errors.As(err, &server) {
+		return server.SQLState()
+	}
+	return ""
 }
 
 func (w *InboxWorker) nameOnMySQL(ctx context.Context, tx transaction, token string) (sessionName, error) {

@@ -153,7 +153,7 @@ func (c *changingTransaction) Scan(targets ...any) error { return targets[0].(sq
 
 func TestRollbackBySQLServerIsToldFromOneByTheHandler(t *testing.T) {
 	for failure, want := range map[error]bool{nil: true, errors.New("own"): true, serverError(266): true, serverError(1205): false} {
-		err := guard(t.Context(), SQLServer, &changingTransaction{}, func() error { return failure })
+		err := guard(t.Context(), SQLServer, &changingTransaction{}, false, func() error { return failure })
 		if errors.Is(err, errEnded) != want {
 			t.Errorf("%#v: got %v", failure, err)
 		}

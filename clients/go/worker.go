@@ -51,7 +51,6 @@ type InboxWorker struct {
 	// avoidsSnapshot is set once handlers on PostgreSQL are known to need a transaction in which no query has run.
 	avoidsSnapshot atomic.Bool
 	probes         atomic.Int64
-	retryProbes    atomic.Int64
 	uuids          atomic.Pointer[uuidLayout]
 }
 

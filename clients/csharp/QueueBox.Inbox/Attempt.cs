@@ -20,6 +20,9 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
     private const string RenewedMeanwhile =
         "the lease was renewed meanwhile: at this isolation level, set a lease of more than three times the handler's duration";
 
+    /// <summary>PostgreSQL's response to each statement after a failed one.</summary>
+    private const string AlreadyFailed = "25P02";
+
     private const double MaxRetryDelayMs = 600_000;
 
     private readonly TaskCompletionSource<(Outcome, Exception?)> aborted = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -220,6 +223,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
     private async Task<(Outcome, Exception?)?> FindFailureAsync(Session session, TransactionMark mark)
     {
         Exception? failure = null;
+        var hasFailedStatement = false;
         try
         {
             await Handler.ConfigureAwait(false);
@@ -238,19 +242,29 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
         catch (Exception error)
         {
             failure ??= error;
+            hasFailedStatement = error is DbException { SqlState: AlreadyFailed };
             // An error of the driver itself may mean that the handler has left a command running.
             if (error is not DbException { SqlState: not null })
             {
                 await session.EndCommandAsync().ConfigureAwait(false);
             }
         }
-        if (session.HasSnapshot && Redaction.Causes(failure).Any(cause => cause.Message.Contains("SET TRANSACTION", StringComparison.Ordinal)))
+        if (session.HasSnapshot && MayHaveRefusedLevel(failure, hasFailedStatement))
         {
             table.Sessions.Learn(choosesLevel: true);
             StartsAgain = true;
             return (Outcome.Cancelled, null);
         }
         return failure is null ? null : (Outcome.Failed, failure);
+    }
+
+    /// <summary>Whether PostgreSQL may have refused a SET TRANSACTION. A handler can hide that error, but not that a statement failed.</summary>
+    private bool MayHaveRefusedLevel(Exception? failure, bool hasFailedStatement)
+    {
+        var causes = Redaction.Causes(failure).ToList();
+        var showsOtherError = causes.Any(cause => cause is DbException { SqlState: not (null or AlreadyFailed) });
+        return causes.Any(cause => cause.Message.Contains("SET TRANSACTION", StringComparison.Ordinal))
+            || (hasFailedStatement && !showsOtherError && options.Isolation is null);
     }
 
     /// <summary>Also right when the response to a commit was lost: the statements change nothing once the message is processed.</summary>

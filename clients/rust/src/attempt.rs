@@ -49,6 +49,13 @@ enum Failure {
     Error(BoxError),
 }
 
+impl Failure {
+    /// What an error means that has occurred in or after the handler.
+    async fn of<D: InboxDatabase>(error: BoxError, session: &Session<D>, tx: &mut Tx<D::Transaction>) -> Self {
+        if session.may_have_caused(&mut tx.0, &error).await { Self::SetsTransaction } else { Self::Error(error) }
+    }
+}
+
 impl From<BoxError> for Failure {
     fn from(error: BoxError) -> Self {
         Self::Error(error)
@@ -167,7 +174,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
                         DeadLetter::new(format!("{ENDED}: {}", describe_error(&*error))).into(),
                     ));
                 }
-                Err(if session.has_caused(&error) { Failure::SetsTransaction } else { Failure::Error(error) })
+                Err(Failure::of(error, session, &mut tx).await)
             }
             Err(failure) => {
                 self.abort(place, session, task).await;
@@ -197,12 +204,15 @@ impl<D: InboxDatabase> InboxWorker<D> {
 
     async fn complete(&self, place: &Place, session: &mut Session<D>) -> Result<(), Failure> {
         let mut tx = session.borrow().await?;
-        if self.in_time(self.database.has_ended(&mut tx.0, None)).await? {
-            return Err(Failure::Error(DeadLetter::new(ENDED).into()));
-        }
-        let completed = self.change(Some(&mut tx.0), &place.row, &Change::Complete).await;
-        if !completed.map_err(|error| with_advice(error, place))? {
-            return Err(Failure::Lost);
+        let completed = match self.in_time(self.database.has_ended(&mut tx.0, None)).await {
+            Ok(true) => return Err(Failure::Error(DeadLetter::new(ENDED).into())),
+            Ok(false) => self.change(Some(&mut tx.0), &place.row, &Change::Complete).await,
+            Err(error) => Err(error),
+        };
+        match completed {
+            Ok(true) => {}
+            Ok(false) => return Err(Failure::Lost),
+            Err(error) => return Err(Failure::of(with_advice(error, place), session, &mut tx).await),
         }
         drop(tx);
         Ok(self.in_time(session.commit()).await?)

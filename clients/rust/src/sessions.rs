@@ -8,7 +8,7 @@ use tokio::{runtime::Handle, task::JoinHandle};
 use crate::{
     BoxError, Dialect, InboxWorker, Statement, Tx,
     database::{ClaimedMessage, InboxDatabase},
-    naming::{IS_STRICT, Naming},
+    naming::{ALREADY_FAILED, IS_STRICT, Naming, shows_failed_statement},
     redact::{describe_error, redact_error},
     statements::{mysql_naming, postgresql_kill, postgresql_name},
     transaction::Lent,
@@ -33,8 +33,7 @@ impl<D: InboxDatabase> Session<D> {
             None => worker.database.begin().await?,
         };
         let transaction = Some(Lent::new(transaction));
-        let naming = (D::DIALECT == Dialect::PostgreSql)
-            .then(|| worker.namings.next(worker.isolation.is_some(), row.attempt > 0));
+        let naming = (D::DIALECT == Dialect::PostgreSql).then(|| worker.namings.next(worker.isolation.is_some()));
         let mut session = Self { worker: worker.clone(), transaction, kill: None, unname: None, naming };
         let mut tx = session.borrow().await?;
         session.kill = match session.name(&mut tx.0, row).await? {
@@ -52,6 +51,8 @@ impl<D: InboxDatabase> Session<D> {
             Dialect::Sqlite => return Ok(None),
             Dialect::PostgreSql if self.naming == Some(Naming::Locks) => {
                 database.execute_in(tx, postgresql_name(row)).await?;
+                // Unlike sqlx, an application's own driver may keep the query's snapshot until the next statement.
+                database.run_script(tx, "SET LOCAL queuebox.handler = 'on'".to_owned()).await?;
                 return Ok(Some(postgresql_kill(row)));
             }
             Dialect::PostgreSql => {
@@ -77,9 +78,22 @@ impl<D: InboxDatabase> Session<D> {
         Ok(None)
     }
 
-    /// Whether the handler has failed only because of the way in which its transaction was named.
-    pub(crate) fn has_caused(&self, error: &BoxError) -> bool {
-        self.naming == Some(Naming::Locks) && describe_error(&**error).contains("SET TRANSACTION")
+    /// Whether PostgreSQL may have refused a `SET TRANSACTION` because of the way in which the transaction was named. A handler
+    /// can hide that error, but not that a statement has failed.
+    pub(crate) async fn may_have_caused(&self, tx: &mut D::Transaction, error: &BoxError) -> bool {
+        if self.naming != Some(Naming::Locks) {
+            return false;
+        }
+        if describe_error(&**error).contains("SET TRANSACTION") {
+            return true;
+        }
+        if self.worker.isolation.is_some() || shows_failed_statement(&**error) {
+            return false;
+        }
+        let check = Statement { sql: "SELECT 1".to_owned(), values: Vec::new() };
+        let outcome = self.worker.in_time(self.worker.database.execute_in(tx, check)).await;
+        // Drivers have no common type for their errors, but the debug form has the code.
+        outcome.is_err_and(|error| format!("{error:?}").contains(ALREADY_FAILED))
     }
 
     /// Waits until the previous user has dropped the transaction.

@@ -11,6 +11,8 @@ export interface Claim {
   token: string;
   /** On PostgreSQL, `application_name` names the transaction, which unlike the statement `name` takes no snapshot. */
   usesApplicationName?: boolean;
+  /** The worker has the option `isolation`. */
+  hasIsolation?: boolean;
   /** On PostgreSQL, it wants to know the isolation level at which the handler has succeeded. */
   noteLevel?(level: unknown): void;
   warn(text: string, error: unknown): void;

@@ -3,9 +3,8 @@
 import { isConflict, watchConflicts } from "./conflicts.js";
 import type { Claim } from "./database.js";
 import { Gate } from "./gate.js";
-import { EarlySnapshotError } from "./isolation.js";
+import { EarlySnapshotError, mayHaveRefusedLevel } from "./isolation.js";
 import { nameTransaction } from "./names.js";
-import { describeError } from "./redact.js";
 import { causes, property, type Session } from "./session.js";
 import { untilAborted } from "./timeout.js";
 
@@ -30,11 +29,13 @@ export async function guard<Given>(
 ): Promise<void> {
   const isOpen = await mark(session, claim);
   const hadConflict = await watchConflicts(session);
+  let checkError: unknown;
   const hasEnded = async (): Promise<boolean> => {
     try {
       return !(await isOpen());
     } catch (error) {
       if (causes(error).some(saysEnded)) return true;
+      checkError = error;
       throw error;
     }
   };
@@ -57,12 +58,14 @@ export async function guard<Given>(
     signal.throwIfAborted();
     await untilAborted(work(gate, tracked), signal).finally(() => gate.close());
   } catch (error) {
-    if (isChecked || signal.aborted || causes(error).some((cause) => rollsBack(session, cause))) throw error;
-    if (await hadConflict().catch(() => false)) throw error;
-    // The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
-    if (await hasEnded().catch(() => false)) throw new TransactionEndedError(error);
-    const hasSnapshot = session.dialect === "postgresql" && claim && !claim.usesApplicationName;
-    throw hasSnapshot && describeError(error).includes("SET TRANSACTION") ? new EarlySnapshotError("a handler runs SET TRANSACTION") : error;
+    if (signal.aborted || causes(error).some((cause) => rollsBack(session, cause))) throw error;
+    if (!isChecked) {
+      if (await hadConflict().catch(() => false)) throw error;
+      // The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
+      if (await hasEnded().catch(() => false)) throw new TransactionEndedError(error);
+    }
+    const startsAgain = session.dialect === "postgresql" && claim && mayHaveRefusedLevel(claim, error, checkError);
+    throw startsAgain ? new EarlySnapshotError("a handler may run SET TRANSACTION") : error;
   }
 }
 

@@ -1,4 +1,6 @@
 import type { Claim } from "./database.js";
+import { describeError } from "./redact.js";
+import { causes, mentions, property } from "./session.js";
 
 export const ISOLATION_LEVELS = ["read committed", "repeatable read", "serializable"] as const;
 export type IsolationLevel = (typeof ISOLATION_LEVELS)[number];
@@ -11,10 +13,24 @@ export const RENEWAL_ADVICE =
 /** The statement `name` has taken a snapshot before the handler was ready for it. The message says why, and no attempt is counted. */
 export class EarlySnapshotError extends Error {}
 
+/**
+ * Says whether PostgreSQL may have refused a handler's `SET TRANSACTION` because of the statement `name`. `checkError` is the error of the
+ * worker's next statement, which tells of a failed statement even if the handler hides that one's error.
+ */
+export function mayHaveRefusedLevel(claim: Claim, failure: unknown, checkError: unknown): boolean {
+  if (claim.usesApplicationName) return false;
+  if (describeError(failure).includes("SET TRANSACTION")) return true;
+  return !claim.hasIsolation && mentions(checkError, /\b25P02\b/) && !causes(failure).some(isOtherServerError);
+}
+
+/** Neither the refusal (25001) nor that of a later statement (25P02). Errors of pg and postgres.js have a `routine`, Prisma's a `clientVersion`. */
+function isOtherServerError(error: Error): boolean {
+  return Boolean(property(error, "routine") ?? property(error, "clientVersion")) && !mentions(error, /\b(25001|25P02)\b/);
+}
+
 /** Chooses how a worker names its transactions on PostgreSQL. clients/sql/README.md has the rule. */
 export class Naming {
   #probesLeft = 10;
-  #retryProbesLeft = 10;
   #avoidsSnapshot = false;
   readonly #log: (line: string) => void;
 
@@ -22,9 +38,9 @@ export class Naming {
     this.#log = log;
   }
 
-  next(isRetry: boolean, isolation?: IsolationLevel): Pick<Claim, "usesApplicationName" | "noteLevel"> {
-    const isProbe = this.#probesLeft-- > 0 || (isRetry && this.#retryProbesLeft-- > 0);
-    if (isolation || !isProbe) return { usesApplicationName: this.#avoidsSnapshot };
+  next(isolation?: IsolationLevel): Pick<Claim, "usesApplicationName" | "hasIsolation" | "noteLevel"> {
+    const isProbe = !isolation && this.#probesLeft-- > 0;
+    if (!isProbe) return { usesApplicationName: this.#avoidsSnapshot, hasIsolation: Boolean(isolation) };
     return { usesApplicationName: true, noteLevel: (level) => this.learn(level !== "read committed") };
   }
 
@@ -32,6 +48,6 @@ export class Naming {
     this.#probesLeft = 0;
     if (!choosesLevel || this.#avoidsSnapshot) return;
     this.#avoidsSnapshot = true;
-    this.#log("a handler or its connection chooses the isolation level, so each attempt gets its own application_name; set the option isolation instead");
+    this.#log("a handler or its connection may choose the isolation level, so each attempt gets its own application_name; set the option isolation instead");
   }
 }

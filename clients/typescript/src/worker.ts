@@ -304,7 +304,7 @@ export class InboxWorker<Tx> {
     const { signal } = cancel;
     const { source, handlerTimeoutMs, leaseMs, tracer, isolation } = this.#options;
     const warn: Claim["warn"] = (text, error) => this.#log(`message ${row.id}: ${text}: ${describeError(error)}`);
-    const claim = { source, id: row.id, token: row.claim_token, warn, ...this.#naming.next(row.attempt > 0, isolation) };
+    const claim = { source, id: row.id, token: row.claim_token, warn, ...this.#naming.next(isolation) };
     let advice = "";
     let timer: NodeJS.Timeout | undefined;
     const timeOut = (limitMs: number): void => {

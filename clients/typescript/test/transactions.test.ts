@@ -112,14 +112,31 @@ suite("transactions", { concurrency: 6, skip: Boolean(process.env.QUEUEBOX_TEST_
     });
   }
 
-  // Its first attempt has failed with an error in which the worker could not see the cause.
-  testEach("36 a repeated message may begin with SET TRANSACTION after others did not", ["postgresql"], async ({ database, start }) => {
-    await insert(database, [{}, { steps: [setTransaction, writeLevel] }]);
-    await database.sql("UPDATE inbox SET attempt = 1 WHERE idempotency_key = 'k1'");
-    const worker = start({ handleDue: true, maxConcurrency: 1 });
-    await worker.exited();
-    assert.deepEqual([await effects(database), worker.messages().length], [[...keys(2), "serializable"], 2]);
-  });
+  for (const [what, action, next] of [
+    ["replaces its error", "try", "sql"],
+    ["ignores its error, and fails at the next statement", "ignore", "sql"],
+    ["ignores all errors", "ignore", "ignore"],
+  ] as const) {
+    const hidesError: Parameters<typeof testEach>[2] = async ({ database, start }) => {
+      await insert(database, [...Array(12).fill({}), { steps: [skipWrite, { ...setTransaction, do: action }, { ...writeLevel, do: next }] }]);
+      await database.sql("UPDATE inbox SET attempt = 1 WHERE idempotency_key <> 'k12'");
+      const log = await start({ handleDue: true, maxConcurrency: 1, maxAttempts: 1 }).exited();
+      assert.match(log, /due processed: 13$/m);
+      assert.deepEqual(await effects(database), [...keys(12), "serializable"]);
+    };
+    const name = `36 a late SET TRANSACTION costs no attempt if the handler ${what}, also after many retries`;
+    testEach(name, ["postgresql"], hidesError);
+    testFrameworks(name, ["spring", "django"], hidesError);
+  }
+
+  for (const [what, options, action] of [["passes on", {}, "sql"], ["hides, with the option isolation,", { isolation: "read committed" }, "try"]] as const) {
+    testEach(`37 another error of the database that a handler ${what} is an ordinary failure`, ["postgresql"], async ({ database, start }) => {
+      await insert(database, [{}, { steps: [{ do: action, text: "SELECT 1 / 0" }] }]);
+      const worker = start({ handleDue: true, maxConcurrency: 1, maxAttempts: 1, ...options });
+      assert.doesNotMatch(await worker.exited(), /its own application_name/);
+      assert.deepEqual([await inbox(database, "state"), worker.messages().length], [[["processed"], ["dead"]], 2]);
+    });
+  }
 
   const holdsNoSnapshot: Parameters<typeof testEach>[2] = async ({ database, start }) => {
     // By then the worker names its transactions with locks, and drivers have prepared its statements.

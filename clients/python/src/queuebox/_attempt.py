@@ -13,7 +13,15 @@ from ._database import Row, Transaction, result_of
 from ._errors import AttemptError, DeadLetterError, LostError, RestartError, StoppedError, causes
 from ._inbox import Inbox, claim_of
 from ._lease import Lease
-from ._mark import EndedError, mentions_set_transaction, mysql_code, set_mark, sqlstate, was_ended
+from ._mark import (
+    EndedError,
+    hides_failed_statement,
+    mentions_set_transaction,
+    mysql_code,
+    set_mark,
+    sqlstate,
+    was_ended,
+)
 from ._message import Message, decode
 from ._sessions import cut_socket, freeze_sqlite
 
@@ -21,7 +29,10 @@ Handler = Callable[[Message, Any], Awaitable[object]]
 # The outcome of a cancelled attempt waits this number of seconds for a database that does not end its session.
 PATIENCE = 5
 ENDED = "ended the worker's transaction, so its writes may be saved; check them before you replay the message"
-OWN_NAMES = "so each attempt gets its own application_name; set the option isolation instead"
+OWN_NAMES = (
+    "a handler or its connection may choose the isolation level, "
+    "so each attempt gets its own application_name; set the option isolation instead"
+)
 RENEWED = (
     " (the lease was renewed meanwhile: at this isolation level, "
     "set a lease of more than three times the handler's duration)"
@@ -166,26 +177,37 @@ class Attempt:
             # A write in front keeps every other writer out, so no other worker can take over the message.
             await inbox.change(tx, "renew", self.row)
         is_postgresql = inbox.dialect == "postgresql"
-        is_retry = self.row["attempt"] > 0
-        is_probe = is_postgresql and not self._options.isolation and inbox.naming.begins_probe(is_retry=is_retry)
+        is_probe = is_postgresql and not self._options.isolation and inbox.naming.begins_probe()
         may_query = is_postgresql and not is_probe and not inbox.naming.avoids_snapshot
         await set_mark(inbox.dialect, tx, claim_of(self.row), may_query=may_query)
         failure = self._cause or await self._call(handler, message, tx)
-        if not self._cause and await was_ended(inbox.dialect, tx, failure):
-            raise EndedError(ENDED if failure is None else f"{ENDED}: {inbox.describe(failure)}") from failure
-        if may_query and any(map(mentions_set_transaction, causes(failure))):
-            raise RestartError("a handler runs SET TRANSACTION")
+        check_error = None if self._cause else await self._check_mark(tx, failure)
+        may_hide_refusal = not self._options.isolation and hides_failed_statement(failure, check_error)
+        if may_query and (may_hide_refusal or any(map(mentions_set_transaction, causes(failure)))):
+            raise RestartError("a handler may run SET TRANSACTION")
         if failure is not None:
             raise failure
+        if check_error is not None:
+            raise check_error
         if is_probe and not self._cause:
             [row] = (await tx.execute("SELECT current_setting('transaction_isolation') AS level")).rows
             self._learn(chooses_level=row["level"] != "read committed")
+
+    async def _check_mark(self, tx: Transaction[Any], failure: BaseException | None) -> Exception | None:
+        """Fails if the handler has ended the transaction. Returns the error that keeps the database from saying so."""
+        try:
+            if not await was_ended(self._inbox.dialect, tx, failure):
+                return None
+        except Exception as error:  # noqa: BLE001 - It is returned.
+            # That happens on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
+            return error
+        raise EndedError(ENDED if failure is None else f"{ENDED}: {self._inbox.describe(failure)}") from failure
 
     def _learn(self, *, chooses_level: bool) -> None:
         naming = self._inbox.naming
         if chooses_level and not naming.avoids_snapshot:
             naming.avoids_snapshot = True
-            self._inbox.report(WARNING, f"a handler or its connection chooses the isolation level, {OWN_NAMES}", None)
+            self._inbox.report(WARNING, OWN_NAMES, None)
         naming.probes_left = 0
 
     async def _call(self, handler: Handler, message: Message, tx: Transaction[Any]) -> Exception | None:

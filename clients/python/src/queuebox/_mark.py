@@ -15,6 +15,9 @@ from ._sql import statements
 
 # MySQL may roll back after a deadlock, a lock that was not granted in time, and a row that changed since it was read.
 CONFLICTS = (1213, 1205, 1020)
+# PostgreSQL's responses to a SET TRANSACTION after a query, and to each statement after a failed one.
+REFUSED_LEVEL = "25001"
+ALREADY_FAILED = "25P02"
 # The status that libpq reports inside a transaction that has not failed, while no statement runs.
 IDLE_IN_TRANSACTION = 2
 # The server tells psycopg when this application_name ends with its transaction, which saves the query for the mark.
@@ -31,17 +34,11 @@ class Naming:
     """How a worker names its transactions on PostgreSQL. clients/sql/README.md has the rule."""
 
     probes_left: int = 10
-    retry_probes_left: int = 10
     avoids_snapshot: bool = False
 
-    def begins_probe(self, *, is_retry: bool) -> bool:
-        if self.probes_left > 0:
-            self.probes_left -= 1
-        elif is_retry and self.retry_probes_left > 0:
-            self.retry_probes_left -= 1
-        else:
-            return False
-        return True
+    def begins_probe(self) -> bool:
+        self.probes_left -= 1
+        return self.probes_left >= 0
 
 
 async def set_mark(dialect: str, tx: Transaction[Any], claim: Row, *, may_query: bool) -> None:
@@ -83,9 +80,7 @@ async def was_ended(dialect: str, tx: Transaction[Any], failure: BaseException |
         # An ORM may have missed a savepoint of its own first, and then refuses further statements.
         if any(misses_savepoint(cause) for cause in (*causes(error), *causes(failure))):
             return True
-        # The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
-        if failure is None:
-            raise
+        raise
     return False
 
 
@@ -100,6 +95,12 @@ def sqlstate(error: BaseException) -> str | None:
 def mentions_set_transaction(error: BaseException) -> bool:
     # Unlike `str`, this survives an exception whose `__str__` fails.
     return "SET TRANSACTION" in "".join(format_exception_only(error))
+
+
+def hides_failed_statement(failure: BaseException | None, check_error: BaseException | None) -> bool:
+    """Says whether a statement has failed, and the failure doesn't show that it was not SET TRANSACTION."""
+    shown = {sqlstate(cause) for cause in causes(failure)} - {None, REFUSED_LEVEL, ALREADY_FAILED}
+    return not shown and any(sqlstate(cause) == ALREADY_FAILED for cause in causes(check_error))
 
 
 def misses_savepoint(error: BaseException) -> bool:

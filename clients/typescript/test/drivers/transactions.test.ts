@@ -47,6 +47,18 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, connect: (
       assert.deepEqual(await effects(database), ["serializable"]);
     });
 
+    await t.test("36 a late SET TRANSACTION costs no attempt if the handler hides its error, unlike an error that it passes on", async () => {
+      await receive(database, null, null, null);
+      let calls = 0;
+      await handleAll({ maxAttempts: 1, maxConcurrency: 1 }, async (_, tx) => {
+        if (++calls === 1) return;
+        if (calls === 2) await run(tx, "SELECT 1 / 0");
+        await Promise.resolve(run(tx, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")).catch(() => Promise.reject(new Error("cannot refund")));
+        await run(tx, writeSetting("transaction_isolation"));
+      });
+      assert.deepEqual([await effects(database), calls], [["serializable"], 4]);
+    });
+
     await t.test("41 a handler that waits before its first statement holds no snapshot", async () => {
       await receive(database, null);
       let sessions: unknown[] = [];

@@ -196,7 +196,7 @@ final class Attempt {
         if (inbox.dialect == Dialect.SQLITE && !inbox.change(tx, "renew", row, Map.of())) {
             throw Lease.takenOver();
         }
-        boolean isProbe = inbox.sessions.beginsProbe(row.attempt() > 0);
+        boolean isProbe = inbox.sessions.beginsProbe();
         boolean mayQuery = inbox.dialect == Dialect.POSTGRESQL && !isProbe && !inbox.sessions.avoidsSnapshot.get();
         var mark = TransactionMark.set(inbox, tx, row, mayQuery);
         allowCancellation(tx);
@@ -206,14 +206,11 @@ final class Attempt {
             endTimeLimit();
             options.transactions().beforeCommit();
         } catch (Exception | Error failure) {
-            checkTransaction(mark, failure);
-            if (mayQuery && Failures.causes(failure).stream().anyMatch(it -> String.valueOf(it.getMessage()).contains("SET TRANSACTION"))) {
-                inbox.sessions.learn(true);
-                throw new AttemptException(Kind.RESTARTED, "a handler runs SET TRANSACTION", null);
-            }
+            checkTransaction(mark, mayQuery, failure);
+            restartIfLevelWasRefused(mayQuery, failure);
             throw failure;
         }
-        checkTransaction(mark, null);
+        checkTransaction(mark, mayQuery, null);
         if (isProbe) {
             inbox.sessions.learn(!"read committed".equals(Sql.run(tx, "SELECT current_setting('transaction_isolation')")));
         }
@@ -243,16 +240,32 @@ final class Attempt {
         }
     }
 
-    private void checkTransaction(TransactionMark mark, Throwable failure) throws SQLException {
+    private void checkTransaction(TransactionMark mark, boolean hasSnapshot, Throwable failure) throws SQLException {
         lent.keepToThisThread();
         lent.awaitCalls();
         endCancellation();
         if (cancellation != null) {
             throw cancellation;
         }
-        if (mark.wasEnded(lent, failure)) {
-            String text = "ended the worker's transaction, so its writes may be saved; check them before you replay the message";
-            throw new AttemptException(Kind.ENDED, failure == null ? text : text + ": " + failures.describe(failure), failure);
+        try {
+            if (mark.wasEnded(lent, failure)) {
+                String text = "ended the worker's transaction, so its writes may be saved; check them before you replay the message";
+                throw new AttemptException(Kind.ENDED, failure == null ? text : text + ": " + failures.describe(failure), failure);
+            }
+        } catch (SQLException error) {
+            // PostgreSQL's driver gives the error that has failed the transaction as the cause, even if the handler hides it.
+            restartIfLevelWasRefused(hasSnapshot, error);
+            // The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
+            if (failure == null) {
+                throw error;
+            }
+        }
+    }
+
+    private void restartIfLevelWasRefused(boolean hasSnapshot, Throwable error) {
+        if (hasSnapshot && Failures.causes(error).stream().anyMatch(it -> String.valueOf(it.getMessage()).contains("SET TRANSACTION"))) {
+            inbox.sessions.learn(true);
+            throw new AttemptException(Kind.RESTARTED, "a handler runs SET TRANSACTION", null);
         }
     }
 

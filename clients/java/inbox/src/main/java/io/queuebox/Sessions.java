@@ -14,7 +14,6 @@ final class Sessions {
     /** Whether the first query of a transaction is left to the handler, because the snapshot of name.sql would be in its way. */
     final AtomicBoolean avoidsSnapshot = new AtomicBoolean();
     private final AtomicLong probesLeft = new AtomicLong(10);
-    private final AtomicLong retryProbesLeft = new AtomicLong(10);
     private final InboxTable inbox;
     private final AtomicBoolean hasWarned = new AtomicBoolean();
 
@@ -33,15 +32,14 @@ final class Sessions {
     }
 
     /** Says whether the next attempt is one that finds out how it may be named. clients/sql/README.md has the rule. */
-    boolean beginsProbe(boolean isRetry) {
-        return inbox.dialect == Dialect.POSTGRESQL && inbox.options.level() == null
-                && (probesLeft.getAndDecrement() > 0 || isRetry && retryProbesLeft.getAndDecrement() > 0);
+    boolean beginsProbe() {
+        return inbox.dialect == Dialect.POSTGRESQL && inbox.options.level() == null && probesLeft.getAndDecrement() > 0;
     }
 
     void learn(boolean choosesLevel) {
         if (choosesLevel && !avoidsSnapshot.getAndSet(true)) {
             String cost = "so each attempt gets its own application_name; set the option isolation instead";
-            inbox.failures.log(Level.WARNING, "a handler or its connection chooses the isolation level, " + cost, null, null);
+            inbox.failures.log(Level.WARNING, "a handler or its connection may choose the isolation level, " + cost, null, null);
         }
         probesLeft.set(0);
     }

@@ -60,10 +60,7 @@ record TransactionMark(Dialect dialect, Connection tx, String value) {
                 }
                 return true;
             }
-            // The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
-            if (failure == null) {
-                throw error;
-            }
+            throw error;
         }
         return false;
     }
