@@ -172,20 +172,32 @@ fn from_jdbc(url: &str) -> String {
     while !rest.is_empty() {
         // A semicolon elsewhere, such as in a password before the host.
         let Some((name, value)) = rest.split_once('=') else { return url.to_owned() };
-        let (value, next) = match value.strip_prefix('{').and_then(|value| value.split_once('}')) {
-            Some((value, next)) => (value, next.trim_start_matches(';')),
-            None => value.split_once(';').unwrap_or((value, "")),
-        };
+        let (value, next) = braced(value).unwrap_or_else(|| {
+            let (value, next) = value.split_once(';').unwrap_or((value, ""));
+            (value.to_owned(), next)
+        });
         let name = match name.trim().to_ascii_lowercase().as_str() {
             "user" | "username" | "uid" => "user",
             "password" | "pwd" => "password",
             "server" | "servername" => "host",
             _ => name.trim(),
         };
-        let _ = write!(query, "{}={}&", encode(name), encode(value));
+        let _ = write!(query, "{}={}&", encode(name), encode(&value));
         rest = next;
     }
     format!("{server}?{}", query.trim_end_matches('&'))
+}
+
+/// Splits `{value};rest`. In the value, two closing braces stand for one.
+fn braced(text: &str) -> Option<(String, &str)> {
+    let (mut value, mut rest) = (String::new(), text.strip_prefix('{')?);
+    loop {
+        let (part, after) = rest.split_once('}')?;
+        value.push_str(part);
+        let Some(after) = after.strip_prefix('}') else { return Some((value, after.trim_start_matches(';'))) };
+        value.push('}');
+        rest = after;
+    }
 }
 
 fn encode(text: &str) -> String {
@@ -206,6 +218,14 @@ mod tests {
         assert_eq!((config.target.database.as_str(), &*config.target.username.current().unwrap()), ("shop", "app"));
         assert_eq!(config.target.password.as_ref().unwrap().current().unwrap().as_ref(), "p@ss");
         assert_eq!(config.target.tls.mode, TlsMode::VerifyFull);
+    }
+
+    #[test]
+    fn a_doubled_brace_is_a_part_of_the_value() {
+        let config =
+            SqlServerConfig::from_url("sqlserver://h;user=a;password={p}};w}}};databaseName=d;user={u}").unwrap();
+        assert_eq!(&*config.target.password.unwrap().current().unwrap(), "p};w}");
+        assert_eq!((&*config.target.username.current().unwrap(), config.target.database.as_str()), ("u", "d"));
     }
 
     #[test]
