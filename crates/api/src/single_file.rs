@@ -280,6 +280,12 @@ impl<'f> Reading<'f> {
         self.out.manifests.warnings.push(warning);
     }
 
+    /// Says of a setting that it has no effect, or another one than in the original, both to `check` and to `convert`.
+    fn differs(&mut self, path: &str, message: &str) {
+        self.warning(path, message);
+        self.out.notes.push(format!("{path}: {message}"));
+    }
+
     /// Reports an unknown key with a hint: the nearest known key, the kind of object that has it, or all known keys.
     fn unknown(&mut self, path: &str, key: &str, known: &[String]) {
         self.unknown = true;

@@ -6,14 +6,22 @@ use url::Url;
 use super::{
     Block, RELAY_NAME, Reading, child,
     fields::{property, spellings, value_text},
-    tree::{norm, same},
+    tree::{norm, same, take},
 };
 use crate::crd::{Kind, spec_schema};
 
 impl Reading<'_> {
     pub(super) fn source(&mut self, path: &str, name: &str, block: Block<'_>) {
         let kind = self.connector(path, Kind::Source, block).unwrap_or("http");
-        let mut spec = self.connector_spec(path, Kind::Source, kind, block);
+        let mut block = block.clone();
+        if kind != "http" && take(&mut block, "rateLimit").is_some() {
+            self.differs(&format!("{path}.rateLimit"), "has no effect: only sources of type http have a limit");
+        }
+        let mut spec = self.connector_spec(path, Kind::Source, kind, &block);
+        let is_pulled = spec.get("consumption").is_some_and(|it| it == "pull");
+        if is_pulled && spec.get("topic").and_then(Value::as_str).is_some_and(|topic| topic.trim().is_empty()) {
+            spec.remove("topic");
+        }
         spec.insert("relayRef".to_owned(), json!({"name": RELAY_NAME}));
         if kind == "kafka" {
             child(&mut spec, "kafka").entry("idempotencyFromRecordKey").or_insert(json!(true));
@@ -62,10 +70,7 @@ impl Reading<'_> {
 
     /// `baseUrl` and `path` become `url`. A login in it becomes `auth.basic`.
     fn join_url(&mut self, path: &str, block: &mut Map<String, Value>) {
-        let mut take = |name: &str| {
-            let key = block.keys().find(|key| same(key, name)).cloned()?;
-            block.remove(&key)?.as_str().map(str::to_owned)
-        };
+        let mut take = |name: &str| take(block, name)?.as_str().map(str::to_owned);
         let Some(base) = take("baseUrl").or_else(|| take("url")) else { return };
         let joined = match take("path").filter(|path| !path.is_empty()) {
             Some(path) => format!("{}/{}", base.trim_end_matches('/'), path.trim_start_matches('/')),

@@ -1,5 +1,6 @@
 //! The section `database`.
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value, json};
 use url::Url;
 
@@ -8,7 +9,11 @@ use super::{
     fields::{property, url_scheme},
     tree::{norm, same},
 };
-use crate::crd::{Kind, spec_schema};
+use crate::{
+    Reference,
+    crd::{Kind, spec_schema},
+    secret::{SecretResolver as _, Secrets},
+};
 
 impl Reading<'_> {
     pub(super) fn database(&mut self, block: Block<'_>, relay: &mut Map<String, Value>) {
@@ -69,16 +74,16 @@ impl Reading<'_> {
         }
     }
 
-    /// A URL with credentials is a secret. A URL without login and parameters is split into its parts.
+    /// A URL without login and parameters is split into its parts. Any other one is a secret.
     fn database_url(&mut self, path: &str, url: &str, server: &mut Map<String, Value>) {
         let plain = url.strip_prefix("jdbc:").unwrap_or(url);
-        let parsed = Url::parse(plain).ok().filter(|it| it.host_str().is_some_and(|host| !host.is_empty()));
-        let Some(mut parsed) = parsed.filter(|_| !plain.contains(';')) else {
+        let Some((scheme, rest)) = plain.split_once("://").filter(|(scheme, _)| !scheme.contains('=')) else {
             server.insert("urlFrom".to_owned(), self.secret(path, url));
             return;
         };
-        let has_login = !parsed.username().is_empty() || parsed.password().is_some();
-        if !has_login && parsed.query().is_none() {
+        let has_login = rest.split(['/', '?', ';']).next().is_some_and(|authority| authority.contains('@'));
+        let parsed = Url::parse(plain).ok().filter(|it| it.host_str().is_some_and(|host| !host.is_empty()));
+        if let Some(parsed) = parsed.filter(|_| !has_login && !rest.contains(['?', ';'])) {
             server.entry("host").or_insert(json!(parsed.host_str()));
             if let Some(port) = parsed.port() {
                 server.entry("port").or_insert(json!(port));
@@ -88,16 +93,36 @@ impl Reading<'_> {
         }
         // The manifest contains either a complete URL or its parts, so the login is added to the URL.
         let username = server.remove("username");
-        let password = server.remove("passwordFrom").and_then(|reference| self.take_secret(&reference));
-        if !has_login && let Some(username) = username.as_ref().and_then(Value::as_str) {
-            let is_set = parsed.set_username(username).is_ok() && parsed.set_password(password.as_deref()).is_ok();
-            if !is_set {
-                self.problem(path, "cannot add the credentials to the URL", None);
-            }
+        let password = server.remove("passwordFrom").and_then(|reference| self.password(&reference));
+        let mut whole = plain.to_owned();
+        if let Some(username) = username.as_ref().and_then(Value::as_str).filter(|_| !has_login) {
+            whole = with_login(scheme, rest, username, password.as_deref());
         }
         for part in ["host", "port", "database"] {
             server.remove(part);
         }
-        server.insert("urlFrom".to_owned(), self.secret(path, parsed.as_str()));
+        server.insert("urlFrom".to_owned(), self.secret(path, &whole));
     }
+
+    /// The password for a URL. As in the original, a file is read once.
+    fn password(&mut self, reference: &Value) -> Option<String> {
+        let Some(file) = reference.get("file").and_then(Value::as_str) else { return self.take_secret(reference) };
+        let read = Secrets::default().resolve(&Reference::File(file.into()));
+        let read =
+            read.inspect_err(|error| self.warning("database.password", format!("{error}; `queuebox run` requires it")));
+        Some(read.ok()?.expose().to_owned())
+    }
+}
+
+/// Returns `scheme://rest` with a login. It may have several hosts, or SQL Server's `;name=value`.
+fn with_login(scheme: &str, rest: &str, username: &str, password: Option<&str>) -> String {
+    let has_properties = rest.split('?').next().is_some_and(|server| server.contains(';'));
+    if has_properties {
+        let property = |name: &str, value: &str| format!(";{name}={{{}}}", value.replace('}', "}}"));
+        let password = password.map(|password| property("password", password)).unwrap_or_default();
+        return format!("{scheme}://{}{}{password}", rest.trim_end_matches(';'), property("user", username));
+    }
+    let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
+    let password = password.map(|password| format!(":{}", encode(password))).unwrap_or_default();
+    format!("{scheme}://{}{password}@{rest}", encode(username))
 }

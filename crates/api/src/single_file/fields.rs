@@ -21,7 +21,10 @@ impl Reading<'_> {
         let find = |wanted: &str| properties.iter().find(|(name, _)| norm(name) == wanted);
         let small = norm(key);
         if let Some((name, inner)) = find(&small) {
-            return Some(Field { name, schema: inner, form: Form::AsIs });
+            // This is the original's only key of milliseconds that does not end in `Ms`.
+            let is_number = value_text(value).is_some_and(|text| text.trim().parse::<u64>().is_ok());
+            let form = if small == "timestamptolerance" && is_number { Form::Milliseconds } else { Form::AsIs };
+            return Some(Field { name, schema: inner, form });
         }
         if let Some((name, inner)) = small.strip_suffix("ms").and_then(find).filter(|(_, inner)| is_duration(inner)) {
             return Some(Field { name, schema: inner, form: Form::Milliseconds });
@@ -39,10 +42,13 @@ impl Reading<'_> {
             "relay" => "forwarding",
             "user" => "username",
             "maxpoolsize" | "maximumpoolsize" => "poolsize",
-            "expression" if value.is_string() => return None,
+            "connectiontimeoutms" => "connecttimeoutms",
+            "hostname" => "host",
+            "headername" => "name",
+            "headervalue" => "value",
             _ => return None,
         };
-        find(alias).map(|(name, inner)| Field { name, schema: inner, form: Form::AsIs })
+        self.resolve(schema, alias, value)
     }
 
     pub(super) fn fields(&mut self, path: &str, schema: &Value, block: Block<'_>) -> Map<String, Value> {

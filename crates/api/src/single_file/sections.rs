@@ -6,7 +6,7 @@ use super::{
     Block, RELAY_NAME, Reading, child,
     fields::property,
     object_name, set,
-    tree::{norm, same},
+    tree::{norm, same, take},
 };
 use crate::crd::{Kind, spec_schema};
 
@@ -133,8 +133,7 @@ impl Reading<'_> {
             forwarding.retain(|key, _| !same(key, "claimTimeoutMs") && !same(key, "claimTimeout"));
             if forwarding.len() < before {
                 let message = "is no longer used: forwarding uses outbox.claimTimeoutMs";
-                self.warning("inbox.relay.claimTimeoutMs", message);
-                self.out.notes.push(format!("inbox.relay.claimTimeoutMs: {message}"));
+                self.differs("inbox.relay.claimTimeoutMs", message);
             }
         }
         let converted = self.fields("inbox", property(spec_schema(Kind::Relay), "inbox"), &block);
@@ -155,9 +154,13 @@ impl Reading<'_> {
                 "connection" => {
                     let schema = property(property(spec_schema(Kind::Relay), "wakeUp"), "connection");
                     let at = format!("{path}.{key}");
-                    if let Some(connection) = self.value(&at, schema, value) {
-                        child(relay, "wakeUp").insert("connection".to_owned(), connection);
+                    let Some(mut connection) = self.block(&at, value).cloned() else { continue };
+                    // These are for SQL Server, which gets no such connection.
+                    for name in ["encrypt", "trustServerCertificate"] {
+                        unused.extend(take(&mut connection, name).map(|_| format!("{key}.{name}")));
                     }
+                    let connection = self.fields(&at, schema, &connection);
+                    child(relay, "wakeUp").insert("connection".to_owned(), Value::Object(connection));
                 }
                 _ => unused.push(key.clone()),
             }
@@ -169,8 +172,7 @@ impl Reading<'_> {
                 unused.join(", "),
                 if unused.len() == 1 { "is" } else { "are" }
             );
-            self.warning(path, &message);
-            self.out.notes.push(format!("{path}: {message}"));
+            self.differs(path, &message);
         }
     }
 
@@ -193,20 +195,28 @@ impl Reading<'_> {
                 let value = all.iter().find(|(key, _)| same(key, name)).map(|(_, value)| value);
                 value.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned).to_lowercase())
             };
-            let enabled = word("enabled").is_none_or(|enabled| enabled == "true");
-            let policy = word("policy");
+            let (enabled, policy) = (word("enabled"), word("policy"));
             all.retain(|key, _| {
                 let unused_by_policy = match policy.as_deref() {
                     Some("age") => same(key, "maxCount"),
                     Some("count") => same(key, "maxAge"),
+                    Some("disabled") => same(key, "maxAge") || same(key, "maxCount"),
                     _ => false,
                 };
                 !same(key, "enabled") && !same(key, "policy") && !unused_by_policy
             });
             let converted = self.fields(&path, property(schema, table), &all);
-            if enabled && !converted.is_empty() {
-                child(child(relay, "retention"), table).extend(converted);
+            let is_off = enabled.as_ref().is_some_and(|it| it != "true") || policy.as_deref() == Some("disabled");
+            if is_off || converted.is_empty() {
+                continue;
             }
+            let deletes = ["maxAge", "deadMaxAge", "maxCount"].iter().any(|limit| converted.contains_key(*limit));
+            if deletes && (enabled.is_none() || !matches!(policy.as_deref(), Some("age" | "count"))) {
+                let message = "deletes messages, which the original does only with retention.enabled: true and the policy \
+                    AGE or COUNT; set both, or the policy DISABLED";
+                self.differs(&path, message);
+            }
+            child(child(relay, "retention"), table).extend(converted);
         }
     }
 

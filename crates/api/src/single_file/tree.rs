@@ -17,6 +17,12 @@ pub(super) fn same(a: &str, b: &str) -> bool {
     norm(a) == norm(b)
 }
 
+/// Removes the key that equals `name`, and returns its value.
+pub(super) fn take(block: &mut Map<String, Value>, name: &str) -> Option<Value> {
+    let key = block.keys().find(|key| same(key, name)).cloned()?;
+    block.remove(&key)
+}
+
 /// Environment variables of the process.
 #[derive(Debug, Clone, Default)]
 pub struct Variables(BTreeMap<String, String>);

@@ -217,6 +217,65 @@ fn a_database_url_is_taken_apart_or_kept_secret() {
 }
 
 #[test]
+fn every_key_of_the_original_is_accepted() {
+    let conversion = read(include_str!("original_keys.yml"), &[]);
+    assert_eq!(problems(&conversion), [""; 0]);
+    for (name, pointer, expected) in [
+        ("queuebox", "/database/connectTimeout", "7s"),
+        ("queuebox", "/wakeUp/connection/host", "direct.example"),
+        ("queuebox", "/admin/auth/hmac/timestampTolerance", "45s"),
+        ("hmac-small", "/http/auth/hmac/timestampTolerance", "1m"),
+        ("header", "/http/auth/header/name", "X-Key"),
+        ("usual-header", "/http/auth/header/valueFrom/file", "/run/header"),
+    ] {
+        let object = conversion.manifests.objects.iter().find(|object| object.name == name).unwrap();
+        assert_eq!(object.spec.pointer(pointer), Some(&expected.into()), "{name}: {pointer}");
+    }
+    let notes = conversion.notes.join("\n");
+    for unused in ["connection.encrypt", "connection.trustServerCertificate", "sources.kafka.rateLimit"] {
+        assert!(notes.contains(unused), "{notes}");
+    }
+}
+
+#[test]
+fn the_login_joins_every_form_of_jdbc_url() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "p%41;}\r\n").unwrap();
+    for (url, expected) in [
+        ("sqlserver://db:1433;databaseName=shop;", "sqlserver://db:1433;databaseName=shop;user={u};password={p%41;}}}"),
+        ("postgresql://a:5432,b:5432/shop", "postgresql://u:p%2541%3B%7D@a:5432,b:5432/shop"),
+        ("postgresql://db/shop?ssl=true", "postgresql://u:p%2541%3B%7D@db/shop?ssl=true"),
+    ] {
+        for password in ["p%41;}".to_owned(), format!("file:{}", file.path().display())] {
+            let conversion =
+                read(&format!("database: {{url: 'jdbc:{url}', username: u, password: '{password}'}}"), &[]);
+            assert_eq!(problems(&conversion), [""; 0], "{url}");
+            assert_eq!(Vec::from_iter(conversion.manifests.secrets.secrets.values().map(|it| it.expose())), [expected]);
+        }
+    }
+}
+
+#[test]
+fn retention_that_the_original_leaves_off_is_off_or_gets_a_warning() {
+    for (retention, deletes, warnings) in [
+        ("enabled: true, inbox: {policy: AGE, maxAge: 1d}", true, 0),
+        ("enabled: true, inbox: {policy: DISABLED, maxAge: 1d}", false, 0),
+        ("enabled: true, inbox: {policy: DISABLED, maxAge: 1d, maxCount: 5}", false, 0),
+        ("enabled: false, inbox: {policy: AGE, maxAge: 1d}", false, 0),
+        ("inbox: {policy: AGE, maxAge: 1d}", true, 1),
+        ("enabled: true, inbox: {maxAge: 1d}", true, 1),
+    ] {
+        let conversion = read(&format!("retention: {{{retention}}}"), &[]);
+        let relay = report(&conversion).into_relay(None).unwrap();
+        assert_eq!(
+            (relay.retention.inbox.is_some(), conversion.manifests.warnings.len()),
+            (deletes, warnings),
+            "{retention}"
+        );
+    }
+}
+
+#[test]
 fn the_file_is_looked_for_in_three_places() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("queuebox.yml");
