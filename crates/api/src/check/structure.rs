@@ -294,7 +294,7 @@ fn unknown(checker: &Checker<'_>, at: &str, parent: &str, name: &str, known: &Ma
         checker.error_with_hint(at, message, &format!("did you mean {near}?"));
     } else if let Some(owner) = reference_of(name, known) {
         checker.error_with_hint(at, message, &owner);
-    } else if let Some(owner) = owner(checker.kind, parent, name) {
+    } else if let Some(owner) = owner(checker, parent, name) {
         checker.error_with_hint(at, message, &format!("it belongs to {owner}"));
     } else {
         checker.error_with_hint(at, message, &format!("known here: {}", names.join(", ")));
@@ -310,8 +310,8 @@ fn reference_of(name: &str, known: &Map<String, Value>) -> Option<String> {
 }
 
 /// Where else a field of this name is. Of several places: one in a block of the same name, one of the same kind, the one
-/// that shares the longest beginning with `parent`.
-fn owner(kind: Kind, parent: &str, name: &str) -> Option<String> {
+/// that shares the longest beginning with `parent`, one in a block that the manifest has.
+fn owner(checker: &Checker<'_>, parent: &str, name: &str) -> Option<String> {
     let mut places: Vec<(Kind, String)> = Vec::new();
     for other in Kind::ALL {
         let mut found = Vec::new();
@@ -320,8 +320,18 @@ fn owner(kind: Kind, parent: &str, name: &str) -> Option<String> {
     }
     let block = |path: &str| path.rsplit('.').next().unwrap_or_default().to_owned();
     let shared = |place: &str| place.bytes().zip(parent.bytes()).take_while(|(a, b)| a == b).count();
+    // Counts the blocks on the way to a place, as far as the manifest has them.
+    let blocks_in_manifest = |place: &str| {
+        let blocks = place.split('.').skip(1).scan(&checker.spec, |block, name| {
+            *block = block.get(name.trim_end_matches("[]"))?;
+            Some(())
+        });
+        blocks.count()
+    };
     places.sort_by_key(|(other, place)| {
-        (block(place) != block(parent), *other != kind, std::cmp::Reverse(shared(place)), place.len())
+        let is_of_another_kind = *other != checker.kind;
+        let nearness = (shared(place), blocks_in_manifest(place));
+        (block(place) != block(parent), is_of_another_kind, std::cmp::Reverse(nearness), place.len())
     });
     places.first().map(|(kind, place)| format!("{kind}.{place}"))
 }

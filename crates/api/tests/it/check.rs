@@ -578,3 +578,17 @@ fn pooler_and_updated_at_of_the_inbox_need_a_database_that_has_them() {
         ]
     );
 }
+
+#[test]
+fn a_misplaced_field_is_sent_to_a_block_that_the_manifest_has() {
+    for (kind, spec, place) in [
+        ("Destination", "{timeout: 5s, http: {url: 'https://a.example'}}", "spec.http"),
+        ("Destination", "{timeout: 5s, rabbitmq: {url: 'amqp://a.example', exchange: e}}", "spec.rabbitmq"),
+        ("Relay", "{database: {host: db, sqlserver: {database: d, username: u}}}", "spec.database.sqlserver"),
+    ] {
+        let found = problems(&format!(
+            "{{apiVersion: queuebox.io/v1alpha1, kind: {kind}, metadata: {{name: a}}, spec: {spec}}}"
+        ));
+        assert!(found.iter().any(|it| it.ends_with(&format!("(it belongs to {kind}.{place})"))), "{found:#?}");
+    }
+}
