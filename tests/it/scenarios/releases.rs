@@ -12,7 +12,7 @@ use super::{causes::said, pull::claim};
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, Worker, World, number, text};
 
 /// Every dump, with the messages of its README that it lacks.
-const DUMPS: [(&str, &[&str]); 27] = [
+const DUMPS: [(&str, &[&str]); 31] = [
     ("a2c93e5/postgres.sql", &["paused"]),
     ("a2c93e5/postgres-from-11.sql", &["paused"]),
     ("a2c93e5/sqlite.sql", &["paused"]),
@@ -43,6 +43,10 @@ const DUMPS: [(&str, &[&str]); 27] = [
     ("7a523e7/sqlite.sql", &[]),
     ("7a523e7/mariadb.sql", &[]),
     ("7a523e7/mysql.sql", &[]),
+    ("e4ba603/postgres.sql", &[]),
+    ("e4ba603/sqlite.sql", &[]),
+    ("e4ba603/mariadb.sql", &[]),
+    ("e4ba603/mysql.sql", &[]),
 ];
 
 /// The messages that only dumps of schema 16 and later have.
@@ -59,6 +63,9 @@ const SINCE_20: [&str; 6] =
 /// The dead letters of the inbox that only dumps of 7a523e7 and later have.
 const SINCE_7A523E7: [&str; 2] = ["push-refused", "push-reviewed"];
 
+/// The message that only dumps of e4ba603 and later have.
+const SINCE_E4BA603: [&str; 1] = ["push-prefixed"];
+
 const WAREHOUSE: [&str; 8] = [
     "behind-retrying",
     "fan-out-pending",
@@ -71,6 +78,8 @@ const WAREHOUSE: [&str; 8] = [
 ];
 
 const HISTORY: &str = "SELECT version, name, checksum, min_reader FROM queuebox_schema_history";
+
+const CLEANUPS: &str = "SELECT worker FROM queuebox_lane WHERE scope LIKE '%(cleanup)%' ORDER BY scope";
 
 /// What waits for the destination `archive`. All but the last have one key.
 const PAUSED: [&str; 4] = ["paused", "paused-binary", "paused-tombstone", "push-binary"];
@@ -129,10 +138,11 @@ impl Release {
     fn having<'a>(&self, names: &[&'a str]) -> Vec<&'a str> {
         let (_, lacking) = DUMPS.iter().find(|(dump, _)| *dump == self.dump).unwrap();
         let later = match &self.dump[..7] {
-            "a2c93e5" | "f721e7e" => [&SINCE_16[..], &SINCE_18, &SINCE_20, &SINCE_7A523E7].concat(),
-            "ded5448" | "a3cfd9b" => [&SINCE_18[..], &SINCE_20, &SINCE_7A523E7].concat(),
-            "8974d1a" => [&SINCE_20[..], &SINCE_7A523E7].concat(),
-            "fdb2ed3" => SINCE_7A523E7.to_vec(),
+            "a2c93e5" | "f721e7e" => [&SINCE_16[..], &SINCE_18, &SINCE_20, &SINCE_7A523E7, &SINCE_E4BA603].concat(),
+            "ded5448" | "a3cfd9b" => [&SINCE_18[..], &SINCE_20, &SINCE_7A523E7, &SINCE_E4BA603].concat(),
+            "8974d1a" => [&SINCE_20[..], &SINCE_7A523E7, &SINCE_E4BA603].concat(),
+            "fdb2ed3" => [&SINCE_7A523E7[..], &SINCE_E4BA603].concat(),
+            "7a523e7" => SINCE_E4BA603.to_vec(),
             _ => Vec::new(),
         };
         names.iter().copied().filter(|name| !lacking.contains(name) && !later.contains(name)).collect()
@@ -375,6 +385,30 @@ impl Release {
         testkit::eventually_ok("resellers is failing", PATIENCE, is_failing).await;
     }
 
+    /// What the README of e4ba603 says about an aggregate id with a prefix.
+    async fn keeps_a_prefixed_key(&self, worker: &Worker) {
+        let repeat = r#"{"name": "push-prefixed", "customer": "customer-21"}"#;
+        assert_eq!(worker.post("returns", repeat).await.status, 200, "a duplicate");
+        let returned =
+            || self.world.receiver.requests().into_iter().find(|it| it.header("x-topic") == "partner.returned");
+        assert!(returned().is_none());
+        self.run(&["dead-letters", "replay", "--key", "shop:customer-21", "--state", "sent"]).await;
+        let request = testkit::eventually("the return", PATIENCE, async || returned()).await;
+        assert_eq!((request.path(), request.header("x-message-key")), ("/office", "shop:customer-21"));
+        assert_eq!(request.json()["name"], "push-prefixed");
+    }
+
+    /// What the README of e4ba603 says about the last clean-ups. A record begins with its time in microseconds.
+    async fn remembers_the_last_cleanups(&self, worker: &Worker, records: &[Value]) {
+        assert_eq!(records.len(), 2);
+        for (table, record) in ["inbox", "outbox"].into_iter().zip(records) {
+            let seconds = text(record, "worker").split(' ').next().unwrap().parse::<f64>().unwrap() / 1e6;
+            let is_that_time = |shown: f64| (shown - seconds).abs() < 1.0;
+            worker.wait_metric("queuebox_cleanup_last_run_timestamp", &[("table", table)], is_that_time).await;
+        }
+        assert_eq!(self.world.db.rows(CLEANUPS).await, records);
+    }
+
     /// Waits until nothing is left in the table `outbox` that may be delivered, and checks what was.
     async fn is_delivered(&self, outbox: &str) {
         let db = &self.world.db;
@@ -426,6 +460,8 @@ async fn is_served_again(dump: &'static str) {
     let release = Release::load(dump).await;
     let db = &release.world.db;
     let history = db.rows(&format!("{HISTORY} ORDER BY version")).await;
+    let is_since_e4ba603 = !release.having(&SINCE_E4BA603).is_empty();
+    let cleanups = if is_since_e4ba603 { db.rows(CLEANUPS).await } else { Vec::new() };
     let worker = release.upgrade_under_traffic().await;
     release.is_delivered("outbox").await;
 
@@ -470,6 +506,10 @@ async fn is_served_again(dump: &'static str) {
     }
     if !release.having(&SINCE_20).is_empty() {
         release.keeps_what_schema_20_added().await;
+    }
+    if is_since_e4ba603 {
+        release.keeps_a_prefixed_key(&worker).await;
+        release.remembers_the_last_cleanups(&worker, &cleanups).await;
     }
     if !release.having(&SINCE_7A523E7).is_empty() {
         release.keeps_what_a_source_received(&worker).await;
@@ -532,6 +572,10 @@ served_again! {
     of_7a523e7_on_sqlite = "7a523e7/sqlite.sql",
     of_7a523e7_on_mariadb = "7a523e7/mariadb.sql",
     of_7a523e7_on_mysql = "7a523e7/mysql.sql",
+    e4ba603_on_postgres = "e4ba603/postgres.sql",
+    e4ba603_on_sqlite = "e4ba603/sqlite.sql",
+    e4ba603_on_mariadb = "e4ba603/mariadb.sql",
+    e4ba603_on_mysql = "e4ba603/mysql.sql",
 }
 
 /// Each database that ran a migration has recorded its checksum, and would be refused after a change to the file.
