@@ -1,6 +1,6 @@
 //! A message from the command line, for `queuebox send` and `queuebox check --explain`.
 
-use std::{fs::File, io::Read as _};
+use std::{fs::File, io::Read as _, path::Path};
 
 use anyhow::Context as _;
 use clap::Args;
@@ -35,14 +35,44 @@ fn header(text: &str) -> Result<(String, String), String> {
     }
 }
 
-fn check_size(bytes: usize, max_bytes: u64) -> Result<(), WrongUsage> {
+fn check_size(option: &str, bytes: usize, max_bytes: u64) -> Result<(), WrongUsage> {
     if bytes as u64 <= max_bytes {
         return Ok(());
     }
     Err(WrongUsage(format!(
-        "--payload: larger than outbox.maxPayloadSize ({}), so it would become a dead letter",
+        "{option}: larger than outbox.maxPayloadSize ({}), so it would become a dead letter",
         format_size(max_bytes)
     )))
+}
+
+/// Reads the file that `option` names, or standard input for `-`.
+fn read_file(option: &str, path: &Path, max_bytes: u64) -> anyhow::Result<Vec<u8>> {
+    // A pipe has no size, so one byte more than the limit is read.
+    let (mut bytes, enough) = (Vec::new(), max_bytes.saturating_add(1));
+    if path == Path::new(text_file::STANDARD_INPUT) {
+        let read = std::io::stdin().take(enough).read_to_end(&mut bytes);
+        read.with_context(|| format!("{option}: cannot read standard input"))?;
+    } else {
+        let read = File::open(path).and_then(|file| file.take(enough).read_to_end(&mut bytes));
+        read.with_context(|| format!("{option}: cannot read {}", path.display()))?;
+    }
+    check_size(option, bytes.len(), max_bytes)?;
+    Ok(bytes)
+}
+
+fn decode(option: &str, bytes: Vec<u8>, max_bytes: u64) -> anyhow::Result<String> {
+    let text = text_file::decode(bytes).with_context(|| format!("{option}: the file is not UTF-8 or UTF-16 text"))?;
+    // UTF-16 can grow when it is decoded.
+    check_size(option, text.len(), max_bytes)?;
+    Ok(text)
+}
+
+/// Reads the text of a payload from the file that `option` names.
+///
+/// # Errors
+/// The file cannot be read, is not text, or has more than `max_bytes`.
+pub fn read_text(option: &str, path: &Path, max_bytes: u64) -> anyhow::Result<String> {
+    decode(option, read_file(option, path, max_bytes)?, max_bytes)
 }
 
 impl Sample {
@@ -70,10 +100,7 @@ impl Sample {
         if self.payload.is_none() {
             return Ok("{}".to_owned());
         }
-        let text =
-            text_file::decode(self.bytes(max_bytes)?).context("--payload: the file is not UTF-8 or UTF-16 text")?;
-        // UTF-16 can grow when it is decoded.
-        check_size(text.len(), max_bytes)?;
+        let text = decode("--payload", self.bytes(max_bytes)?, max_bytes)?;
         json::scan(text.as_bytes(), json::Limits::default(), &mut ())
             .map_err(|problem| WrongUsage(format!("--payload: {problem}")))?;
         Ok(text.trim().to_owned())
@@ -85,23 +112,11 @@ impl Sample {
     /// The file cannot be read, or the payload has more than `max_bytes`.
     pub fn bytes(&self, max_bytes: u64) -> anyhow::Result<Vec<u8>> {
         let given = self.payload.as_deref().unwrap_or_default();
-        // A pipe has no size, so one byte more than the limit is read.
-        let (mut bytes, enough) = (Vec::new(), max_bytes.saturating_add(1));
-        match given.strip_prefix('@') {
-            None => bytes.extend(given.as_bytes()),
-            Some(text_file::STANDARD_INPUT) => {
-                std::io::stdin()
-                    .take(enough)
-                    .read_to_end(&mut bytes)
-                    .context("--payload: cannot read standard input")?;
-            }
-            Some(path) => {
-                let read = File::open(path).and_then(|file| file.take(enough).read_to_end(&mut bytes));
-                read.with_context(|| format!("--payload: cannot read {path}"))?;
-            }
+        if let Some(path) = given.strip_prefix('@') {
+            return read_file("--payload", Path::new(path), max_bytes);
         }
-        check_size(bytes.len(), max_bytes)?;
-        Ok(bytes)
+        check_size("--payload", given.len(), max_bytes)?;
+        Ok(given.into())
     }
 
     /// JSON text for the column `headers`.

@@ -393,3 +393,23 @@ on_every_database!(
 );
 on_servers!(replay_without_filter_is_400, replay_without_credentials_is_401, replay_by_destination);
 on_sqlserver!(replay_counts_what_moved, documented_requeue_delivers, retention_deletes_finished_only);
+
+#[tokio::test]
+async fn the_file_of_a_correction_is_read_as_that_of_send_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await.relay(json!({ "outbox": { "maxPayloadSize": "1KiB" } }));
+    world.migrate().await;
+    let id = world.db.insert(finished("order", 1, "dead")).await;
+    let file = world.folder().join("payload.json");
+    let correct = ["dead-letters", "correct", &id, "--payload-file", "payload.json"];
+
+    // The file is sparse, so it takes no space.
+    std::fs::File::create(&file).unwrap().set_len(1 << 30).unwrap();
+    let (succeeded, _, log) = world.command(&correct).await;
+    assert!(!succeeded && log.contains("--payload-file: larger than outbox.maxPayloadSize"), "{log}");
+
+    // PowerShell writes UTF-16.
+    let utf_16 = "\u{feff}{\"n\": 2}\r\n".encode_utf16().flat_map(u16::to_le_bytes);
+    std::fs::write(&file, Vec::from_iter(utf_16)).unwrap();
+    world.printed(&correct).await;
+    assert_eq!(world.db.outbox(&id).await["payload"], json!({ "n": 2 }));
+}

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use queuebox_admin::replay::{self, Correction, Decided, Decision, RequestError};
 use queuebox_core::Uuid;
@@ -12,6 +11,7 @@ use crate::{
     caller::caller,
     manifests::{self, Given, WrongUsage},
     output::{Output, print_json},
+    sample,
 };
 
 /// `queuebox dead-letters correct`.
@@ -133,12 +133,11 @@ fn print_decided(done: Decided, what: &str, output: Output) -> anyhow::Result<()
 }
 
 pub(super) async fn correct(options: &Correct) -> anyhow::Result<()> {
-    let read =
-        |file: &PathBuf| std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()));
+    let loaded = manifests::load(&options.given)?;
+    let read = |file: &PathBuf| sample::read_text("--payload-file", file, loaded.relay.outbox.max_payload_bytes);
     let payload = options.payload_file.as_ref().map(read).transpose()?.or_else(|| options.payload.clone());
     let payload = payload.map(|text| text.trim_start_matches('\u{feff}').trim().to_owned());
     let correction = Correction { payload, headers: options.headers.clone() };
-    let loaded = manifests::load(&options.given)?;
     let store = checked_store(&loaded).await?;
     let webhooks = webhook_replay(&loaded, &store, options.table.scope())?;
     let caller = caller();
