@@ -262,12 +262,12 @@ async fn show(
 ) -> Result<Json<replay::Entry>, Failure> {
     refuse_parameters(&uri)?;
     let id = Uuid::parse_str(&id).map_err(|_| Failure::invalid(format!("invalid UUID {id:?}")))?;
-    let entry = replay::show(admin.history.as_ref(), table, id).await?;
-    let mut entry = entry.map(|entry| entry.with_max_attempts(&admin.relay));
-    if let Some(entry) = entry.as_mut().filter(|_| !admin.relay.admin.as_ref().is_none_or(|admin| admin.show_payloads))
-    {
-        entry.hide_payload();
-    }
+    let entry = if admin.relay.admin.as_ref().is_none_or(|admin| admin.show_payloads) {
+        replay::show(admin.history.as_ref(), table, id).await?
+    } else {
+        replay::outline(admin.history.as_ref(), table, id).await?
+    };
+    let entry = entry.map(|entry| entry.with_max_attempts(&admin.relay));
     entry.map(Json).ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("There is no message {id}")))
 }
 

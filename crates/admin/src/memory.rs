@@ -104,6 +104,7 @@ impl Memory {
             failed_attempts: None,
             attributes: Default::default(),
             headers_with_columns: None,
+            omitted: Default::default(),
         };
         self.rows.lock().unwrap().push((table, entry));
     }
@@ -233,7 +234,7 @@ impl MessageHistory for Memory {
         Ok(())
     }
 
-    async fn entry(&self, table: Scope, id: Uuid) -> Result<Option<HistoryEntry>, Fault> {
+    async fn entry(&self, table: Scope, id: Uuid, _: u64) -> Result<Option<HistoryEntry>, Fault> {
         let rows = self.rows.lock().unwrap();
         Ok(rows.iter().find(|(of, entry)| *of == table && entry.row.id == id).map(|(_, entry)| entry.clone()))
     }

@@ -13,7 +13,7 @@ pub mod listen;
 pub mod log;
 mod management;
 pub mod manifests;
-mod memory_limit;
+pub mod memory_limit;
 pub mod migrate;
 mod one_line;
 pub mod process;

@@ -61,6 +61,10 @@ const REASON_MAX: usize = 160;
 /// The same for topics and keys. A UUID fits.
 const NAME_MAX: usize = 40;
 
+/// What to do about a message of which only the size was read.
+const NEEDS_MEMORY: &str = "To get all of it, run the command with more memory, for example outside of the worker's pod. \
+    On MySQL, JSON must also fit into max_allowed_packet.";
+
 /// The table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum TableName {
@@ -380,6 +384,9 @@ async fn print_row(one: &Show) -> anyhow::Result<()> {
     let has_failed = one.table == TableName::Outbox && entry.entry.row.attempt > 0;
     if let Some(lack) = store.lack("outbox", "failed_attempts").filter(|_| has_failed) {
         eprintln!("Only the last error is kept. To keep all attempts: {lack}");
+    }
+    if !entry.entry.omitted.is_nothing() {
+        eprintln!("The message is too large for this process, so \"omitted\" has only its size. {NEEDS_MEMORY}");
     }
     if one.output == Output::Json {
         return print_json(&entry);

@@ -3,14 +3,19 @@
 use std::sync::Arc;
 
 use anyhow::Context;
+use queuebox::memory_limit;
 use queuebox_catalog::open_store;
 use queuebox_core::ports::Store;
+use queuebox_engine::memory::MemoryLimit;
 
 use crate::manifests::Loaded;
 
-/// Opens the store and checks its tables.
+/// Opens the store and checks its tables. From then on, the command reads only the payloads that it has room for.
 pub async fn checked_store(loaded: &Loaded) -> anyhow::Result<Arc<dyn Store>> {
     loaded.needs_database()?;
+    if let Some(limit) = memory_limit::current() {
+        MemoryLimit(limit).make_current();
+    }
     let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
     store.check().await.context("cannot use the database")?;
     Ok(store)

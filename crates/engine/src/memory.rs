@@ -42,6 +42,16 @@ impl MemoryLimit {
         self.share(6)
     }
 
+    /// The largest payload that is shown or exported. That takes about four copies, next to the worker's own work.
+    pub fn shown_max(self) -> u64 {
+        self.share(15)
+    }
+
+    /// The largest payload in which this process searches. Several searches may run at a time, each with four copies.
+    pub fn searched_max(self) -> u64 {
+        self.share(60)
+    }
+
     /// What one insert into the inbox may gather. Three run at a time, and a database driver makes up to six copies.
     pub fn insert_max(self) -> u64 {
         self.share(120)

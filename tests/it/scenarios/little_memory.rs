@@ -1,10 +1,10 @@
-//! No body that a worker allows ends it in 256 MiB.
+//! No body that a worker allows ends it in 256 MiB, and no look at a message does.
 
 use futures::future::join_all;
 use queuebox_testkit::{self as testkit, Process};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::support::{Kind, PATIENCE, Worker, World, on_every_database};
+use crate::support::{Kind, PATIENCE, Worker, World, number, on_every_database, text};
 
 async fn start(kind: Kind, max_body_size: &str) -> (World, Worker) {
     let world = World::on(kind)
@@ -22,15 +22,19 @@ async fn start_in(world: &World) -> Worker {
 /// Runs a shell command in which `$0` is the program, and `$1` the folder with the manifests.
 async fn start_by(world: &World, command: &str) -> Worker {
     let (http, management) = (testkit::free_port(), testkit::free_port());
-    let process = Process::program("/bin/sh")
+    let worker = Worker::of(in_256_mib(world, command, http, management).spawn(), http, management);
+    worker.ready().await;
+    worker
+}
+
+fn in_256_mib(world: &World, command: &str, http: u16, management: u16) -> testkit::ProcessBuilder {
+    Process::program("/bin/sh")
         .args(["-c", &format!("ulimit -d 262144 && {command}")])
         .args([testkit::queuebox_binary(), world.write_manifests(http, management)])
         .env("DATABASE_URL", &world.db.address)
         // The limit counts the stack of each thread, so a machine with many processors would have less left.
-        .env("TOKIO_WORKER_THREADS", "2");
-    let worker = Worker::of(process.dir(world.folder()).spawn(), http, management);
-    worker.ready().await;
-    worker
+        .env("TOKIO_WORKER_THREADS", "2")
+        .dir(world.folder())
 }
 
 fn body(bytes: usize) -> Vec<u8> {
@@ -98,6 +102,110 @@ async fn many_compressed_bodies_at_once_end_no_worker_on_postgres() {
     delivers(world, worker, stored).await;
 }
 
+/// The characters of a string that ends a worker which reads it. MySQL returns no more than 64 MiB.
+const HUGE: i64 = 55_000_000;
+
+/// Inserts a dead letter into `table`, whose `column` has an object with a string of this length. Returns its id.
+async fn dead_letter_with(world: &World, table: &str, column: &str, length: i64) -> String {
+    let large = match world.db.kind {
+        Kind::Postgres => format!("jsonb_build_object('a', repeat('0', {length}))"),
+        Kind::Sqlite => format!("json_object('a', hex(zeroblob({length} / 2)))"),
+        Kind::Mysql => format!("JSON_OBJECT('a', REPEAT('0', {length}))"),
+        _ => format!(r#"CONCAT('{{"a":"', REPLICATE(CONVERT(NVARCHAR(MAX), '0'), {length}), '"}}')"#),
+    };
+    let (payload, headers) = if column == "payload" { (large.as_str(), "'{}'") } else { ("'1'", large.as_str()) };
+    let id = uuid::Uuid::new_v4().to_string();
+    let (columns, values) =
+        if table == "inbox" { ("source, idempotency_key", "'hooks', 'a'") } else { ("topic", "'a'") };
+    let insert = format!(
+        "INSERT INTO {table} (id, {columns}, payload, headers, state, last_error)
+         VALUES ('{id}', {values}, {payload}, {headers}, 'dead', 'refused: too large')"
+    );
+    world.db.execute(&insert).await;
+    id
+}
+
+fn assert_has_only_the_size(shown: &Value, column: &str) {
+    let size = number(&shown["omitted"], if column == "payload" { "payloadBytes" } else { "headerBytes" });
+    assert!(size > HUGE && shown.get(column).is_none(), "{shown}");
+    assert_eq!(text(shown, "lastError"), "refused: too large");
+}
+
+async fn a_look_at_a_huge_message_shows_its_size(kind: Kind) {
+    let route = json!({ "topics": ["**"], "when": "$exists(a)", "destinations": ["receiver"] });
+    let world = World::on(kind).await.lease("5m").source("hooks", json!({})).relay(json!({ "routes": [route] }));
+    world.migrate().await;
+    let mut huge = Vec::new();
+    for (table, column) in [("outbox", "payload"), ("inbox", "payload"), ("outbox", "headers")] {
+        huge.push((table, column, dead_letter_with(&world, table, column, HUGE).await));
+    }
+    let worker = start_in(&world).await;
+    let get = async |path: &str| {
+        let response = worker.get(path).await;
+        assert_eq!(response.status, 200, "{path}: {}", response.body);
+        response
+    };
+    for (table, column, id) in &huge {
+        let shown = get(&format!("/admin/{table}/{id}")).await.json();
+        assert_has_only_the_size(&shown, column);
+        assert_eq!(get(&format!("/admin/{table}/export?ids={id}")).await.json(), shown);
+        let page = get(&format!("/console/messages/{table}/{id}")).await.body;
+        assert!(page.contains("bytes, which is more than this worker can show"), "{page}");
+
+        let command = async |words: String| {
+            in_256_mib(&world, &format!(r#"exec "$0" dead-letters {words} --table {table} -f "$1""#), 1, 2)
+                .run(PATIENCE)
+                .await
+        };
+        for (words, is_success) in [(format!("show {id}"), true), (format!("export --id {id}"), false)] {
+            let (status, out, log) = command(words).await;
+            assert!(status.success() == is_success && log.contains("with more memory"), "{log}");
+            assert_eq!(serde_json::from_str::<Value>(&out).unwrap(), shown);
+        }
+    }
+    let id = &huge[0].2;
+    assert!(get(&format!("/console/messages/outbox/{id}/correct")).await.body.contains("is not shown here"));
+    assert!(get("/console/messages?q=nowhere").await.body.contains("Payloads above 4 MiB may be skipped"));
+    get("/admin/outbox?destination=receiver").await;
+
+    let file = world.folder().join("export");
+    let export = Process::program("/bin/sh")
+        .args(["-c", r#"exec "$0" dead-letters export -f "$1" --id "$3" >"$2""#])
+        .args([testkit::queuebox_binary(), world.write_manifests(1, 2), file.clone(), id.into()]);
+    let (status, _, log) = export.env("DATABASE_URL", &world.db.address).run(PATIENCE).await;
+    assert!(status.success(), "{log}");
+    let exported: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+    assert_eq!(text(&exported["payload"], "a").len() as i64, HUGE);
+
+    let corrected = worker.admin(&format!("/admin/outbox/{id}/correct"), json!({ "payload": { "a": 1 } })).await;
+    assert_eq!(corrected.status, 200, "{}", corrected.body);
+    world.db.wait_outbox(id, "sent").await;
+    assert!(worker.process.terminate(PATIENCE).await.success(), "{}", worker.process.output());
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn many_looks_at_the_largest_message_end_no_worker_on_postgres() {
+    let world = World::on(Kind::Postgres).await.lease("5m");
+    world.migrate().await;
+    let id = dead_letter_with(&world, "outbox", "payload", 16_000_000).await;
+    let worker = start_in(&world).await;
+    let client = reqwest::Client::new();
+    let size =
+        async |path: String| client.get(worker.management_url(&path)).send().await?.bytes().await.map(|it| it.len());
+    for size in join_all((0..8).map(|_| size(format!("/admin/outbox/{id}")))).await {
+        assert!(size.is_ok_and(|size| size > 16_000_000), "{}", worker.process.output());
+    }
+
+    // Parsed, these four megabytes would fill the memory.
+    let dense = "('[' || repeat('[0],', 800000) || '0]')::jsonb";
+    world.db.execute(&format!("UPDATE outbox SET payload = {dense}")).await;
+    let page = size(format!("/console/messages/outbox/{id}")).await;
+    assert!(page.is_ok_and(|size| size > 100_000), "{}", worker.process.output());
+    assert!(worker.process.terminate(PATIENCE).await.success(), "{}", worker.process.output());
+    world.finish().await;
+}
+
 mod alone {
     use super::*;
 
@@ -117,4 +225,4 @@ mod alone {
     }
 }
 
-on_every_database!(largest_bodies_are_delivered_and_larger_ones_refused);
+on_every_database!(largest_bodies_are_delivered_and_larger_ones_refused, a_look_at_a_huge_message_shows_its_size);

@@ -13,7 +13,9 @@ use queuebox_core::{Uuid, ports::Scope};
 use super::{Shared, fields, parameters};
 use crate::{
     answer::{Answer, Failure},
-    replay::{self, Caller, Cancelled, Corrected, Correction, Decided, Decision, Export, Request, RequestError, Verb},
+    replay::{
+        self, Caller, Cancelled, Corrected, Correction, Decided, Decision, Export, Line, Request, RequestError, Verb,
+    },
 };
 
 pub(super) async fn groups(State(admin): Shared, uri: Uri, table: Scope) -> Answer {
@@ -35,7 +37,13 @@ pub(super) async fn export(
 
 /// An error before the first line has a status. A later one breaks the response off, so that no client takes it for complete.
 pub(crate) async fn download(export: Export, caller: &Caller) -> Result<Response, RequestError> {
-    let mut lines = export.lines(caller).fuse().boxed();
+    let text_of = |line: Line| {
+        if !line.is_whole {
+            tracing::warn!(id = %line.id, "an export has only the size of a message that is too large for this worker");
+        }
+        line.text
+    };
+    let mut lines = export.lines(caller).map_ok(text_of).fuse().boxed();
     let first = lines.try_next().await?;
     let lines = stream::iter(first.map(Ok)).chain(lines).inspect_err(|error| tracing::warn!(%error, "export failed"));
     let headers = [

@@ -55,7 +55,7 @@ pub(super) async fn find(console: &Console, (table, id): &(String, String)) -> R
         _ => return Err(Problem::not_found("There is no such table.")),
     };
     let id = Uuid::parse_str(id).map_err(|_| Problem::invalid("That is not the id of a message."))?;
-    let entry = replay::show(console.parts.history.as_ref(), table, id).await?;
+    let entry = replay::show_up_to(console.parts.history.as_ref(), table, id, replay::SMALL_PAYLOAD_MAX).await?;
     Ok((table, entry.ok_or_else(|| Problem::not_found(format!("There is no message {id}.")))?))
 }
 
@@ -74,7 +74,8 @@ pub(super) async fn correction_form(
 /// Exactly as stored, so that nothing but the user's edits changes it.
 fn shown_payload<'a>(console: &Console, entry: &'a Entry) -> Option<&'a str> {
     let payload = entry.entry.payload.as_str();
-    (console.shows_payloads() && entry.entry.format == Format::Json && payload.len() <= PAYLOAD_MAX).then_some(payload)
+    let is_json = entry.entry.format == Format::Json && entry.entry.omitted.payload_bytes.is_none();
+    (console.shows_payloads() && is_json && payload.len() <= PAYLOAD_MAX).then_some(payload)
 }
 
 fn form(

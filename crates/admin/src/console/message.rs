@@ -31,6 +31,8 @@ use crate::{
 
 /// Characters of a payload that a page shows.
 const PAYLOAD_SHOWN: usize = 100_000;
+/// Bytes of a payload that a page indents. Parsed JSON can take a hundred times the memory of its text.
+const INDENTED_MAX: usize = 256 << 10;
 /// The most rows whose wait a page explains. Each further copy has that on its own page.
 const EXPLAINED_MAX: usize = 20;
 
@@ -122,12 +124,12 @@ async fn follow(console: &Console, table: Scope, entry: &Entry) -> Result<Journe
         return Ok(Journey { received: Some(entry.clone()), sent, is_cut });
     }
     let parent = match entry.entry.row.parent_id {
-        Some(parent) => replay::show(history, Scope::Outbox, parent).await?,
+        Some(parent) => replay::outline(history, Scope::Outbox, parent).await?,
         None => None,
     };
     let sent = parent.unwrap_or_else(|| entry.clone());
     let received = match inbox_id(&sent) {
-        Some(id) => replay::show(history, Scope::Inbox, id).await?,
+        Some(id) => replay::outline(history, Scope::Inbox, id).await?,
         None => None,
     };
     Ok(Journey { received, sent: vec![sent], is_cut: false })
@@ -250,19 +252,38 @@ fn step_class(row: &HistoryRow, routes: &[Route]) -> &'static str {
 
 fn payload(console: &Console, entry: &Entry) -> Markup {
     let text = &entry.entry.payload;
-    let readable = serde_json::from_str::<Value>(text).and_then(|value| serde_json::to_string_pretty(&value));
     html! {
         section {
             h2 { "Payload" }
             @if entry.entry.row.is_erased() { p.muted { "Erased." } }
             @else if !console.shows_payloads() { p.muted { "Hidden by " code { "admin.showPayloads" } "." } }
+            @else if let Some(bytes) = entry.entry.omitted.payload_bytes { (omitted(&entry.entry.row, bytes)) }
             @else if entry.entry.format != Format::Json { (super::binary::payload(&entry.entry)) }
-            @else { pre tabindex="0" { (short(&readable.unwrap_or_else(|_| text.clone()), PAYLOAD_SHOWN)) } }
+            @else { pre tabindex="0" { (short(indented(text).as_deref().unwrap_or(text), PAYLOAD_SHOWN)) } }
         }
     }
 }
 
+fn indented(json: &str) -> Option<String> {
+    if json.len() > INDENTED_MAX {
+        return None;
+    }
+    serde_json::to_string_pretty(&serde_json::from_str::<Value>(json).ok()?).ok()
+}
+
+/// Stands for a payload or headers that were not read.
+fn omitted(row: &HistoryRow, bytes: u64) -> Markup {
+    let table = if row.source.is_some() { Scope::Inbox } else { Scope::Outbox };
+    html! {
+        p { (bytes) " bytes, which is more than this worker can show. Export the message on a machine with more memory:" }
+        pre { "queuebox dead-letters export -f MANIFESTS --table " (table.as_str()) " --state " (row.state.as_str()) " --id " (row.id) }
+    }
+}
+
 fn headers(entry: &Entry) -> Markup {
+    if let Some(bytes) = entry.entry.omitted.header_bytes {
+        return html! { section { h2 { "Headers" } (omitted(&entry.entry.row, bytes)) } };
+    }
     let Value::Object(headers) = replay::shown_headers(&entry.entry.headers) else { return html! {} };
     html! {
         @if !headers.is_empty() {

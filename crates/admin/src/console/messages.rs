@@ -15,6 +15,7 @@ use queuebox_core::{
         history::{HistoryRow, Search, SearchResult},
     },
 };
+use queuebox_engine::memory::MemoryLimit;
 use tokio::time::timeout;
 
 use super::{
@@ -233,6 +234,7 @@ async fn find_in(console: &Console, asked: &Asked<'_>, way: Way, table: Scope) -
     let search = Search {
         text: asked.get("q").to_owned(),
         in_payloads: console.shows_payloads(),
+        payload_max: MemoryLimit::current().searched_max(),
         states: asked.tab.states(table),
         after,
         window: WINDOW,
@@ -249,7 +251,7 @@ async fn find_in(console: &Console, asked: &Asked<'_>, way: Way, table: Scope) -
 async fn by_id(console: &Console, text: &str) -> Result<Option<String>, Problem> {
     let Ok(id) = Uuid::parse_str(text) else { return Ok(None) };
     for table in [Scope::Outbox, Scope::Inbox] {
-        if console.parts.history.entry(table, id).await?.is_some() {
+        if console.parts.history.entry(table, id, 0).await?.is_some() {
             return Ok(Some(message_path(table, id)));
         }
     }
@@ -310,7 +312,9 @@ fn nothing(console: &Console, asked: &Asked<'_>, has_more: bool) -> Markup {
                 @if !asked.get("q").is_empty() {
                     p.muted {
                         "You can look for the start of an id, and for any part of a key, topic, error, trace id or header"
-                        @if console.shows_payloads() { ", or of a payload" }
+                        @if console.shows_payloads() {
+                            ", or of a payload. Payloads above " (MemoryLimit::current().searched_max() >> 20) " MiB may be skipped"
+                        }
                         "."
                     }
                 }

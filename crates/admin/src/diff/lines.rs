@@ -87,6 +87,9 @@ impl Lines {
         let id = parent_id.or(fields.take("id", "a UUID")?);
         let id = id.unwrap_or_else(|| format!("{number:032}").parse().unwrap_or_default());
         let topic = fields.text("topic")?.ok_or("topic: required")?;
+        if fields.0.contains_key("omitted") {
+            return Err("omitted: the export has only the size of this message; export it with more memory".to_owned());
+        }
         let (payload, format) = fields.payload()?;
         let created_at = fields.text("createdAt")?.map_or_else(|| Ok(jiff::Timestamp::now()), |text| text.parse());
         let headers = fields.0.remove("headers").map(RawValue::get).filter(|text| *text != "null").unwrap_or("{}");

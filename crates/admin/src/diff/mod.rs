@@ -134,10 +134,16 @@ impl Comparison {
         new: Option<&dyn MessageHistory>,
         limit: u32,
     ) -> Result<Report, Fault> {
+        // Neither version would read a larger one.
+        let payload_max = self.old.relay.outbox.max_payload_bytes.max(self.new.relay.outbox.max_payload_bytes);
         let compare = |id| async move {
             // A row may have been deleted since it was listed.
-            let Some(entry) = old.entry(Scope::Outbox, id).await? else { return Ok(None) };
-            let other = if let Some(new) = new { new.entry(Scope::Outbox, id).await? } else { Some(entry.clone()) };
+            let Some(entry) = old.entry(Scope::Outbox, id, payload_max).await? else { return Ok(None) };
+            let other = if let Some(new) = new {
+                new.entry(Scope::Outbox, id, payload_max).await?
+            } else {
+                Some(entry.clone())
+            };
             let Some(other) = other else { return Ok(None) };
             self.compare(entry.into_message(), other.into_message()).await.map(Some)
         };

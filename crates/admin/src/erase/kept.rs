@@ -8,7 +8,10 @@ use queuebox_core::{
         history::{Direction, Edit, HistoryFilter, HistoryRow},
     },
 };
-use queuebox_engine::inbox::intake::{Found, WebhookReplay};
+use queuebox_engine::{
+    inbox::intake::{Found, WebhookReplay},
+    memory::MemoryLimit,
+};
 
 use super::{Eraser, Outcome, PAGE, SAMPLE};
 
@@ -23,7 +26,8 @@ impl Outcome {
             let ids = Vec::from_iter(self.unsearched.iter().take(SAMPLE).map(ToString::to_string)).join(", ");
             remarks.push(format!(
                 "Dead letters of the inbox that may have data of this key, and stay: {}. Their Source reads no aggregate id from \
-                 them, or another one. Correct the Source and erase again before you replay, or discard them. The newest: {ids}",
+                 them, or another one, or they are too large for the memory of this process. Correct that and erase again before \
+                 you replay, or discard them. The newest: {ids}",
                 self.unsearched.len()
             ));
         }
@@ -50,8 +54,9 @@ impl Eraser<'_> {
     }
 
     async fn search(&mut self, row: &HistoryRow, webhooks: &WebhookReplay) -> Result<(), Fault> {
-        let Some(entry) = self.history.entry(Scope::Inbox, row.id).await? else {
-            // SQL Server skips a row that another transaction has locked.
+        let entry = self.history.entry(Scope::Inbox, row.id, MemoryLimit::current().payload_max()).await?;
+        let Some(entry) = entry.filter(|entry| entry.omitted.is_nothing()) else {
+            // It is too large, or locked: SQL Server skips a row that another transaction has locked.
             self.outcome.unsearched.push(row.id);
             return Ok(());
         };

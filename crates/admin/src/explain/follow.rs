@@ -78,7 +78,7 @@ pub(crate) async fn forwarded(
         let mut seen = HashSet::new();
         originals.retain(|id| seen.insert(*id));
         for id in originals {
-            let original = replay::show(history, Scope::Outbox, id).await?;
+            let original = replay::outline(history, Scope::Outbox, id).await?;
             entries.extend(original.filter(|it| it.entry.row.parent_id.is_none() && inbox_id(it) == Some(received.id)));
         }
         if !entries.is_empty() || (states.is_empty() && !found.is_cut) {

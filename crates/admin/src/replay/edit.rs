@@ -18,7 +18,7 @@ use serde_json::{Map, Value, json, value::RawValue};
 
 use super::{
     Caller, Request, RequestError, Verb,
-    entry::children,
+    entry::{children, show},
     replay,
     retrying::{in_progress, is_retrying},
     unknown_field,
@@ -113,7 +113,7 @@ pub async fn correct(
     let edit = if is_dead { Edit::Correct { payload, headers } } else { Edit::TryNow { payload, headers } };
     let mut ids = Vec::new();
     for row in &rows {
-        if payload.is_some() && history.entry(table, row.id).await?.is_some_and(|entry| entry.format != Format::Json) {
+        if payload.is_some() && show(history, table, row.id).await?.is_some_and(|it| it.entry.format != Format::Json) {
             let why = "payload: this message has bytes or no payload, and only JSON can be corrected";
             return Err(RequestError::Invalid(why.to_owned()));
         }

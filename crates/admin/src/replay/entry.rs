@@ -1,5 +1,7 @@
 //! Rows for display: pages of rows, and one row with all its fields (contract 12.3).
 
+use std::sync::Arc;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use queuebox_api::checked::Relay;
 use queuebox_api::checked::Route;
@@ -10,17 +12,18 @@ use queuebox_core::{
     message::{Consumption, DeadCode, Format, State},
     ports::{
         MessageHistory, Scope,
-        history::{Direction, HistoryEntry, HistoryFilter, HistoryRow},
+        history::{Direction, HistoryEntry, HistoryFilter, HistoryRow, Omitted},
     },
     redact::redact,
     tables::camel_case,
 };
-use queuebox_engine::transform::iso_8601;
+use queuebox_engine::{memory::MemoryLimit, transform::iso_8601};
 use serde::{
     Serialize, Serializer,
     ser::{Error as _, SerializeMap as _},
 };
 use serde_json::{Value, value::RawValue};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{BATCH, Cursor, Request, RequestError, matching::Matcher, routing::Rerouting, walk::add_copies};
 
@@ -28,6 +31,11 @@ use super::{BATCH, Cursor, Request, RequestError, matching::Matcher, routing::Re
 const PAGE_DEFAULT: u64 = 100;
 /// Maximum number of rows that one request reads when few of them match. Then it returns what it has and a cursor.
 const LOOKED_AT_MAX: u64 = 20_000;
+/// Payloads up to this size are read without waiting for [`LARGE_ENTRY`].
+pub(crate) const SMALL_PAYLOAD_MAX: u64 = 1 << 20;
+
+/// A process holds one large entry at a time, however many requests ask for one.
+static LARGE_ENTRY: Semaphore = Semaphore::const_new(1);
 
 /// A row without payload and headers. Its JSON has the names of the contract's filters and times in ISO 8601.
 #[derive(Debug, Clone)]
@@ -49,8 +57,10 @@ pub struct Entry {
     pub entry: HistoryEntry,
     /// Of an expanded parent.
     pub children: Vec<Item>,
-    /// Whether the payload is hidden, because `admin.showPayloads` is false.
+    /// Whether the payload was not asked for, as with `admin.showPayloads: false`.
     is_payload_hidden: bool,
+    /// The permit of [`LARGE_ENTRY`]. Its holder must not read another large payload, as a replay does.
+    _permit: Option<Arc<SemaphorePermit<'static>>>,
 }
 
 /// Rows of the inbox, which have a source, have no such limit.
@@ -70,8 +80,39 @@ impl Page {
 }
 
 impl Entry {
-    pub(super) fn of(entry: HistoryEntry, children: Vec<Item>) -> Self {
-        Self { entry, children, is_payload_hidden: false }
+    /// Reads a row without its children, and with its payload if that has at most `payload_max` bytes.
+    pub(super) async fn read(
+        history: &dyn MessageHistory,
+        table: Scope,
+        id: Uuid,
+        payload_max: u64,
+    ) -> Result<Option<Self>, Fault> {
+        let mut entry = history.entry(table, id, payload_max.min(SMALL_PAYLOAD_MAX)).await?;
+        let mut permit = None;
+        if payload_max > SMALL_PAYLOAD_MAX && entry.as_ref().is_some_and(|entry| !entry.omitted.is_nothing()) {
+            permit = LARGE_ENTRY.acquire().await.ok().map(Arc::new);
+            entry = history.entry(table, id, payload_max).await?;
+        }
+        Ok(entry.map(|entry| Self { entry, children: Vec::new(), is_payload_hidden: false, _permit: permit }))
+    }
+
+    /// Reads a row without its children and its payload.
+    pub(super) async fn read_without_payload(
+        history: &dyn MessageHistory,
+        table: Scope,
+        id: Uuid,
+    ) -> Result<Option<Self>, Fault> {
+        let Some(mut entry) = history.entry(table, id, 0).await? else { return Ok(None) };
+        entry.omitted.payload_bytes = None;
+        Ok(Some(Self { entry, children: Vec::new(), is_payload_hidden: true, _permit: None }))
+    }
+
+    async fn with_children(mut self, history: &dyn MessageHistory, table: Scope) -> Result<Self, Fault> {
+        let row = &self.entry.row;
+        if table == Scope::Outbox && (row.parent_id.is_none() || row.is_copied()) {
+            self.children = children(history, row.id).await?.into_iter().map(Item).collect();
+        }
+        Ok(self)
     }
 
     /// `None` if the table does not keep them.
@@ -85,13 +126,6 @@ impl Entry {
         fill_max_attempts(&mut self.entry.row, relay);
         self.children.iter_mut().for_each(|child| fill_max_attempts(&mut child.0, relay));
         self
-    }
-
-    /// Removes the payload from the response.
-    pub fn hide_payload(&mut self) {
-        self.entry.payload.clear();
-        self.entry.bytes.clear();
-        self.is_payload_hidden = true;
     }
 }
 
@@ -136,15 +170,33 @@ pub async fn list(
     }
 }
 
-/// One row with all its fields. A parent has its children. `None` if there is no such row.
+/// One row with all its fields. A parent has its children. `None` if there is no such row. Of a payload that this process
+/// has no room for, the entry has only the size.
 ///
 /// # Errors
 /// The database failed.
 pub async fn show(history: &dyn MessageHistory, table: Scope, id: Uuid) -> Result<Option<Entry>, RequestError> {
-    let Some(entry) = history.entry(table, id).await? else { return Ok(None) };
-    let may_have_children = table == Scope::Outbox && (entry.row.parent_id.is_none() || entry.row.is_copied());
-    let children = if may_have_children { children(history, id).await? } else { Vec::new() };
-    Ok(Some(Entry::of(entry, children.into_iter().map(Item).collect())))
+    show_up_to(history, table, id, MemoryLimit::current().shown_max()).await
+}
+
+/// As [`show`], with another bound on the payload.
+pub(crate) async fn show_up_to(
+    history: &dyn MessageHistory,
+    table: Scope,
+    id: Uuid,
+    payload_max: u64,
+) -> Result<Option<Entry>, RequestError> {
+    let Some(entry) = Entry::read(history, table, id, payload_max).await? else { return Ok(None) };
+    Ok(Some(entry.with_children(history, table).await?))
+}
+
+/// As [`show`], without the payload.
+///
+/// # Errors
+/// The database failed.
+pub async fn outline(history: &dyn MessageHistory, table: Scope, id: Uuid) -> Result<Option<Entry>, RequestError> {
+    let Some(entry) = Entry::read_without_payload(history, table, id).await? else { return Ok(None) };
+    Ok(Some(entry.with_children(history, table).await?))
 }
 
 /// Every child of a parent, oldest first. There is one for each destination of a route, so they fit in memory.
@@ -280,8 +332,9 @@ impl Serialize for Entry {
             map.serialize_entry(name, value)?;
         }
         // Users want to see the payload, so it is shown exactly as stored. On SQLite it may not be JSON.
-        match RawValue::from_string(self.entry.payload.clone()) {
-            _ if self.is_payload_hidden => {}
+        let omitted @ Omitted { payload_bytes, header_bytes } = self.entry.omitted;
+        match serde_json::from_str::<&RawValue>(&self.entry.payload) {
+            _ if self.is_payload_hidden || payload_bytes.is_some() => {}
             _ if self.entry.format != Format::Json => {
                 let bytes = (self.entry.format != Format::Absent).then(|| BASE64.encode(&self.entry.bytes));
                 map.serialize_entry("payload", &Value::Null)?;
@@ -291,7 +344,12 @@ impl Serialize for Entry {
             Ok(payload) => map.serialize_entry("payload", &payload)?,
             Err(_) => map.serialize_entry("payload", &self.entry.payload)?,
         }
-        map.serialize_entry("headers", &shown_headers(&self.entry.headers))?;
+        if header_bytes.is_none() {
+            map.serialize_entry("headers", &shown_headers(&self.entry.headers))?;
+        }
+        if !omitted.is_nothing() {
+            map.serialize_entry("omitted", &omitted)?;
+        }
         for (column, value) in self.entry.attributes.iter() {
             map.serialize_entry(&camel_case(column), value)?;
         }

@@ -5,9 +5,11 @@ use std::{sync::Arc, vec};
 use futures::{Stream, stream};
 use queuebox_api::checked::Relay;
 use queuebox_core::{
+    Uuid,
     ports::{MessageHistory, Scope, history::HistoryRow},
     redact::redact,
 };
+use queuebox_engine::memory::MemoryLimit;
 
 use super::{
     Caller, Entry, Request, RequestError, matching::Matcher, pages::Pages, routing::Rerouting, walk::add_copies,
@@ -27,6 +29,16 @@ pub struct Export {
     pub with_payloads: bool,
 }
 
+/// One message of an export.
+pub struct Line {
+    /// The id of the message.
+    pub id: Uuid,
+    /// Its JSON, with a line break.
+    pub text: String,
+    /// False if the text has `omitted` instead of a part that this process has no room for.
+    pub is_whole: bool,
+}
+
 struct Scan {
     export: Export,
     page: vec::IntoIter<HistoryRow>,
@@ -36,8 +48,8 @@ struct Scan {
 }
 
 impl Export {
-    /// One line for each message that matches, with its line break. The stream ends after an error.
-    pub fn lines(self, caller: &Caller) -> impl Stream<Item = Result<String, RequestError>> + Send + use<> {
+    /// One line for each message that matches. The stream ends after an error.
+    pub fn lines(self, caller: &Caller) -> impl Stream<Item = Result<Line, RequestError>> + Send + use<> {
         let table = self.table.as_str();
         tracing::info!(caller = redact(&caller.0), filter = redact(&self.request.given), "export of the {table}");
         let scan = Scan { export: self, page: Vec::new().into_iter(), pages: None, written: 0 };
@@ -46,7 +58,7 @@ impl Export {
 }
 
 impl Scan {
-    async fn next(&mut self) -> Result<Option<String>, RequestError> {
+    async fn next(&mut self) -> Result<Option<Line>, RequestError> {
         let Export { history, relay, table, request, with_payloads } = &self.export;
         let (matcher, states) = (Matcher { filter: &request.filter, routes: &relay.routes }, request.states());
         let pages = match &mut self.pages {
@@ -68,15 +80,17 @@ impl Scan {
                 continue;
             }
             // It may have been replayed or deleted since its page was read.
-            let entry = history.entry(*table, row.id).await?;
-            let Some(entry) = entry.filter(|entry| states.contains(&entry.row.state)) else { continue };
-            let mut entry = Entry::of(entry, Vec::new()).with_max_attempts(relay);
-            if !with_payloads {
-                entry.hide_payload();
-            }
+            let entry = if *with_payloads {
+                Entry::read(history.as_ref(), *table, row.id, MemoryLimit::current().shown_max()).await?
+            } else {
+                Entry::read_without_payload(history.as_ref(), *table, row.id).await?
+            };
+            let Some(entry) = entry.filter(|entry| states.contains(&entry.entry.row.state)) else { continue };
+            let entry = entry.with_max_attempts(relay);
             self.written += 1;
             let json = serde_json::to_string(&entry);
-            return Ok(Some(line(&json.map_err(|error| RequestError::Invalid(format!("{}: {error}", row.id)))?)));
+            let json = json.map_err(|error| RequestError::Invalid(format!("{}: {error}", row.id)))?;
+            return Ok(Some(Line { id: row.id, text: line(&json), is_whole: entry.entry.omitted.is_nothing() }));
         }
         Ok(None)
     }

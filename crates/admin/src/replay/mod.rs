@@ -31,8 +31,8 @@ pub use self::{
     cancelling::NotStopped,
     cursor::Cursor,
     edit::{Cancelled, Corrected, Correction, cancel, correct},
-    entry::{Entry, Item, Page, list, show},
-    export::Export,
+    entry::{Entry, Item, Page, list, outline, show},
+    export::{Export, Line},
     groups::{GROUPS_MAX, Group, Groups, groups},
     keys::StillHeld,
     request::{Filter, Request, Verb},
@@ -43,7 +43,7 @@ pub use self::{
 };
 pub(crate) use self::{
     cancelling::outlast_reads,
-    entry::{children, shown_headers},
+    entry::{SMALL_PAYLOAD_MAX, children, show_up_to, shown_headers},
     matching::{Matcher, NO_DESTINATION},
     request::unknown_field,
     retrying::{is_retrying, is_unfinished},

@@ -8,7 +8,12 @@ use queuebox_core::{
     message::DeadCode,
     ports::{MessageHistory, Scope, history::HistoryRow},
 };
-use queuebox_engine::condition::{Condition, Subject, first_match};
+use queuebox_engine::{
+    condition::{Condition, Subject, first_match},
+    memory::MemoryLimit,
+};
+
+use super::Entry;
 
 /// The routes that match a topic, with their indexes, up to the first without a condition.
 pub fn candidates<'a>(routes: &'a [Route], topic: Option<&str>) -> impl Iterator<Item = (usize, &'a Route)> {
@@ -100,8 +105,9 @@ impl<'a> Rerouting<'a> {
             if row.parent_id.is_some() || !is_conditional(row, routes) {
                 continue;
             }
-            let Some(entry) = history.entry(Scope::Outbox, row.id).await? else { continue };
-            let subject = Subject::from(&entry.into_message());
+            let entry = Entry::read(history, Scope::Outbox, row.id, MemoryLimit::current().payload_max()).await?;
+            let Some(entry) = entry else { continue };
+            let subject = Subject::from(&entry.entry.into_message());
             let compiled = |(index, route): (usize, &Route)| {
                 let compile = || Condition::compile(route.when.as_deref()?).ok();
                 (index, self.conditions.entry(index).or_insert_with(compile).clone())

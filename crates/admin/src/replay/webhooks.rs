@@ -8,7 +8,7 @@ use queuebox_core::{
     ports::{Admission, MessageHistory, Scope, history::HistoryRow},
     redact::redact,
 };
-use queuebox_engine::inbox::intake::WebhookReplay;
+use queuebox_engine::{inbox::intake::WebhookReplay, memory::MemoryLimit};
 use serde::Serialize;
 
 pub(crate) fn is_refused_webhook(row: &HistoryRow) -> bool {
@@ -41,22 +41,30 @@ impl WebhookCounts {
         id: Uuid,
         includes_rejected: bool,
     ) -> Result<bool, Fault> {
-        let entry = history.entry(Scope::Inbox, id).await?;
+        let entry = history.entry(Scope::Inbox, id, MemoryLimit::current().payload_max()).await?;
         let Some(dead_letter) = entry.filter(|entry| is_refused_webhook(&entry.row)) else { return Ok(false) };
+        if !dead_letter.omitted.is_nothing() {
+            self.refuse(&format!("message {id} is too large for the memory of this process; replay it with more"));
+            return Ok(false);
+        }
         let stored_before = self.stored;
         match webhooks.receive(dead_letter, includes_rejected).await {
             Admission::Stored(_) | Admission::Split { stored: 1.., .. } => self.stored += 1,
             Admission::Duplicate | Admission::Split { duplicates: 1.., .. } => self.repeats += 1,
             Admission::Filtered | Admission::Split { .. } => self.filtered += 1,
             Admission::Refused { reason, .. } => {
-                self.refused += 1;
-                self.first_refusal.get_or_insert_with(|| redact(&reason));
+                self.refuse(&reason);
                 return Ok(false);
             }
             Admission::Failed(fault) => return Err(fault),
         }
         history.discard(Scope::Inbox, &[id]).await?;
         Ok(self.stored > stored_before)
+    }
+
+    fn refuse(&mut self, reason: &str) {
+        self.refused += 1;
+        self.first_refusal.get_or_insert_with(|| redact(reason));
     }
 
     /// The counts in a sentence or two. `None` if the replay had no refused webhook.

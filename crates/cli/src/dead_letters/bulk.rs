@@ -2,13 +2,14 @@
 
 use std::{io::IsTerminal as _, pin::pin};
 
+use anyhow::ensure;
 use clap::Args;
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
 use futures::TryStreamExt as _;
 use queuebox_admin::replay::{self, Verb};
 use serde::Serialize;
 
-use super::{Filters, REASON_MAX, States, TableName, count, open, short};
+use super::{Filters, NEEDS_MEMORY, REASON_MAX, States, TableName, count, open, short};
 use crate::{
     caller::caller,
     output::{Output, Progress, print_json},
@@ -81,12 +82,18 @@ pub(super) async fn export(options: &Export) -> anyhow::Result<()> {
     let (mut lines, mut written) = (pin!(export.lines(&caller())), 0);
     // Lines that go to the terminal show the progress themselves.
     let progress = (!std::io::stdout().is_terminal()).then(|| Progress::of_rows("Exporting", Output::Text));
+    let mut incomplete = 0;
     while let Some(line) = lines.try_next().await? {
-        out!("{line}");
+        out!("{}", line.text);
+        if !line.is_whole {
+            eprintln!("Message {} is too large for this process, so its line has only its size.", line.id);
+            incomplete += 1;
+        }
         written += 1;
         progress.iter().for_each(|progress| progress.at(written));
     }
     drop(progress);
     eprintln!("{} exported.", count(written, "message"));
+    ensure!(incomplete == 0, "the export lacks content of {}. {NEEDS_MEMORY}", count(incomplete, "message"));
     Ok(())
 }

@@ -66,7 +66,7 @@ async fn read(history: &dyn MessageHistory, mark: Mark, since_us: i64) -> anyhow
     };
     let received = match mark {
         Mark::Id(id) => {
-            let entry = history.entry(Scope::Inbox, id).await?;
+            let entry = history.entry(Scope::Inbox, id, 0).await?;
             Found { rows: Vec::from_iter(entry.map(|entry| entry.row)), is_cut: false }
         }
         Mark::CorrelationId(id) => search(Scope::Inbox, id).await?,

@@ -35,8 +35,11 @@ async fn forward<H: StoreHarness>(w: &World<H>, fence: &Fence, inbox_id: Uuid) -
 }
 
 async fn assert_shown<H: StoreHarness>(w: &World<H>, table: Scope, id: Uuid, bytes: &Bytes, format: &Format) {
-    let entry = w.store.entry(table, id).await.unwrap().unwrap();
+    let entry = w.store.entry(table, id, u64::MAX).await.unwrap().unwrap();
     assert_eq!((&entry.bytes, &entry.format, entry.payload.as_str()), (bytes, format, "null"));
+    let unread = w.store.entry(table, id, 0).await.unwrap().unwrap();
+    let size = Some(bytes.len() as u64).filter(|size| *size > 0);
+    assert_eq!((unread.bytes.len(), &unread.format, unread.omitted.payload_bytes), (0, format, size));
 }
 
 /// From the inbox into the outbox, and on into the row of a destination.
@@ -103,7 +106,7 @@ pub async fn a_binary_payload_column_works_without_the_optional_columns<H: Store
         let id = w.insert(Insert::default().with("payload", w.h.dialect().bytes(&bytes))).await;
         let row = w.load(&fence, w.expand(&fence, id, &["a", "b"]).await[0]).await;
         assert_eq!((row.payload, &row.format), (Payload::Loaded(bytes), &format));
-        assert_eq!(w.store.entry(Scope::Outbox, id).await.unwrap().unwrap().format, format);
+        assert_eq!(w.store.entry(Scope::Outbox, id, u64::MAX).await.unwrap().unwrap().format, format);
     }
     let received = admit_one(&w, NewInboxRow { payload: "[\"é\"]".into(), ..message("s", "json") }).await;
     let row = w.load(&fence, forward(&w, &fence, received).await).await;
@@ -137,5 +140,5 @@ pub async fn columns_that_are_added_later_lose_no_content<H: StoreHarness>() {
     w.store = earlier.remove(0);
     assert_shown(&w, Scope::Outbox, child, &bytes, &protobuf()).await;
     earlier.remove(0).erase(Scope::Outbox, &[child], "test").await.unwrap();
-    assert!(current.entry(Scope::Outbox, child).await.unwrap().unwrap().bytes.is_empty());
+    assert!(current.entry(Scope::Outbox, child, u64::MAX).await.unwrap().unwrap().bytes.is_empty());
 }

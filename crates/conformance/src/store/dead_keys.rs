@@ -26,7 +26,7 @@ pub async fn the_first_dead_letters_of_keys_are_found<H: StoreHarness>() {
     assert!(found.iter().all(|dead| dead.is_child == dead.destination.is_some()), "{found:?}");
     assert_eq!(found[0].position.sequence, w.row(ids[0]).await.sequence);
 
-    let died_us = w.store.entry(Scope::Outbox, ids[0]).await.unwrap().unwrap().row.finished_at_us.unwrap();
+    let died_us = w.store.entry(Scope::Outbox, ids[0], u64::MAX).await.unwrap().unwrap().row.finished_at_us.unwrap();
     let age_us = w.store.now_us().await.unwrap() - died_us;
     assert!((0..1_800_000_000).contains(&age_us), "{age_us}");
 }

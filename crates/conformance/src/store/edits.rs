@@ -21,7 +21,7 @@ use super::{
 const HOUR_US: i64 = 3_600_000_000;
 
 async fn entry<H: StoreHarness>(w: &World<H>, table: Scope, id: Uuid) -> HistoryEntry {
-    w.store.entry(table, id).await.unwrap().unwrap()
+    w.store.entry(table, id, u64::MAX).await.unwrap().unwrap()
 }
 
 /// Each failure adds a line, also after a replay. A long column keeps its first and last lines. A table without

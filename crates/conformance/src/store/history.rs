@@ -95,7 +95,10 @@ pub async fn only_finished_rows_lose_their_destination<H: StoreHarness>() {
     for (to, of_dead_child) in [(None, "a"), (Some("b"), "b")] {
         w.store.set_destinations(&all, to).await.unwrap();
         for (id, expected) in all.iter().zip([None, None, Some("a"), Some(of_dead_child), Some("a")]) {
-            assert_eq!(w.store.entry(Scope::Outbox, *id).await.unwrap().unwrap().row.destination.as_deref(), expected);
+            assert_eq!(
+                w.store.entry(Scope::Outbox, *id, u64::MAX).await.unwrap().unwrap().row.destination.as_deref(),
+                expected
+            );
         }
     }
 }
@@ -233,15 +236,41 @@ pub async fn inbox_filters_are_combined<H: StoreHarness>() {
 pub async fn an_entry_is_whole<H: StoreHarness>() {
     let w = World::<H>::start().await;
     let id = w.insert(Insert::key("k").payload(r#"{"n": 42}"#).with("headers", r#"'{"h": "1"}'"#)).await;
-    let entry = w.store.entry(Scope::Outbox, id).await.unwrap().unwrap();
+    let entry = w.store.entry(Scope::Outbox, id, u64::MAX).await.unwrap().unwrap();
     assert_eq!((entry.row.id, entry.row.key.as_deref()), (id, Some("k")));
     let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
     assert_eq!((json(&entry.payload)["n"].as_i64(), json(&entry.headers)["h"].as_str()), (Some(42), Some("1")));
     let id = admit_one(&w, message("s", "k")).await;
-    let entry = w.store.entry(Scope::Inbox, id).await.unwrap().unwrap();
+    let entry = w.store.entry(Scope::Inbox, id, u64::MAX).await.unwrap().unwrap();
     assert_eq!((entry.row.source.as_deref(), json(&entry.payload)["n"].as_i64()), (Some("s"), Some(1)));
-    assert!(w.store.entry(Scope::Inbox, Uuid::new_v4()).await.unwrap().is_none());
-    assert!(w.store.entry(Scope::Outbox, id).await.unwrap().is_none());
+    assert!(w.store.entry(Scope::Inbox, Uuid::new_v4(), u64::MAX).await.unwrap().is_none());
+    assert!(w.store.entry(Scope::Outbox, id, u64::MAX).await.unwrap().is_none());
+}
+
+/// Of a payload or headers above the bound, an entry has the size and none of the content.
+pub async fn an_entry_omits_what_is_too_large<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let payload = format!(r#""{}""#, "x".repeat(5_000));
+    let outbox_id = w.insert(Insert::key("k").payload(&payload).with("headers", r#"'{"h": "1"}'"#)).await;
+    let mut received = message("s", "k");
+    received.payload = payload.clone().into();
+    for (table, id) in [(Scope::Outbox, outbox_id), (Scope::Inbox, admit_one(&w, received).await)] {
+        let whole = w.store.entry(table, id, u64::MAX).await.unwrap().unwrap();
+        let entry = w.store.entry(table, id, 5_000).await.unwrap().unwrap();
+        assert_eq!((entry.payload.as_str(), &entry.headers, &entry.format), ("null", &whole.headers, &whole.format));
+        let size = entry.omitted.payload_bytes.unwrap();
+        // SQL Server sends UTF-16.
+        assert!([5_002, 10_004].contains(&size), "{size}");
+        let fitting = w.store.entry(table, id, size).await.unwrap().unwrap();
+        assert_eq!((&fitting.payload, fitting.omitted.is_nothing()), (&payload, true));
+    }
+
+    let headers = format!(r#"'{{"h": "{}"}}'"#, "x".repeat(1 << 20));
+    let id = w.insert(Insert::key("k").payload("1").with("headers", headers)).await;
+    let entry = w.store.entry(Scope::Outbox, id, 5_000).await.unwrap().unwrap();
+    assert_eq!((entry.payload.as_str(), entry.headers.as_str()), ("1", "{}"));
+    assert!(entry.omitted.header_bytes > Some(1 << 20), "{:?}", entry.omitted);
+    assert!(w.store.entry(Scope::Outbox, id, u64::MAX).await.unwrap().unwrap().headers.len() > 1 << 20);
 }
 
 /// conformance 113, 114: only rows in the named finished states move; they start anew and are due now, behind their time.
@@ -504,7 +533,7 @@ pub async fn search_finds_what_people_know<H: StoreHarness>() {
         let row = Insert { id, key: Some(format!("k{n}")), payload, ..Insert::topic("order.created") };
         ids.push(w.insert(row.with("created_at", w.h.now_plus((n - 10) * MINUTE_US))).await);
     }
-    let search = Search { in_payloads: true, window: 100, limit: 100, ..Search::default() };
+    let search = Search { in_payloads: true, payload_max: u64::MAX, window: 100, limit: 100, ..Search::default() };
     let found = async |search: Search| {
         let result = w.store.search(Scope::Outbox, &search).await.unwrap();
         assert_eq!(result.next, None, "{search:?}");

@@ -227,7 +227,7 @@ pub async fn delay_and_publish_time<H: StoreHarness>() {
     let w = World::<H>::start().await;
     let first = admit_one(&w, message("s", "now")).await;
     let now_us = {
-        let row = w.store.entry(queuebox_core::ports::Scope::Inbox, first).await.unwrap().unwrap();
+        let row = w.store.entry(queuebox_core::ports::Scope::Inbox, first, u64::MAX).await.unwrap().unwrap();
         row.row.created_at_us
     };
     let with = |key: &str, delay_us, published_at_us| NewInboxRow { delay_us, published_at_us, ..message("s", key) };

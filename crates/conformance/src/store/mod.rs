@@ -346,6 +346,7 @@ macro_rules! store_tests {
             inbox_filters_are_combined
             search_finds_what_people_know
             an_entry_is_whole
+            an_entry_omits_what_is_too_large
             requeue_moves_finished_rows_only
             requeue_spares_expanded_parents
             finished_rows_are_expanded_once

@@ -43,12 +43,12 @@ pub async fn erased_rows_stay_erased<H: StoreHarness>() {
     assert_eq!(w.settle(&fence, &late).await.len(), 2, "outcomes are lost");
     assert!(w.store.requeue(Scope::Outbox, &erased, &[State::Sent, State::Dead]).await.unwrap().is_empty());
     for id in erased {
-        let entry = w.store.entry(Scope::Outbox, id).await.unwrap().unwrap();
+        let entry = w.store.entry(Scope::Outbox, id, u64::MAX).await.unwrap().unwrap();
         assert!(entry.row.is_erased() && w.row(id).await.is_unclaimed());
         assert_eq!(entry.row.last_error.as_ref(), Some(&marks("o'neil")[usize::from(id != delivered)]));
         assert_eq!([&entry.payload, &entry.headers, &entry.failed_attempts.unwrap_or_default()], ["{}", "{}", ""]);
     }
-    assert!(w.store.entry(Scope::Outbox, other).await.unwrap().unwrap().payload.contains("Ada"));
+    assert!(w.store.entry(Scope::Outbox, other, u64::MAX).await.unwrap().unwrap().payload.contains("Ada"));
 
     let received = |key: &str, headers: Value| NewInboxRow {
         aggregate_id: Some("ada".into()),
@@ -77,7 +77,7 @@ pub async fn erased_rows_stay_erased<H: StoreHarness>() {
         (Scope::Outbox, forwards[0].outbox_id, &kept[0]),
     ];
     for (table, id, headers) in rows {
-        let entry = w.store.entry(table, id).await.unwrap().unwrap();
+        let entry = w.store.entry(table, id, u64::MAX).await.unwrap().unwrap();
         assert!(entry.row.is_erased() && entry.row.finished_at_us.is_some());
         assert_eq!((entry.payload.as_str(), entry.format), ("{}", Format::Json));
         assert_eq!(&serde_json::from_str::<Value>(&entry.headers).unwrap(), headers);
@@ -125,7 +125,7 @@ pub async fn undelivered_rows_are_counted_up_to_a_bound<H: StoreHarness>() {
     let of_ada = UndeliveredFilter { key: Some("ada".into()), up_to, ..UndeliveredFilter::default() };
     assert_eq!(count(Scope::Outbox, of_ada.clone()).await.0, "1 pending a, 1 pending b");
     let group = w.store.undelivered(Scope::Outbox, &of_ada).await.unwrap().remove(0);
-    let row = w.store.entry(Scope::Outbox, group.example).await.unwrap().unwrap().row;
+    let row = w.store.entry(Scope::Outbox, group.example, u64::MAX).await.unwrap().unwrap().row;
     assert!(copies.contains(&row.id) && row.topic == group.topic);
     let recent =
         UndeliveredFilter { created_after_us: Some(row.created_at_us - HOUR_US), ..UndeliveredFilter::default() };

@@ -41,7 +41,7 @@ async fn dead_letters<H: StoreHarness>(w: &World<H>, table: Scope) -> Vec<Uuid> 
     let filter = HistoryFilter { states: vec![State::Dead], ..HistoryFilter::default() };
     let page = w.store.page(table, &filter, Direction::OldestFirst, None, 100).await.unwrap();
     for row in &page {
-        assert!(w.store.entry(table, row.id).await.unwrap().is_some());
+        assert!(w.store.entry(table, row.id, u64::MAX).await.unwrap().is_some());
     }
     page.iter().map(|row| row.id).collect()
 }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     Fault,
-    message::{Consumption, Format, OutboxRow, State},
+    message::{Consumption, Format, OutboxRow, Payload, State},
     tables::Attributes,
 };
 
@@ -136,6 +136,31 @@ impl HistoryRow {
     }
 }
 
+/// The sizes of the parts of a row that were too large to be read. `None` for a part that was read.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Omitted {
+    /// Of the payload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload_bytes: Option<u64>,
+    /// Of the headers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub header_bytes: Option<u64>,
+}
+
+impl Omitted {
+    /// Whether the whole row was read.
+    pub fn is_nothing(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// The largest headers that are read next to a payload of up to `payload_max` bytes. Their share is small, because
+/// they are parsed. Headers that a worker would send are always read.
+pub fn headers_max(payload_max: u64) -> u64 {
+    (payload_max / 16).max(crate::headers::BYTES_MAX as u64)
+}
+
 /// A row with payload and headers, both as JSON text.
 #[derive(Debug, Clone)]
 pub struct HistoryEntry {
@@ -157,16 +182,23 @@ pub struct HistoryEntry {
     pub attributes: Attributes,
     /// Outbox: `headers` together with the columns that are sent as headers, if those are not in it already.
     pub headers_with_columns: Option<String>,
+    /// What was not read. Its fields above are those of a row without payload or headers.
+    pub omitted: Omitted,
 }
 
 impl HistoryEntry {
     /// The message of an outbox row, as a worker would read it if it were inserted again.
     pub fn into_message(self) -> OutboxRow {
         let payload = if self.format == Format::Json { self.payload.into() } else { self.bytes };
-        OutboxRow {
+        let headers = match self.omitted.header_bytes {
+            // As the stores hand them to a worker.
+            Some(_) => "too large".to_owned(),
+            None => self.headers_with_columns.unwrap_or(self.headers),
+        };
+        let mut message = OutboxRow {
             key: self.row.key.filter(|key| !key.is_empty()),
             format: self.format,
-            headers: self.headers_with_columns.unwrap_or(self.headers),
+            headers,
             attributes: self.attributes,
             trace_parent: self.trace_parent,
             created_at_us: self.row.created_at_us,
@@ -175,7 +207,11 @@ impl HistoryEntry {
                 self.row.topic.unwrap_or_default(),
                 payload,
             )
+        };
+        if let Some(size) = self.omitted.payload_bytes {
+            message.payload = Payload::TooLarge(size);
         }
+        message
     }
 }
 
@@ -302,6 +338,8 @@ pub struct Search {
     pub text: String,
     /// Also rows whose payload contains the text.
     pub in_payloads: bool,
+    /// A store that searches in the memory of this process skips larger payloads, and headers above [`headers_max`].
+    pub payload_max: u64,
     /// In one of these states; empty = any.
     pub states: Vec<State>,
     /// Go on here; `None` = with the newest row.
@@ -332,7 +370,7 @@ impl Search {
         let holds = |json: &str| without_blanks(json).to_lowercase().contains(&text);
         entry.trace_parent.as_deref().is_some_and(holds)
             || holds(&entry.headers)
-            || (self.in_payloads && holds(&entry.payload))
+            || (self.in_payloads && entry.omitted.payload_bytes.is_none() && holds(&entry.payload))
     }
 }
 
@@ -397,8 +435,8 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// Reads rows without their payloads, and without waiting for locks.
     async fn waiting_rows(&self, query: WaitingQuery<'_>) -> Result<Vec<WaitingRow>, Fault>;
 
-    /// One row whole.
-    async fn entry(&self, table: Scope, id: Uuid) -> Result<Option<HistoryEntry>, Fault>;
+    /// One row with its content. Of a payload above `payload_max` and headers above [`headers_max`], only the size is read.
+    async fn entry(&self, table: Scope, id: Uuid, payload_max: u64) -> Result<Option<HistoryEntry>, Fault>;
 
     /// The newest rows in one of `states`, or in any if that is empty, each with its place. [`search`](Self::search) reads
     /// them. A store whose indexes have another order than that of pages uses that one.
@@ -424,13 +462,14 @@ pub trait MessageHistory: Send + Sync + 'static {
                 .max(1);
         let rows = self.newest(table, &search.states, search.after, window).await?;
         let is_last = rows.len() < window as usize;
+        let payload_max = if search.in_payloads { search.payload_max } else { 0 };
         let (mut result, mut read) = (SearchResult::default(), 0);
         let mut rows = rows.into_iter();
         while let Some((cursor, row)) = rows.next() {
             let place = (cursor, row.created_at_us);
             let is_meant = search.names(&row) || {
                 read += 1;
-                self.entry(table, row.id).await?.is_some_and(|entry| search.is_in(&entry))
+                self.entry(table, row.id, payload_max).await?.is_some_and(|entry| search.is_in(&entry))
             };
             if is_meant {
                 result.rows.push(row);

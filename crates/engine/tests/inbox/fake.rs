@@ -426,7 +426,7 @@ impl MessageHistory for FakeLedger {
         unreachable!("only users replay rows")
     }
 
-    async fn entry(&self, _: Scope, _: Uuid) -> Result<Option<HistoryEntry>, Fault> {
+    async fn entry(&self, _: Scope, _: Uuid, _: u64) -> Result<Option<HistoryEntry>, Fault> {
         unimplemented!("not used here")
     }
 

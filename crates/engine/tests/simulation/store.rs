@@ -487,7 +487,7 @@ impl MessageHistory for Line {
         unreachable!("only users replay rows")
     }
 
-    async fn entry(&self, _: Scope, _: Uuid) -> Result<Option<HistoryEntry>, Fault> {
+    async fn entry(&self, _: Scope, _: Uuid, _: u64) -> Result<Option<HistoryEntry>, Fault> {
         Ok(None)
     }
 

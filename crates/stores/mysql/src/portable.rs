@@ -48,6 +48,12 @@ impl Portable for MysqlStore {
         ("committed", ""),
         ("document", "{1}"),
         ("binary", "{1}"),
+        // MySQL returns JSON whose text exceeds `max_allowed_packet` as an empty text, with only a warning.
+        (
+            "document_size",
+            "CAST(COALESCE(NULLIF(OCTET_LENGTH({1}), 0), -JSON_VALID({1}) * CAST(@@max_allowed_packet AS SIGNED)) AS SIGNED)",
+        ),
+        ("binary_size", "CAST(OCTET_LENGTH({1}) AS SIGNED)"),
         ("as_json", "{1}"),
         ("from_hex", "UNHEX({1})"),
         ("word", "'{1}'"),

@@ -54,6 +54,8 @@ impl Portable for PostgresStore {
         ("committed", ""),
         ("document", "{readable {1}}"),
         ("binary", "{1}::bytea"),
+        ("document_size", "octet_length({1}::text)::bigint"),
+        ("binary_size", "octet_length({1}::bytea)::bigint"),
         ("as_json", "{1}::text::jsonb"),
         ("from_hex", "decode({1}, 'hex')"),
         ("word", "'{1}'"),

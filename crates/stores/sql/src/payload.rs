@@ -25,6 +25,14 @@ pub(crate) fn format_of(declared: Format, bytes: &[u8]) -> Format {
     }
 }
 
+/// The format of a payload that is not empty, and too large to be read.
+pub(crate) fn format_of_unread(declared: Format) -> Format {
+    match declared {
+        Format::Bytes(Some(text)) if text == UNTYPED => Format::Bytes(None),
+        known => known,
+    }
+}
+
 /// A payload and its format as the engine gets them.
 pub(crate) fn checked(payload: Payload, declared: Format) -> (Payload, Format) {
     match &payload {

@@ -11,6 +11,8 @@
 //!   `{through INDEX}` does the same, and names the index on every server that takes hints.
 //! - `{committed}`, behind a table: reads only committed rows, and skips those that it would have to wait for.
 //! - `{document X}` and `{binary X}`: a text of any length for [`Cells::text`], and a value for [`Cells::binary`].
+//! - `{document_size X}` and `{binary_size X}`: their bytes as the driver gets them, for [`Cells::bigint`]. If the server
+//!   cannot send the value, the size is the negative of the server's limit.
 //! - `{as_json X}` and `{from_hex X}`: a text as the value of a JSON column, and the bytes that its digits stand for.
 //! - `{as_int X}`: a value for [`Cells::int`].
 //! - `{of_key}` and `{key_order}`: the condition and the order that lead to the index of keys. Each parameter is the key.

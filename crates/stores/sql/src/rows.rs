@@ -6,7 +6,7 @@ use queuebox_core::{
     message::{Consumption, DeadCode, Format, OutboxRow, Payload, PushRow, State},
     ports::{
         erasure::ERASED_PREFIX,
-        history::{HistoryCursor, HistoryEntry, HistoryRow},
+        history::{HistoryCursor, HistoryEntry, HistoryRow, Omitted, headers_max},
         inbox::StoredMessage,
         outbox::{DeadLetter, FoundRow},
     },
@@ -216,15 +216,24 @@ pub fn history_row<C: Cells>(cells: &mut C) -> Result<HistoryRow, C::Error> {
     })
 }
 
-/// The columns of [`history_row`], then `{payload_format}`, `{payload_bytes}`, `{payload_text}`, `headers`, `trace_parent`,
-/// `failed_attempts`, the attributes and `{copied_headers}`.
-pub fn history_entry<C: Cells>(cells: &mut C) -> Result<HistoryEntry, C::Error> {
+/// The columns of [`history_row`], then the sizes of payload and headers, `{payload_format}`, `{payload_bytes}`,
+/// `{payload_text}`, `headers`, `trace_parent`, `failed_attempts`, the attributes and `{copied_headers}`.
+pub fn history_entry<C: Cells>(cells: &mut C, payload_max: u64) -> Result<HistoryEntry, C::Error> {
     let row = history_row(cells)?;
+    let omitted = Omitted {
+        payload_bytes: omitted_size(cells.bigint()?, payload_max),
+        header_bytes: omitted_size(cells.bigint()?, headers_max(payload_max)),
+    };
     let (declared, bytes, text) = (payload::declared(cells.text()?), cells.binary()?, cells.text()?);
     // A text whose content type is not JSON is shown as bytes are.
     let bytes = bytes.or_else(|| text.as_ref().filter(|_| !declared.is_json()).map(|text| text.clone().into_bytes()));
-    let format = bytes.as_ref().map_or(Format::Json, |bytes| payload::format_of(declared, bytes));
+    let format = match &bytes {
+        _ if omitted.payload_bytes.is_some() => payload::format_of_unread(declared),
+        Some(bytes) => payload::format_of(declared, bytes),
+        None => Format::Json,
+    };
     let (text, bytes) = match bytes {
+        _ if omitted.payload_bytes.is_some() => (None, Vec::new()),
         Some(bytes) if format == Format::Json => (String::from_utf8(bytes).ok(), Vec::new()),
         Some(bytes) => (None, bytes),
         None => (text, Vec::new()),
@@ -233,14 +242,20 @@ pub fn history_entry<C: Cells>(cells: &mut C) -> Result<HistoryEntry, C::Error> 
         payload: text.unwrap_or_else(|| "null".to_owned()),
         format,
         bytes: bytes.into(),
-        headers: cells.text()?.unwrap_or_else(|| "{}".to_owned()),
+        headers: cells.text()?.filter(|_| omitted.header_bytes.is_none()).unwrap_or_else(|| "{}".to_owned()),
         trace_parent: cells.text()?,
         failed_attempts: cells.text()?,
         attributes: Attributes::read(|_| cells.text())?,
         // A copy has the columns of its parent in its headers, and only defaults in its own columns.
         headers_with_columns: cells.text()?.filter(|_| row.parent_id.is_none()),
+        omitted,
         row,
     })
+}
+
+/// Returns the `{document_size}` of a value that is above `max`, or that the server does not hand out.
+fn omitted_size(size: Option<i64>, max: u64) -> Option<u64> {
+    size.filter(|size| *size < 0 || size.unsigned_abs() > max).map(i64::unsigned_abs)
 }
 
 /// Reads the word in the column `consumption`.

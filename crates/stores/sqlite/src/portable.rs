@@ -50,6 +50,8 @@ impl Portable for SqliteStore {
         ("committed", ""),
         ("document", "{1}"),
         ("binary", "{1}"),
+        ("document_size", "octet_length({1})"),
+        ("binary_size", "octet_length({1})"),
         ("as_json", "{1}"),
         ("from_hex", "unhex({1})"),
         ("word", "'{1}'"),

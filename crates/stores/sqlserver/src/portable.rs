@@ -46,6 +46,8 @@ impl Portable for SqlServerStore {
         ("committed", "{read}"),
         ("document", "CONVERT(NVARCHAR(MAX), {1})"),
         ("binary", "{as_bytes {1}}"),
+        ("document_size", "CONVERT(BIGINT, DATALENGTH({document {1}}))"),
+        ("binary_size", "CONVERT(BIGINT, DATALENGTH({binary {1}}))"),
         ("as_json", "{1}"),
         ("from_hex", "CONVERT(VARBINARY(MAX), {1}, 2)"),
         ("word", "N'{1}'"),

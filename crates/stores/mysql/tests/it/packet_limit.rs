@@ -1,7 +1,7 @@
 //! Payloads that the server accepts, but cannot return.
 
 use queuebox_conformance::store::{Insert, StoreHarness as _};
-use queuebox_core::message::Payload;
+use queuebox_core::{message::Payload, ports::Scope};
 use queuebox_testkit::private_mysql;
 
 use crate::harness::world;
@@ -20,5 +20,8 @@ async fn a_payload_above_the_limit_is_unreadable_on_private_mysql() {
             Payload::Unreadable(reason) => assert!(!is_enough && reason.contains("max_allowed_packet"), "{reason}"),
             other => panic!("{other:?}"),
         }
+        let entry = w.store.entry(Scope::Outbox, id, u64::MAX).await.unwrap().unwrap();
+        let expected = if is_enough { (100_000, None) } else { ("null".len(), Some(65_536)) };
+        assert_eq!((entry.payload.len(), entry.omitted.payload_bytes), expected);
     }
 }

@@ -28,6 +28,6 @@ async fn bytes_in_a_database_without_an_encoding_harm_only_their_row() {
     let payloads: Vec<_> = w.queue(&fence, "é").await.into_iter().map(|row| row.payload).collect();
     let unreadable = |column: &str| Payload::Unreadable(format!("the {column} is not UTF-8 text"));
     assert_eq!(payloads, [unreadable("payload"), unreadable("topic"), Payload::Loaded("\"é\"".into())]);
-    assert_eq!(w.store.entry(Scope::Outbox, ids[0]).await.unwrap().unwrap().payload, "\"\u{FFFD}\"");
+    assert_eq!(w.store.entry(Scope::Outbox, ids[0], u64::MAX).await.unwrap().unwrap().payload, "\"\u{FFFD}\"");
     w.h.server.psql(&other, &format!("DROP DATABASE {name} WITH (FORCE)")).await;
 }

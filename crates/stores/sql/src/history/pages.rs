@@ -5,7 +5,9 @@ use queuebox_core::{
     message::State,
     ports::{
         Scope,
-        history::{Direction, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Place, Select, Selected},
+        history::{
+            Direction, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Place, Select, Selected, headers_max,
+        },
     },
 };
 
@@ -15,6 +17,7 @@ use crate::{
     portable::{Decoder, Execution, Portable, Statement, Value, in_dialect},
     refresh::find_new_columns,
     rows::{Cells, history_entry, history_row},
+    template::fill,
 };
 
 /// The most rows of a selection, where the driver holds each of them as an object.
@@ -34,20 +37,27 @@ pub(crate) const INBOX_ROW: &str = "
        {as_int i.{i.attempt}}, {as_int i.{i.crashes}}, i.{i.last_error}, {as_time i.{i.created_at}}, {as_time i.{i.scheduled_at}},
        {as_time i.{i.processed_at}}";
 
-/// The further columns of [`history_entry`].
-const OUTBOX_CONTENT: &str = "
-       {readable {payload_format o}}, {binary {payload_bytes o}}, {document {payload_text o}}, {document o.{o.headers}},
-       {readable o.{o.trace_parent}},
+/// The first further columns of [`history_entry`], for the table `{t}`. The parameters are the largest payload, twice, and
+/// the largest headers.
+const CONTENT: &str = "
+       COALESCE({binary_size {payload_bytes {t}}}, {document_size {payload_text {t}}}), {document_size {t}.{{t}.headers}},
+       {readable {payload_format {t}}},
+       CASE WHEN {binary_size {payload_bytes {t}}} <= {?} THEN {binary {payload_bytes {t}}} END,
+       CASE WHEN {document_size {payload_text {t}}} <= {?} THEN {document {payload_text {t}}} END,
+       CASE WHEN {document_size {t}.{{t}.headers}} <= {?} THEN {document {t}.{{t}.headers}} END,
+       {readable {t}.{{t}.trace_parent}},";
+
+/// The last ones. Headers that are too large to be sent, even as UTF-16, get no columns.
+const OUTBOX_DETAILS: &str = "
        COALESCE({document o.{o.failed_attempts}}, ''), --if o.failed_attempts
        NULL, --unless o.failed_attempts
        {attributes {readable o.{o.*}}},
-       {document ({copied_headers o})} --if header_columns
+       CASE WHEN COALESCE({document_size o.{o.headers}}, 0) <= 2097152 THEN {document ({copied_headers o})} END --if header_columns
        NULL --unless header_columns
 ";
 
-const INBOX_CONTENT: &str = "
-       {readable {payload_format i}}, {binary {payload_bytes i}}, {document {payload_text i}}, {document i.{i.headers}},
-       {readable i.{i.trace_parent}}, NULL, {attributes NULL}, NULL
+const INBOX_DETAILS: &str = "
+       NULL, {attributes NULL}, NULL
 ";
 
 /// Returns the columns of [`history_row`] as a template for this store.
@@ -133,14 +143,24 @@ pub async fn page<S: HistoryStore>(
 }
 
 /// Implements [`MessageHistory::entry`](queuebox_core::ports::MessageHistory::entry).
-pub async fn entry<S: HistoryStore>(store: &S, table: Scope, id: Uuid) -> Result<Option<HistoryEntry>, Fault> {
+pub async fn entry<S: HistoryStore>(
+    store: &S,
+    table: Scope,
+    id: Uuid,
+    payload_max: u64,
+) -> Result<Option<HistoryEntry>, Fault> {
     find_new_columns(store).await?;
     let (name, alias) = name_and_alias(table);
-    let (row, content) = if table == Scope::Outbox { (OUTBOX_ROW, OUTBOX_CONTENT) } else { (INBOX_ROW, INBOX_CONTENT) };
-    let text =
-        format!("SELECT {row},{content}  FROM {name} {alias} {{committed}} WHERE {} = {{?}}", column(table, "id"));
-    let statement = Statement::new::<S>(&text, [Value::Id(id)]).run_as(Execution::Prepared);
-    Ok(store.rows(Entries, statement).await?.pop())
+    let (row, details) = if table == Scope::Outbox { (OUTBOX_ROW, OUTBOX_DETAILS) } else { (INBOX_ROW, INBOX_DETAILS) };
+    let content = fill(CONTENT, &[("t", alias)]);
+    let text = format!(
+        "SELECT {row},{content}{details}  FROM {name} {alias} {{committed}} WHERE {} = {{?}}",
+        column(table, "id")
+    );
+    let number = |bytes: u64| Value::Number(i64::try_from(bytes).unwrap_or(i64::MAX));
+    let values = [number(payload_max), number(payload_max), number(headers_max(payload_max)), Value::Id(id)];
+    let statement = Statement::new::<S>(&text, values).run_as(Execution::Prepared);
+    Ok(store.rows(Entries { payload_max }, statement).await?.pop())
 }
 
 /// Returns the query for up to `limit` [places](place) of rows, in the order of their first delivery.
@@ -184,13 +204,15 @@ impl Decoder for Rows {
     }
 }
 
-struct Entries;
+struct Entries {
+    payload_max: u64,
+}
 
 impl Decoder for Entries {
     type Row = HistoryEntry;
 
     fn decode<C: Cells>(&self, cells: &mut C) -> Result<Self::Row, C::Error> {
-        history_entry(cells)
+        history_entry(cells, self.payload_max)
     }
 }
 

@@ -36,8 +36,8 @@ macro_rules! impl_message_history {
                     $crate::dead_keys::read(self, keys).await
                 }
 
-                async fn entry(&self, table: ports::Scope, id: Id) -> Outcome<Option<history::HistoryEntry>> {
-                    $crate::history::entry(self, table, id).await
+                async fn entry(&self, table: ports::Scope, id: Id, payload_max: u64) -> Outcome<Option<history::HistoryEntry>> {
+                    $crate::history::entry(self, table, id, payload_max).await
                 }
 
                 async fn requeue(&self, table: ports::Scope, ids: &[Id], states: &[message::State]) -> Outcome<Vec<Id>> {

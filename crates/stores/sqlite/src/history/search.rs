@@ -8,7 +8,7 @@ use queuebox_core::{
     message::State,
     ports::{
         Scope,
-        history::{HistoryCursor, HistoryRow, Search, SearchResult},
+        history::{HistoryCursor, HistoryRow, Search, SearchResult, headers_max},
     },
 };
 use queuebox_sql::{
@@ -19,16 +19,16 @@ use sqlx::sqlite::SqliteRow;
 
 use crate::{SqliteStore, classify, row_reader::RowReader, ticks};
 
-/// `?4` text, `?5` whether payloads count, `?7` the text for JSON.
+/// `?4` text, `?5` whether payloads count, `?7` the text for JSON, `?8` the largest payload, `?9` the largest headers.
 const OUTBOX_MATCH: &str = r#"(?4 = '' OR instr(o.{o.id}, lower(?4)) = 1
     OR instr(lower(concat_ws(char(10), o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.last_error}, o.{o.trace_parent})), lower(?4))
-    OR instr(lower(replace(o.{o.headers}, '": ', '":')), lower(?7))
-    OR (?5 AND instr(lower(replace(o.{o.payload}, '": ', '":')), lower(?7))))"#;
+    OR (octet_length(o.{o.headers}) <= ?9 AND instr(lower(replace(o.{o.headers}, '": ', '":')), lower(?7)))
+    OR (?5 AND octet_length(o.{o.payload}) <= ?8 AND instr(lower(replace(o.{o.payload}, '": ', '":')), lower(?7))))"#;
 const INBOX_MATCH: &str = r#"(?4 = '' OR instr(i.{i.id}, lower(?4)) = 1
     OR instr(lower(concat_ws(char(10), i.{i.topic}, i.{i.aggregate_id}, i.{i.source}, i.{i.event_type}, i.{i.idempotency_key},
                              i.{i.last_error}, i.{i.trace_parent})), lower(?4))
-    OR instr(lower(replace(i.{i.headers}, '": ', '":')), lower(?7))
-    OR (?5 AND instr(lower(replace(i.{i.payload}, '": ', '":')), lower(?7))))"#;
+    OR (octet_length(i.{i.headers}) <= ?9 AND instr(lower(replace(i.{i.headers}, '": ', '":')), lower(?7)))
+    OR (?5 AND octet_length(i.{i.payload}) <= ?8 AND instr(lower(replace(i.{i.payload}, '": ', '":')), lower(?7))))"#;
 
 /// The way through a table. A place in it is a number and an id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,16 +52,19 @@ impl Order {
         }
     }
 
-    /// The newest `?3` rows behind the place `?1`, `?2`.
+    /// The places of the newest `?3` rows behind the place `?1`, `?2`. With their content, SQLite would copy each payload
+    /// to sort it.
     fn window(self, table: Scope, states: &[State], is_first: bool) -> String {
         let (from, _) = name_and_alias(table);
         let (state, created, id) = match table {
             Scope::Outbox => ("{o.state}", "{o.created_at}", "{o.id}"),
             Scope::Inbox => ("{i.state}", "{i.created_at}", "{i.id}"),
         };
+        let sequence = if table == Scope::Outbox { ", {o.sequence}" } else { "" };
+        let places = format!("SELECT rowid AS place, {created}, {id}{sequence} FROM {from}");
         let column = match self {
             Self::Insertion => {
-                return format!("SELECT rowid AS place, * FROM {from} WHERE rowid < ?1 ORDER BY rowid DESC LIMIT ?3");
+                return format!("{places} WHERE rowid < ?1 ORDER BY rowid DESC LIMIT ?3");
             }
             Self::Time => created,
             Self::Sequence => "{o.sequence}",
@@ -71,7 +74,7 @@ impl Order {
         // Literals, so that the indexes of one state serve.
         let of_state = |one: &State| {
             let one = one.as_str();
-            format!("SELECT * FROM (SELECT rowid AS place, * FROM {from} WHERE {state} = '{one}' {behind} {order})")
+            format!("SELECT * FROM ({places} WHERE {state} = '{one}' {behind} {order})")
         };
         let each: Vec<String> = states.iter().map(of_state).collect();
         format!("SELECT * FROM ({}) {order}", each.join(" UNION ALL "))
@@ -81,26 +84,27 @@ impl Order {
 impl SqliteStore {
     pub(super) async fn look_for(&self, table: Scope, search: &Search) -> Result<SearchResult, Fault> {
         let columns = row_columns::<Self>(table);
-        let (_, t) = name_and_alias(table);
+        let (from, t) = name_and_alias(table);
         let (state, created, id, sequence, is_meant) = match table {
-            Scope::Outbox => ("{o.state}", "{o.created_at}", "{o.id}", "o.{o.sequence}", OUTBOX_MATCH),
+            Scope::Outbox => ("{o.state}", "{o.created_at}", "{o.id}", "w.{o.sequence}", OUTBOX_MATCH),
             Scope::Inbox => ("{i.state}", "{i.created_at}", "{i.id}", "0", INBOX_MATCH),
         };
         let way = Order::of(table, &search.states);
         let window = way.window(table, &search.states, search.after.is_none());
         let order = match way {
-            Order::Insertion => format!("{t}.place DESC"),
-            Order::Time => format!("{t}.{created} DESC, {t}.{id} DESC"),
-            Order::Sequence => format!("{sequence} DESC, {t}.{id} DESC"),
+            Order::Insertion => "w.place DESC".to_owned(),
+            Order::Time => format!("w.{created} DESC, w.{id} DESC"),
+            Order::Sequence => format!("{sequence} DESC, w.{id} DESC"),
         };
         let states: Vec<_> = search.states.iter().map(|state| format!("'{}'", state.as_str())).collect();
         let states =
             if states.is_empty() { String::new() } else { format!("{t}.{state} IN ({}) AND", states.join(", ")) };
         let found = format!(
-            "SELECT {columns}, {t}.place FROM ({window}) AS {t} WHERE {states} {is_meant} ORDER BY {order} LIMIT ?6"
+            "SELECT {columns}, w.place FROM ({window}) AS w CROSS JOIN {from} AS {t} ON {t}.rowid = w.place
+              WHERE {states} {is_meant} ORDER BY {order} LIMIT ?6"
         );
         let end = format!(
-            "SELECT {t}.place, {t}.{created}, {t}.{id}, {sequence} FROM ({window}) AS {t} ORDER BY {order} LIMIT 1 OFFSET ?3 - 1"
+            "SELECT w.place, w.{created}, w.{id}, {sequence} FROM ({window}) AS w ORDER BY {order} LIMIT 1 OFFSET ?3 - 1"
         );
         let after_id = search.after.map_or_else(String::new, |place| place.id.to_string());
         let rows = i64::from(search.window.max(1));
@@ -120,6 +124,8 @@ impl SqliteStore {
             .bind(search.in_payloads)
             .bind(i64::from(search.limit.max(1)) + 1)
             .bind(search.in_json())
+            .bind(i64::try_from(search.payload_max).unwrap_or(i64::MAX))
+            .bind(i64::try_from(headers_max(search.payload_max)).unwrap_or(i64::MAX))
             .fetch_all(session.connection())
             .await
             .map_err(|error| classify(&error))?;

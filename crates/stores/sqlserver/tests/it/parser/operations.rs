@@ -116,7 +116,7 @@ async fn list_rows(store: &SqlServerStore, table: Scope) {
     store.newest(table, &[State::Sent], cursor, 1).await.ok();
     let after = Some(Place { number: 0, id: Uuid::nil() });
     store.select(table, &Select { filter, without_parents: true, after, limit: 1 }).await.ok();
-    store.entry(table, Uuid::nil()).await.ok();
+    store.entry(table, Uuid::nil(), u64::MAX).await.ok();
     store.count_failed(table, 1).await.ok();
     store.count_expired(1).await.ok();
     let filter =
