@@ -4,15 +4,25 @@
 //! fails while the library still closes its bootstrap connection, it misses that moment, and tries only that address
 //! for ever. No setting prevents this, so such a client is replaced.
 //!
-//! An ordinary outage must replace none: a new producer cannot fence the requests of the old one, and a new consumer
-//! makes its group wait for the old one.
+//! An ordinary outage or a slow broker must replace none: a new producer cannot fence the requests of the old one, and a
+//! new consumer makes its group wait for the old one. A broker responds to each connection in order, so it may respond
+//! to new clients while an old one waits. So only a client [without a connection](found_no_broker) can be stuck.
 
 use std::time::{Duration, Instant};
+
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 
 /// A healthy client gives up a silent connection after 20 seconds, and connects again within 10 more.
 const PROOF: Duration = Duration::from_secs(35);
 
-/// The time since which new clients reach a cluster that does not respond to an older one.
+/// Whether a request for metadata that began at `asked_at` has found no connection in all of its `wait`.
+///
+/// With a connection, it times out instead. If that connection breaks, it has this code too, but fails early.
+pub(crate) fn found_no_broker(error: &KafkaError, asked_at: Instant, wait: Duration) -> bool {
+    error.rdkafka_error_code() == Some(RDKafkaErrorCode::BrokerTransportFailure) && asked_at.elapsed() >= wait
+}
+
+/// The time since which new clients reach a cluster to which an older one has no connection.
 #[derive(Debug, Default)]
 pub(crate) struct Suspicion(Option<Instant>);
 

@@ -36,6 +36,7 @@ use crate::{
     client::{DropElsewhere, Fingerprint, log, overrides, properties},
     config::{Compression, DestinationConfig},
     fault::{KafkaFault, Undelivered, reason_of},
+    stuck::found_no_broker,
     token::{self, Tokens},
 };
 
@@ -407,14 +408,18 @@ impl Producers {
         answer.await.unwrap_or_else(|_| Err(self.link.unreachable(&self.servers, "the runtime is stopping")))
     }
 
-    /// Whether the cluster responds to each producer within `wait`. They all have connections of their own.
-    pub(super) async fn all_get_responses(self: &Arc<Self>, topic: Option<&str>, wait: Duration) -> bool {
+    /// Whether one of the producers connects to no broker within `wait`. They all have connections of their own.
+    pub(super) async fn one_finds_no_broker(self: &Arc<Self>, topic: Option<&str>, wait: Duration) -> bool {
         let (producers, topic) = (self.clone(), topic.map(str::to_owned));
         let asking = tokio::task::spawn_blocking(move || {
-            let gets_response = |it: &PolledProducer| it.client().fetch_metadata(topic.as_deref(), wait).is_ok();
-            producers.ordinary().all(gets_response) && producers.runs.with_open(gets_response).unwrap_or(true)
+            let finds_none = |producer: &PolledProducer| {
+                let asked_at = std::time::Instant::now();
+                let metadata = producer.client().fetch_metadata(topic.as_deref(), wait);
+                metadata.is_err_and(|error| found_no_broker(&error, asked_at, wait))
+            };
+            producers.ordinary().any(finds_none) || producers.runs.with_open(finds_none).unwrap_or(false)
         });
-        asking.await.unwrap_or(true)
+        asking.await.unwrap_or(false)
     }
 
     /// The producers that send no runs.

@@ -7,12 +7,14 @@ use std::{
 
 use queuebox_core::ports::Destination as _;
 
-use super::{ASK_MAX, KafkaDestination, producer::Producers};
+use super::{KafkaDestination, producer::Producers};
 use crate::{config::DestinationConfig, stuck::Suspicion};
 
 const PAUSE: Duration = Duration::from_secs(5);
+/// A producer whose requests time out closes its connection each time. This outlasts its longest pause before the next.
+const CONNECTION_WAIT: Duration = Duration::from_secs(12);
 
-/// Starts to watch, unless that is happening already. It ends when the cluster responds to all of the producers.
+/// Starts to watch, unless that is happening already. It ends when each of the producers has had a connection.
 pub(super) fn start(producers: &Arc<Producers>, config: &DestinationConfig) {
     if !producers.is_watched.swap(true, Ordering::AcqRel) {
         tokio::spawn(watch(Arc::downgrade(producers), config.clone()));
@@ -21,10 +23,10 @@ pub(super) fn start(producers: &Arc<Producers>, config: &DestinationConfig) {
 
 async fn watch(producers: Weak<Producers>, config: DestinationConfig) {
     let mut suspicion = Suspicion::default();
+    tokio::time::sleep(PAUSE).await;
     loop {
-        tokio::time::sleep(PAUSE).await;
         let Some(producers) = producers.upgrade() else { return };
-        if producers.all_get_responses(config.settings.topic.fixed(), ASK_MAX).await {
+        if !producers.one_finds_no_broker(config.settings.topic.fixed(), CONNECTION_WAIT).await {
             producers.is_watched.store(false, Ordering::Release);
             return;
         }

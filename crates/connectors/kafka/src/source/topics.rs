@@ -1,6 +1,6 @@
 //! Asks the cluster whether the topics of a source exist. These calls block.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rdkafka::{
     Offset, TopicPartitionList,
@@ -18,6 +18,7 @@ use crate::{
     client::{DropElsewhere, properties},
     config::SourceConfig,
     fault::reason_of,
+    stuck::found_no_broker,
 };
 
 /// Time limit for asking whether the topics exist.
@@ -30,10 +31,10 @@ const LEADERS_MAX: Duration = Duration::from_secs(3);
 pub(super) enum Wrong {
     /// The topic does not exist.
     Missing(String),
-    /// The cluster does not respond, with the library's reason.
-    NoResponse(String),
-    /// The same, although it responds to a new consumer.
-    NoResponseToThisOne(String),
+    /// The consumer has no connection to any broker, with the library's reason.
+    NoBroker(String),
+    /// The same, although a new consumer gets one.
+    NoBrokerForThisOne(String),
     /// Anything else, with its message.
     Other(String),
 }
@@ -44,8 +45,11 @@ pub(super) fn check_topics(consumer: &BaseConsumer<Group>, topics: &[String]) ->
 }
 
 fn check_topic(consumer: &BaseConsumer<Group>, topic: &str) -> Result<Advertised, Wrong> {
-    let metadata =
-        consumer.fetch_metadata(Some(topic), CHECK_MAX).map_err(|error| Wrong::NoResponse(reason_of(&error)))?;
+    let asked_at = Instant::now();
+    let metadata = consumer.fetch_metadata(Some(topic), CHECK_MAX).map_err(|error| {
+        let reason = reason_of(&error);
+        if found_no_broker(&error, asked_at, CHECK_MAX) { Wrong::NoBroker(reason) } else { Wrong::Other(reason) }
+    })?;
     match metadata.topics().first().and_then(|found| found.error()).map(RDKafkaErrorCode::from) {
         None => Ok(Advertised::of(&metadata)),
         Some(RDKafkaErrorCode::UnknownTopic | RDKafkaErrorCode::UnknownTopicOrPartition) => {
@@ -77,7 +81,7 @@ pub(super) fn examine(config: &SourceConfig) -> Result<(), String> {
     }
     let advertised = check_topics(consumer, &config.settings.topics).map_err(|wrong| match wrong {
         Wrong::Missing(topic) => format!("topic {topic:?} does not exist"),
-        Wrong::NoResponse(reason) | Wrong::NoResponseToThisOne(reason) | Wrong::Other(reason) => {
+        Wrong::NoBroker(reason) | Wrong::NoBrokerForThisOne(reason) | Wrong::Other(reason) => {
             first_complaint(consumer).unwrap_or(reason)
         }
     })?;

@@ -14,6 +14,7 @@ mod poll_interval_exceeded;
 mod rare_responses;
 mod rebalances;
 mod runs;
+mod slow_broker;
 mod source;
 mod tls;
 mod too_large_record;

@@ -66,7 +66,7 @@ impl Session<'_> {
             }
             drop(consumer);
             let found = found.map_err(|wrong| match wrong {
-                Wrong::NoResponse(reason) if examine(&config).is_ok() => Wrong::NoResponseToThisOne(reason),
+                Wrong::NoBroker(reason) if examine(&config).is_ok() => Wrong::NoBrokerForThisOne(reason),
                 other => other,
             });
             let _ = wake.send(Wake::Checked(found));
@@ -92,14 +92,14 @@ impl Session<'_> {
     pub(super) fn checked(&mut self, found: Result<(), Wrong>) -> Option<End> {
         // No check is running any more.
         self.next_check = Some(Instant::now());
-        let is_stuck = self.suspicion.observe(matches!(found, Err(Wrong::NoResponseToThisOne(_))), Instant::now());
+        let is_stuck = self.suspicion.observe(matches!(found, Err(Wrong::NoBrokerForThisOne(_))), Instant::now());
         let (problem, gone) = match found {
             Ok(()) => (None, false),
             Err(Wrong::Missing(topic)) => {
                 let held = self.forget(&topic);
                 (Some(format!("topic {topic:?} does not exist")), held)
             }
-            Err(Wrong::NoResponse(reason) | Wrong::NoResponseToThisOne(reason) | Wrong::Other(reason)) => {
+            Err(Wrong::NoBroker(reason) | Wrong::NoBrokerForThisOne(reason) | Wrong::Other(reason)) => {
                 let no_token = self.consumer.context().tokens.as_ref().and_then(|tokens| tokens.failure());
                 (no_token.or(Some(reason)), false)
             }
