@@ -7,7 +7,7 @@
 use std::{
     cell::{Cell, RefCell},
     io::Write,
-    sync::LazyLock,
+    sync::{LazyLock, Once},
 };
 
 use queuebox_engine::config::RelayConfig;
@@ -22,6 +22,22 @@ static CHECKS_EACH_EVENT: LazyLock<bool> = LazyLock::new(|| setting("QUEUEBOX_CH
 thread_local! {
     static EVENTS: Cell<usize> = const { Cell::new(0) };
     static WORLD: RefCell<String> = const { RefCell::new(String::new()) };
+    static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Runs a world, and fails it if any of its tasks has panicked. Such a panic would end a real worker.
+pub fn without_panics<T>(world: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let print = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            PANICS.with_borrow_mut(|panics| panics.push(panic.to_string()));
+            print(panic);
+        }));
+    });
+    PANICS.take();
+    let result = world();
+    PANICS.take().into_iter().next().map_or(result, Err)
 }
 
 /// Makes the worker with this configuration check its invariants.

@@ -163,7 +163,7 @@ fn plan(seed: u64, kind: Kind, sabotage: Sabotage) -> Plan {
 
 fn run(plan: Plan) -> Result<Summary, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-    runtime.block_on(world::run(plan))
+    invariants::without_panics(|| runtime.block_on(world::run(plan)))
 }
 
 /// Runs the given seeds of one kind. The first failing one panics with the command that repeats it.

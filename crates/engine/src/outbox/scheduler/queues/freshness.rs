@@ -75,8 +75,7 @@ impl Queues {
     /// The buffer for an entry of a ready queue, unless that entry is out of date.
     pub(super) fn listed(&self, queue: &QueueId, to: usize, id: Cohort) -> Option<&KeyBuffer> {
         let buffer = self.buffers.get(queue)?;
-        let is_in_cohort = buffer.holder() == Holder::Destination(to) && buffer.cohort() == Some(id);
-        (is_in_cohort && buffer.waits_for_turn()).then_some(buffer)
+        (buffer.cohort_at(to) == Some(id) && buffer.waits_for_turn()).then_some(buffer)
     }
 
     /// How many more bytes a cohort may send. Without this bound, one that hangs would take the memory of all.

@@ -136,8 +136,7 @@ impl Queues {
         if self.outlets[to].lacks_memory() {
             return Some(Wait::Response);
         }
-        let of_buffer =
-            buffer.filter(|buffer| buffer.holder() == Holder::Destination(to)).and_then(|buffer| buffer.cohort());
+        let of_buffer = buffer.and_then(|buffer| buffer.cohort_at(to));
         let is_in_table = buffer.is_none();
         let cohort = of_buffer.or_else(|| self.expected_cohort(to, &queue, row));
         // A few large requests can hold all keys that their cohort may have in memory.

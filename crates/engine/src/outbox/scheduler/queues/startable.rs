@@ -68,7 +68,7 @@ impl Queues {
         if buffer.is_some_and(|buffer| has_room || buffer.refusal().is_some()) {
             return false;
         }
-        let cohort = buffer.and_then(|buffer| buffer.cohort()).or_else(|| {
+        let cohort = buffer.and_then(|buffer| buffer.cohort_at(to)).or_else(|| {
             let stored = stored_group(row.destination.as_deref());
             let name = stored.as_ref().or(self.blocked.cohort_of(&queue).map(|(name, _)| name));
             let group = name.map_or(Some(DEFAULT_GROUP), |name| outlet.flow.known_group(name))?;

@@ -4,12 +4,16 @@
 //! `QUEUEBOX_WORLDS=20000` runs more worlds in the modules `full`. With `QUEUEBOX_SEED=17`, those run only one.
 
 mod autoscaler;
+mod counts;
 mod pods;
 mod shares;
 
 use rand::{RngExt, rngs::StdRng};
 
-use crate::tiers::{Tier, setting};
+use crate::{
+    invariants::without_panics,
+    tiers::{Tier, setting},
+};
 
 fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
     values[rng.random_range(0..values.len())]
@@ -21,6 +25,7 @@ fn judge_seeds(tier: Tier, count: u64, judge: fn(u64) -> Result<(), String>) {
         Some(seed) => seed..seed + 1,
         None => tier.seeds(count),
     };
-    let broken: Vec<String> = seeds.filter_map(|seed| Some(format!("seed {seed}: {}", judge(seed).err()?))).collect();
+    let broken = seeds.filter_map(|seed| Some(format!("seed {seed}: {}", without_panics(|| judge(seed)).err()?)));
+    let broken: Vec<String> = broken.collect();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }

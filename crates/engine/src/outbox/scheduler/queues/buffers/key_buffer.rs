@@ -382,6 +382,12 @@ impl KeyBuffer {
         self.cohort
     }
 
+    /// The cohort, if the buffer is held by this destination. A later row of a key may go to another destination, where
+    /// the same index stands for another group, or for none.
+    pub fn cohort_at(&self, destination: usize) -> Option<Cohort> {
+        self.cohort.filter(|_| self.holder == Holder::Destination(destination))
+    }
+
     pub fn membership(&self) -> Option<Membership> {
         let bytes = self.rows().map_or(0, |rows| rows.bytes);
         Some(Membership { destination: self.holder.destination()?, cohort: self.cohort?, bytes })
