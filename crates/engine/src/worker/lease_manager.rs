@@ -214,13 +214,14 @@ impl LeaseManager {
     async fn step(&mut self) -> Result<(), Fault> {
         let Some(live) = &self.live else { return Ok(()) };
         let survey_at = live.survey_at;
-        if Instant::now() >= survey_at {
+        // With a slow database a survey is always due, and must not keep drained lanes from moving.
+        if Instant::now() >= survey_at && self.parts.reports.is_empty() {
             return self.refresh_ownership().await;
         }
         tokio::select! {
             // A random choice would give a simulated world different results for the same seed.
             biased;
-            () = tokio::time::sleep_until(survey_at) => {}
+            () = tokio::time::sleep_until(survey_at), if self.parts.reports.is_empty() => {}
             _ = self.parts.stop.changed() => {}
             Ok(()) = self.parts.rests_alone.changed() => {
                 if let Some(live) = &mut self.live {

@@ -15,13 +15,13 @@ use queuebox_core::{
     message::{Forward, NewInboxRow, Position, PushRow, RowVersion, State},
     ports::{
         Fence, Inbox, Lanes, MessageHistory, Outbox, Pauses, Record, Scope,
-        cleanup::{Cleanup, CleanupTarget},
+        cleanup::{Cleanup, CleanupTarget, Step},
         history::{
             Direction, Edit, Expansion, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Select, Selected,
         },
         inbox::{Admitted, AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
         lanes::{LaneOwnership, Registration, Take},
-        outbox::{DeadOfKey, OutboxBacklog, Polled, Read, Recovered, Routing, Settle, Writers},
+        outbox::{DeadOfKey, OutboxBacklog, Polled, PruneRule, Read, Recovered, Routing, Settle, Writers},
         pauses::Pause,
         schema::{Finding, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
         undelivered::{Undelivered, UndeliveredFilter},
@@ -70,8 +70,11 @@ pub struct Line {
     pub watched: Arc<Mutex<usize>>,
     /// How long each of its scans takes.
     pub watching_takes: Duration,
-    /// The longest delay of a call, in each direction.
+    /// The shortest and the longest delay of a call, in each direction.
+    pub delay_min_us: u64,
     pub delay_max_us: u64,
+    /// Whether an insert into the inbox can forward its message, as on PostgreSQL.
+    pub forwards_directly: bool,
     /// The most keys and single rows that one read has asked for.
     pub widest_read: Arc<Mutex<usize>>,
 }
@@ -87,6 +90,7 @@ impl Line {
     ) -> Self {
         Self {
             ahead,
+            forwards_directly: database.lane_count > 1,
             database,
             reads: AtomicBool::new(false),
             has_surveyed: AtomicBool::new(false),
@@ -102,9 +106,17 @@ impl Line {
             calls: Arc::default(),
             watched: Arc::default(),
             watching_takes: Duration::ZERO,
+            delay_min_us: 100,
             delay_max_us: 4_000,
             widest_read: Arc::default(),
         }
+    }
+
+    /// Lets each call take about this long.
+    pub fn set_round_trip(&mut self, round_trip: Duration) {
+        let us = u64::try_from(round_trip.as_micros()).unwrap();
+        self.delay_min_us = us * 45 / 100;
+        self.delay_max_us = us * 55 / 100;
     }
 
     async fn answers(&self, call: &str) {
@@ -114,7 +126,7 @@ impl Line {
     }
 
     async fn pause(&self) {
-        let us = self.rng.lock().unwrap().random_range(100..self.delay_max_us);
+        let us = self.rng.lock().unwrap().random_range(self.delay_min_us..self.delay_max_us);
         tokio::time::sleep(Duration::from_micros(us)).await;
         if self.dead.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
@@ -415,7 +427,7 @@ impl Inbox for Line {
     }
 
     fn forwards_directly(&self) -> bool {
-        self.database.lane_count > 1
+        self.forwards_directly
     }
 
     async fn admit_and_forward(
@@ -532,9 +544,33 @@ impl MessageHistory for Line {
         unimplemented!("not used here")
     }
 
-    fn cleanup(&self, _: CleanupTarget) -> Box<dyn Cleanup + '_> {
-        unreachable!("tested on real databases")
+    fn cleanup(&self, target: CleanupTarget) -> Box<dyn Cleanup + '_> {
+        let (Scope::Outbox, PruneRule::OlderThan(age_ms)) = (target.table, target.rule) else {
+            unreachable!("tested on real databases")
+        };
+        Box::new(OutboxCleanup { line: self, state: target.state, age_us: age_ms.cast_signed() * 1_000 })
     }
+}
+
+/// Deletes the old rows of the outbox in one step.
+struct OutboxCleanup<'a> {
+    line: &'a Line,
+    state: State,
+    age_us: i64,
+}
+
+#[async_trait]
+impl Cleanup for OutboxCleanup<'_> {
+    async fn step(&mut self) -> Result<Step, Fault> {
+        let delete = |database: &Database| {
+            let (before, mut tables) = (database.now() - self.age_us, database.lock());
+            let old = tables.rows.extract_if(.., |_, row| row.state == self.state && row.created_at < before);
+            Ok(Step { deleted: old.count() as u64, skipped: Vec::new(), is_last: true })
+        };
+        self.line.call(delete).await
+    }
+
+    fn abandon_pass(&mut self) {}
 }
 
 #[async_trait]

@@ -64,6 +64,15 @@ pub fn start_with_health(
     health: HealthOptions,
     change: impl FnOnce(&mut RelayConfig),
 ) -> Worker {
+    let config = config(destination, change);
+    // Workers that make copies must not draw the same ids.
+    let relay = &config.relay;
+    let seed = if relay.routes_in_database() { FixedState::default().hash_one(&relay.worker_name) } else { 1 };
+    Worker::start_with(config, health, Arc::new(store), Arc::new(Metrics::new("sim").unwrap()), seed)
+}
+
+/// A worker without an inbox, whose only Destination is `east`.
+pub fn config(destination: Option<Arc<dyn Destination>>, change: impl FnOnce(&mut RelayConfig)) -> WorkerConfig {
     let schedule = RetrySchedule {
         initial: Duration::from_millis(200),
         max: Duration::from_secs(2),
@@ -120,9 +129,7 @@ pub fn start_with_health(
     };
     change(&mut relay);
     crate::invariants::watch(&mut relay);
-    // Workers that make copies must not draw the same ids.
-    let seed = if relay.routes_in_database() { FixedState::default().hash_one(&relay.worker_name) } else { 1 };
-    let config = WorkerConfig {
+    WorkerConfig {
         relay: Arc::new(relay),
         forward: None,
         admissions: AdmissionLimits::default(),
@@ -130,8 +137,7 @@ pub fn start_with_health(
         inbox_gauge_interval: Duration::from_secs(5),
         sources: Vec::new(),
         tracer: None,
-    };
-    Worker::start_with(config, health, Arc::new(store), Arc::new(Metrics::new("sim").unwrap()), seed)
+    }
 }
 
 /// The paused clock moves only while every task waits: a loop that spins would keep this world from ending.
@@ -201,6 +207,23 @@ async fn lane_that_moved_unnoticed_is_let_go() {
     sleep(Duration::from_secs(2)).await;
     assert_eq!(worker.state().dispatcher.lanes, 32);
     worker.abort();
+}
+
+#[tokio::test(start_paused = true)]
+async fn drained_lanes_are_handed_over_although_each_survey_is_overdue() {
+    let database = database();
+    let start = |name: &str, round_trip| {
+        let mut line = line(&database, Weather::CALM);
+        line.set_round_trip(round_trip);
+        start_with(line, receiver(), |relay| relay.worker_name = name.to_owned())
+    };
+    let first = start("first", Duration::from_millis(500));
+    sleep(Duration::from_secs(10)).await;
+    let second = start("second", Duration::from_millis(2));
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!([&first, &second].map(|worker| worker.state().lease.lanes), [(32, 32); 2]);
+    first.abort();
+    second.abort();
 }
 
 /// Never answers; notes when it is given up.
