@@ -9,6 +9,9 @@ use std::{
 use queuebox_core::{Fault, ports::Fence};
 use tokio::time::Instant;
 
+/// The pause between two surveys while the only worker rests. A worker that registers notifies it, and so does a pause.
+pub const SURVEY_AT_REST: Duration = Duration::from_secs(10);
+
 /// How long the present lease holds by the local clock.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LocalLease {
@@ -52,7 +55,7 @@ pub struct LeaseState {
     pub failing: Option<Fault>,
     /// When the database answered last.
     pub answered_at: Option<Instant>,
-    /// It is asked only every [`SURVEY_AT_REST`](crate::worker::lease_manager::SURVEY_AT_REST).
+    /// It is asked only every [`SURVEY_AT_REST`].
     pub is_resting: bool,
     /// How the workers compare.
     pub health: HealthState,

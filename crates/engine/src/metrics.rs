@@ -11,7 +11,10 @@ use prometheus::{
     Registry, core::Collector,
 };
 
-use crate::inbox::source_activity::SourceActivities;
+use crate::inbox::{
+    observer::{InboxEvent, InboxObserver},
+    source_activity::{DoubtfulRepeat, Recent, RefusedWebhook, SourceActivities},
+};
 
 /// One row of the metrics table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -340,6 +343,59 @@ impl Metrics {
             tracing::error!(%error, "cannot encode metrics");
         }
         text
+    }
+}
+
+impl InboxObserver for Metrics {
+    fn observe(&self, event: &InboxEvent<'_>) {
+        let count = |status: &str, rows: u64| self.inbox_messages.with_label_values(&[status]).inc_by(rows);
+        match event {
+            InboxEvent::Arrived { source, outcome } => {
+                self.source_messages.with_label_values(&[*source, outcome.as_str()]).inc();
+                self.sources.with(source, |it| it.add_arrival(*outcome));
+            }
+            InboxEvent::DoubtfulRepeat { source, id, difference } => {
+                let repeat = DoubtfulRepeat { id: *id, difference: (*difference).to_owned() };
+                self.sources.with(source, |it| Recent::add(&mut it.doubtful_repeats, repeat));
+            }
+            &InboxEvent::WebhookRefused { source, reason, quotes_body, is_kept } => {
+                let refused = RefusedWebhook { reason: reason.to_owned(), quotes_body, is_kept };
+                self.sources.with(source, |it| Recent::add(&mut it.refusals, refused));
+            }
+            InboxEvent::WebhooksWaiting { source, count } => {
+                self.sources.with(source, |it| it.waiting_webhooks = *count as u64)
+            }
+            InboxEvent::GivenUp { source, received_at_us } => {
+                let received_at = jiff::Timestamp::from_microsecond(*received_at_us).unwrap_or_default();
+                self.sources.with(source, |it| it.history.add_lost(received_at));
+            }
+            InboxEvent::PathRead { source, field, matched } => {
+                self.sources.with(source, |it| it.add_path_result(field, *matched));
+            }
+            InboxEvent::Stored => count("new", 1),
+            InboxEvent::Duplicate => count("duplicate", 1),
+            InboxEvent::Rejected(why) => self.inbox_rejections.with_label_values(&[why.as_str()]).inc(),
+            InboxEvent::Filtered { source } => self.inbox_filtered.with_label_values(&[source]).inc(),
+            InboxEvent::Gap { source } => self.source_gaps.with_label_values(&[source]).inc(),
+            InboxEvent::Handshake { source } => {
+                self.source_handshakes.with_label_values(&[source]).inc();
+                self.sources.with(source, |it| Recent::add(&mut it.handshakes, ()));
+            }
+            InboxEvent::Forwarded { rows } => count("forwarded", *rows as u64),
+            InboxEvent::ForwardFailed { .. } => self.inbox_relay_errors.inc(),
+            InboxEvent::ClaimsLost { rows } => self.claims_lost.with_label_values(&["inbox"]).inc_by(*rows as u64),
+            InboxEvent::Deleted { table, rows } => {
+                self.cleanup_deleted.with_label_values(&[table.as_str()]).inc_by(*rows);
+            }
+            InboxEvent::Cleaned { table, took, ended_at_us } => {
+                let label = &[table.as_str()];
+                if let Some(took) = took {
+                    self.cleanup_duration.with_label_values(label).observe(took.as_secs_f64());
+                }
+                #[allow(clippy::cast_precision_loss)]
+                self.cleanup_last.with_label_values(label).set(*ended_at_us as f64 / 1e6);
+            }
+        }
     }
 }
 

@@ -6,6 +6,8 @@ use tokio::time::Instant;
 
 use crate::budget;
 
+/// Rows of a gauge are counted up to this; beyond it "many" is enough.
+pub const COUNT_BOUND: u64 = 100_000;
 /// Counts that are older than 30 seconds are reported as a problem.
 const PAUSE_MAX: Duration = Duration::from_secs(20);
 

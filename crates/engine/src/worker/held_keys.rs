@@ -17,7 +17,7 @@ use queuebox_core::{
 };
 use tokio::time::Instant;
 
-use super::COUNT_BOUND;
+use super::count_pace::COUNT_BOUND;
 use crate::{
     budget,
     config::RelayConfig,

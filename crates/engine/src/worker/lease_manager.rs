@@ -37,7 +37,7 @@ use super::health::HealthMonitor;
 use crate::{
     config::RelayConfig,
     inbox::forward::InboxAssignment,
-    lease::{LeaseState, LocalLease},
+    lease::{LeaseState, LocalLease, SURVEY_AT_REST},
     metrics::Metrics,
     outbox::{
         Share,
@@ -47,8 +47,6 @@ use crate::{
 
 /// Longest pause between two looks at who is there.
 const SURVEY_MAX: Duration = Duration::from_millis(500);
-/// The same while the only worker rests. One that registers notifies it, and so does a pause.
-pub const SURVEY_AT_REST: Duration = Duration::from_secs(10);
 /// From the end of a rest to the next look. The message that ended it has the connection first.
 const SURVEY_AFTER_REST: Duration = Duration::from_millis(50);
 /// The longest pause after the database failed. All workers register again within this time once it is back.

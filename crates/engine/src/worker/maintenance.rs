@@ -19,13 +19,10 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    count_pace::CountPace,
+    count_pace::{COUNT_BOUND, CountPace},
     held_keys::{HeldCounter, HeldKeys},
 };
 use crate::{config::RelayConfig, lease::LeaseState, metrics::Metrics, outbox::dispatcher::Command};
-
-/// Rows of a gauge are counted up to this; beyond it "many" is enough.
-pub const COUNT_BOUND: u64 = 100_000;
 
 /// Shortest pause between two searches for rows to recover while the only worker rests.
 const RECOVER_AT_REST: Duration = Duration::from_secs(15);

@@ -23,6 +23,7 @@ mod source_lease;
 mod source_watch;
 pub(crate) mod startable;
 mod sweeper;
+mod view;
 mod waits;
 pub mod watchdog;
 
@@ -32,7 +33,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use queuebox_core::{
     LaneSet,
     message::Consumption,
-    ports::{Intake, MessageHistory, Scope, Source, Store, destination::Unrouted, schema::Hazard},
+    ports::{Intake, MessageHistory, Scope, Source, Store},
 };
 use tokio::{
     sync::{Notify, mpsc, watch},
@@ -41,21 +42,28 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+pub use self::{
+    count_pace::COUNT_BOUND,
+    held_keys::{ExpiredHolders, HeldKey, HeldKeys},
+    maintenance::Backlog,
+    source_watch::SourceStall,
+    startable::Startable,
+    view::{DatabaseWaits, WorkerState, WorkerView},
+};
 use self::{
     health::{HealthMonitor, HealthOptions, WithNetwork},
     lease_manager::LeaseManager,
-    source_watch::SourceStalls,
-    watchdog::{ForwardWatchdog, OutboxStall, OutboxWatchdog},
+    view::Findings,
+    watchdog::{ForwardWatchdog, OutboxWatchdog},
 };
 use crate::{
     config::RelayConfig,
     ids::Ids,
     inbox::{
         forward,
-        intake::{AdmissionLimits, Admissions, IntakeParts, SourceConfig, SourceIntake, StoreProblem, Storing},
-        observer::{InboxEvent, InboxObserver},
-        rejected_webhooks::{RejectedWebhooks, Rejections},
-        source_activity::{DoubtfulRepeat, Recent, RefusedWebhook, SourceActivities, SourceActivity},
+        intake::{AdmissionLimits, Admissions, IntakeParts, SourceConfig, SourceIntake},
+        observer::InboxObserver,
+        rejected_webhooks::RejectedWebhooks,
     },
     lease::{Admission, LeaseState},
     metrics::Metrics,
@@ -63,7 +71,7 @@ use crate::{
         dispatcher::{self, Dispatcher, DispatcherState},
         endpoints::{Directories, Directory},
     },
-    retention::{CleanupProblem, Retention, TableRetention},
+    retention::{Retention, TableRetention},
     spans::Tracer,
     tail::Tail,
 };
@@ -85,92 +93,6 @@ pub struct WorkerConfig {
     pub sources: Vec<(String, Consumption)>,
     /// Where spans go.
     pub tracer: Tracer,
-}
-
-/// What users see of a worker.
-#[derive(Debug, Clone, Default)]
-pub struct WorkerState {
-    /// Registration and lanes.
-    pub lease: LeaseState,
-    /// Destinations.
-    pub dispatcher: DispatcherState,
-    /// Why received messages are not stored.
-    pub storing: Option<StoreProblem>,
-    /// The forward, when it is on.
-    pub forward: Option<forward::RelayHealth>,
-    /// The last count of the backlog.
-    pub backlog: maintenance::Backlog,
-    /// The messages of its lanes that more workers would deliver sooner.
-    pub startable: Startable,
-    /// Why the last cleanup of a table was given up, or has skipped rows.
-    pub retention_failures: Vec<CleanupProblem>,
-    /// What hides messages or breaks their order.
-    pub hazards: Vec<Hazard>,
-    /// How the database keeps the worker waiting.
-    pub waits: DatabaseWaits,
-    /// The state of a migration that runs next to the worker. The program that runs it fills this in.
-    pub migration: Option<String>,
-    /// Messages of the outbox that could start, and don't.
-    pub outbox_stall: Option<OutboxStall>,
-    /// Since when the oldest message of the inbox could be forwarded, and is not.
-    pub forward_stall: Option<Instant>,
-    /// Sources that store nothing of their backlog, by name.
-    pub source_stalls: BTreeMap<String, SourceStall>,
-    /// Webhooks that were rejected recently.
-    pub rejections: Vec<Rejections>,
-    /// What each Source has received, by name.
-    pub sources: BTreeMap<String, SourceActivity>,
-    /// Messages that have reached no queue, by the name of their Destination.
-    pub unrouted: BTreeMap<String, Unrouted>,
-}
-
-pub use held_keys::{ExpiredHolders, HeldKey, HeldKeys};
-pub use maintenance::{Backlog, COUNT_BOUND};
-pub use source_watch::SourceStall;
-pub use startable::Startable;
-pub use waits::DatabaseWaits;
-
-/// A look at a running worker that may be kept while the worker itself is stopped.
-#[derive(Clone)]
-pub struct WorkerView {
-    relay: Arc<RelayConfig>,
-    lease: watch::Receiver<LeaseState>,
-    dispatcher: watch::Receiver<DispatcherState>,
-    storing: Storing,
-    forward: Option<watch::Receiver<forward::RelayHealth>>,
-    backlog: watch::Receiver<maintenance::Backlog>,
-    count_now: Arc<Notify>,
-    retention: Vec<watch::Receiver<Option<CleanupProblem>>>,
-    obstacles: watch::Sender<BTreeMap<String, String>>,
-    findings: Findings,
-}
-
-/// What the watchers of a worker have found.
-#[derive(Clone)]
-struct Findings {
-    startable: watch::Sender<startable::Count>,
-    hazards: watch::Sender<Vec<Hazard>>,
-    waits: watch::Sender<DatabaseWaits>,
-    outbox_stall: watch::Sender<Option<OutboxStall>>,
-    forward_stall: watch::Sender<Option<Instant>>,
-    source_stalls: SourceStalls,
-    rejected: RejectedWebhooks,
-    sources: SourceActivities,
-}
-
-impl Findings {
-    fn new(metrics: &Metrics) -> Self {
-        Self {
-            startable: Default::default(),
-            hazards: Default::default(),
-            waits: Default::default(),
-            outbox_stall: Default::default(),
-            forward_stall: Default::default(),
-            source_stalls: Default::default(),
-            sources: metrics.sources.clone(),
-            rejected: RejectedWebhooks::new(metrics.webhooks_rejected.clone()),
-        }
-    }
 }
 
 /// Spawns a task that must run until `stop`. If it ends earlier, the process ends.
@@ -207,51 +129,6 @@ async fn track_endpoints(directory: Arc<Directory>, lease: watch::Receiver<Lease
         () = directory.follow_running_workers() => {}
     }
     once_admitted(lease, directory.track_failures(ids)).await;
-}
-
-impl WorkerView {
-    /// Live workers of the Relay, this one included.
-    pub fn workers(&self) -> usize {
-        self.lease.borrow().workers.max(1)
-    }
-
-    /// Tells other workers and commands, through the database, why this worker's messages wait at each Destination.
-    pub fn share_obstacles(&self, obstacles: BTreeMap<String, String>) {
-        self.obstacles.send_replace(obstacles);
-    }
-
-    /// Counts the backlog again. Returns when that is done, or after `within`.
-    pub async fn count_backlog(&self, within: Duration) {
-        let asked_at = Instant::now();
-        self.count_now.notify_one();
-        let mut backlog = self.backlog.clone();
-        let counted = backlog.wait_for(|backlog| backlog.counted_at.is_some_and(|at| at >= asked_at));
-        let _ = tokio::time::timeout(within, counted).await;
-    }
-
-    /// A snapshot for health and status.
-    pub fn state(&self) -> WorkerState {
-        let lease = self.lease.borrow().clone();
-        let destinations = self.relay.destinations.iter();
-        WorkerState {
-            unrouted: destinations.filter_map(|(name, it)| Some((name.to_string(), it.port.unrouted()?))).collect(),
-            startable: self.findings.startable.borrow().of_lanes(LaneSet::from_bits(lease.outbox_lanes)),
-            lease,
-            dispatcher: self.dispatcher.borrow().clone(),
-            storing: self.storing.problem(),
-            forward: self.forward.as_ref().map(|forward| forward.borrow().clone()),
-            backlog: self.backlog.borrow().clone(),
-            retention_failures: self.retention.iter().filter_map(|failure| failure.borrow().clone()).collect(),
-            hazards: self.findings.hazards.borrow().clone(),
-            waits: self.findings.waits.borrow().clone(),
-            migration: None,
-            outbox_stall: self.findings.outbox_stall.borrow().clone(),
-            forward_stall: *self.findings.forward_stall.borrow(),
-            source_stalls: self.findings.source_stalls.borrow().clone(),
-            rejections: self.findings.rejected.recent(),
-            sources: self.findings.sources.snapshot(),
-        }
-    }
 }
 
 /// A running worker.
@@ -624,59 +501,6 @@ impl Wiring {
                 spawn_until("lease manager", &self.stop_tasks, lease_task.run()),
                 spawn_until("dispatcher", &self.stop_tasks, dispatcher_task.run()),
             ],
-        }
-    }
-}
-
-impl InboxObserver for Metrics {
-    fn observe(&self, event: &InboxEvent<'_>) {
-        let count = |status: &str, rows: u64| self.inbox_messages.with_label_values(&[status]).inc_by(rows);
-        match event {
-            InboxEvent::Arrived { source, outcome } => {
-                self.source_messages.with_label_values(&[*source, outcome.as_str()]).inc();
-                self.sources.with(source, |it| it.add_arrival(*outcome));
-            }
-            InboxEvent::DoubtfulRepeat { source, id, difference } => {
-                let repeat = DoubtfulRepeat { id: *id, difference: (*difference).to_owned() };
-                self.sources.with(source, |it| Recent::add(&mut it.doubtful_repeats, repeat));
-            }
-            &InboxEvent::WebhookRefused { source, reason, quotes_body, is_kept } => {
-                let refused = RefusedWebhook { reason: reason.to_owned(), quotes_body, is_kept };
-                self.sources.with(source, |it| Recent::add(&mut it.refusals, refused));
-            }
-            InboxEvent::WebhooksWaiting { source, count } => {
-                self.sources.with(source, |it| it.waiting_webhooks = *count as u64)
-            }
-            InboxEvent::GivenUp { source, received_at_us } => {
-                let received_at = jiff::Timestamp::from_microsecond(*received_at_us).unwrap_or_default();
-                self.sources.with(source, |it| it.history.add_lost(received_at));
-            }
-            InboxEvent::PathRead { source, field, matched } => {
-                self.sources.with(source, |it| it.add_path_result(field, *matched));
-            }
-            InboxEvent::Stored => count("new", 1),
-            InboxEvent::Duplicate => count("duplicate", 1),
-            InboxEvent::Rejected(why) => self.inbox_rejections.with_label_values(&[why.as_str()]).inc(),
-            InboxEvent::Filtered { source } => self.inbox_filtered.with_label_values(&[source]).inc(),
-            InboxEvent::Gap { source } => self.source_gaps.with_label_values(&[source]).inc(),
-            InboxEvent::Handshake { source } => {
-                self.source_handshakes.with_label_values(&[source]).inc();
-                self.sources.with(source, |it| Recent::add(&mut it.handshakes, ()));
-            }
-            InboxEvent::Forwarded { rows } => count("forwarded", *rows as u64),
-            InboxEvent::ForwardFailed { .. } => self.inbox_relay_errors.inc(),
-            InboxEvent::ClaimsLost { rows } => self.claims_lost.with_label_values(&["inbox"]).inc_by(*rows as u64),
-            InboxEvent::Deleted { table, rows } => {
-                self.cleanup_deleted.with_label_values(&[table.as_str()]).inc_by(*rows);
-            }
-            InboxEvent::Cleaned { table, took, ended_at_us } => {
-                let label = &[table.as_str()];
-                if let Some(took) = took {
-                    self.cleanup_duration.with_label_values(label).observe(took.as_secs_f64());
-                }
-                #[allow(clippy::cast_precision_loss)]
-                self.cleanup_last.with_label_values(label).set(*ended_at_us as f64 / 1e6);
-            }
         }
     }
 }

@@ -12,7 +12,7 @@ use queuebox_core::{
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::WorkerView;
+use super::view::WorkerView;
 use crate::inbox::source_activity::History;
 
 const EXCHANGE_EVERY: Duration = Duration::from_secs(10);

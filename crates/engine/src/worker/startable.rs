@@ -21,7 +21,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Backlog, COUNT_BOUND};
+use super::{count_pace::COUNT_BOUND, maintenance::Backlog};
 use crate::{
     budget,
     lease::LeaseState,

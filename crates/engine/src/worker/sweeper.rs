@@ -30,7 +30,7 @@ use crate::{
         expiry::{PAGE, duration, error, time_left},
         routing::{Routes, Way},
     },
-    worker::Backlog,
+    worker::maintenance::Backlog,
 };
 
 const SWEEP_EVERY: Duration = Duration::from_secs(1);

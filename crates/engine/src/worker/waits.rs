@@ -2,27 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuebox_core::ports::{
-    Store,
-    blocker::{Blocker, Waiter},
-};
+use queuebox_core::ports::{Store, blocker::Waiter};
 use tokio::time::{Instant, sleep};
 
-use super::WorkerView;
+use super::view::{DatabaseWaits, WorkerView};
 
 /// The pause between two looks. A statement or a count that is this late is worth a question.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Older counts are reported, unless the Relay counts that rarely.
 const OUTDATED: Duration = Duration::from_secs(30);
-
-/// How the database keeps the worker waiting.
-#[derive(Debug, Clone, Default)]
-pub struct DatabaseWaits {
-    /// What its statements wait for.
-    pub blocker: Option<Blocker>,
-    /// When the backlog was last counted, if that is too long ago.
-    pub uncounted_since: Option<Instant>,
-}
 
 /// Runs until it is dropped. It costs no statement while the worker has no trouble.
 pub(super) async fn watch_waits(store: Arc<dyn Store>, view: WorkerView, count_every: Duration) {

@@ -31,7 +31,7 @@ use tokio::{
 
 pub(super) use self::forward::ForwardWatchdog;
 use self::further::Further;
-use super::Backlog;
+use super::maintenance::Backlog;
 use crate::{
     budget,
     config::RelayConfig,

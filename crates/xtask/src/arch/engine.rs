@@ -1,4 +1,4 @@
-//! The rule for the modules of the engine: imports run one way.
+//! The rule for the modules of the engine, and for the parts of its worker: imports run one way.
 
 use std::path::Path;
 
@@ -19,26 +19,61 @@ const LAYERS: &[&[&str]] = &[
     &["lib"],
 ];
 
+/// The parts of `worker`. Each may import only those of earlier lines, and nothing that `worker/mod.rs` itself has.
+const WORKER_LAYERS: &[&[&str]] = &[
+    &["count_pace", "hazards", "lane_assignment", "shares", "source_lease"],
+    &["health", "held_keys"],
+    &["maintenance"],
+    &["lease_manager", "startable", "sweeper", "watchdog"],
+    &["source_watch"],
+    &["view"],
+    &["source_history", "waits"],
+];
+
 /// All violations of the rule.
 pub fn check() -> Result<Vec<String>> {
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(crate::root().join("crates/engine/src"))? {
-        let path = entry?.path();
-        check_path(&path.file_stem().unwrap_or_default().to_string_lossy(), &path, &mut found)?;
-    }
+    check_directory(&crate::root().join("crates/engine/src"), &[], &mut found)?;
     Ok(found)
 }
 
-fn check_path(module: &str, path: &Path, found: &mut Vec<String>) -> Result<()> {
-    if path.is_dir() {
-        for entry in std::fs::read_dir(path)? {
-            check_path(module, &entry?.path(), found)?;
+/// `parent` is the path of the module that the directory stands for.
+fn check_directory(directory: &Path, parent: &[&str], found: &mut Vec<String>) -> Result<()> {
+    for entry in std::fs::read_dir(directory)? {
+        let path = entry?.path();
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        let module = if name == "mod" { parent.to_vec() } else { [parent, &[&name]].concat() };
+        if path.is_dir() {
+            check_directory(&path, &module, found)?;
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let source = std::fs::read_to_string(&path)?;
+            let mut broken = violations(module[0], &source);
+            if let ["worker", part, below @ ..] = module.as_slice() {
+                broken.extend(violations_in_worker(part, below.len(), &source));
+            }
+            found.extend(broken.iter().map(|it| format!("{}: {it}", path.display())));
         }
-    } else if path.extension().is_some_and(|extension| extension == "rs") {
-        let source = std::fs::read_to_string(path)?;
-        found.extend(violations(module, &source).iter().map(|it| format!("{}: {it}", path.display())));
     }
     Ok(())
+}
+
+fn without_comments(source: &str) -> String {
+    source.lines().filter(|line| !line.trim_start().starts_with("//")).collect()
+}
+
+/// `depth` is the number of modules between the part and this file.
+fn violations_in_worker(part: &str, depth: usize, source: &str) -> Vec<String> {
+    let layer_of = |part: &str| WORKER_LAYERS.iter().position(|layer| layer.contains(&part));
+    if layer_of(part).is_none() {
+        return vec![format!("unknown part worker::{part}: add it to crates/xtask/src/arch/engine.rs")];
+    }
+    // In a module of tests, `super` is the file itself.
+    let code = without_comments(source.split("#[cfg(test)]").next().unwrap_or_default());
+    let up_to_worker = "super::".repeat(depth + 1);
+    let imports = code.split("worker::").skip(1).chain(code.split(&up_to_worker).skip(1)).flat_map(first_segments);
+    let is_below = |import: &str| layer_of(import).is_some() && layer_of(import) < layer_of(part);
+    let forbidden = imports.filter(|import| *import != part && !is_below(import));
+    forbidden.map(|import| format!("worker::{part} must not import worker::{import}")).collect()
 }
 
 fn violations(module: &str, source: &str) -> Vec<String> {
@@ -46,7 +81,7 @@ fn violations(module: &str, source: &str) -> Vec<String> {
     if layer_of(module).is_none() {
         return vec![format!("unknown module {module}: add it to crates/xtask/src/arch/engine.rs")];
     }
-    let code: String = source.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+    let code = without_comments(source);
     let imports = code.split("crate::").skip(1).flat_map(first_segments);
     let is_below = |import: &str| layer_of(import) < layer_of(module) && (module, import) != ("outbox", "inbox");
     let forbidden = imports.filter(|import| *import != module && !is_below(import));
@@ -71,6 +106,8 @@ fn first_segments(text: &str) -> Vec<&str> {
             segments.push(first_word(&text[at + 1..]));
         }
     }
+    // A comma may end the list.
+    segments.retain(|segment| !segment.is_empty());
     segments
 }
 
@@ -91,5 +128,18 @@ mod tests {
         assert_eq!(violations("outbox", source)[0], "outbox must not import inbox");
         assert!(violations("worker", source).is_empty());
         assert!(violations("other", "")[0].starts_with("unknown module"));
+    }
+
+    #[test]
+    fn a_part_of_the_worker_imports_neither_its_user_nor_the_worker_itself() {
+        let source = "use super::{shares::Workers, lease_manager::Parts,};
+            use crate::{config::RelayConfig, worker::Backlog};
+            #[cfg(test)] mod tests { use super::Health; }";
+        let of_worker = "worker::health must not import worker::Backlog";
+        let of_user = "worker::health must not import worker::lease_manager";
+        assert_eq!(violations_in_worker("health", 0, source), [of_worker, of_user]);
+        assert_eq!(violations_in_worker("health", 1, source), [of_worker]);
+        assert_eq!(violations_in_worker("health", 1, "use super::super::lease_manager;"), [of_user]);
+        assert!(violations_in_worker("other", 0, "")[0].starts_with("unknown part"));
     }
 }

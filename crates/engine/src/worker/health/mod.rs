@@ -43,13 +43,10 @@ pub use self::{
     record::{Connector, recorded_obstacles},
     verdicts::Verdicts,
 };
-use super::{
-    lease_manager::SURVEY_AT_REST,
-    shares::{DestinationShare, Reservations, Workers},
-};
+use super::shares::{DestinationShare, Reservations, Workers};
 use crate::{
     config::RelayConfig,
-    lease::{Admission, HealthState, ImpairedWorker},
+    lease::{Admission, HealthState, ImpairedWorker, SURVEY_AT_REST},
     outbox::{
         Share,
         dispatcher::{DispatcherState, TimeAtCpuLimit},

@@ -11,7 +11,7 @@ use tokio::{
 use super::{LOOK_EVERY, OVERDUE_US, Streak, is_current, ticks};
 use crate::{
     inbox::forward::{InboxAssignment, RelayHealth},
-    worker::Backlog,
+    worker::maintenance::Backlog,
 };
 
 pub(in crate::worker) struct ForwardWatchdog {

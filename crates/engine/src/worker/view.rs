@@ -1,0 +1,166 @@
+//! What health, status and the watchers see of a running worker.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use queuebox_core::{
+    LaneSet,
+    ports::{blocker::Blocker, destination::Unrouted, schema::Hazard},
+};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
+
+use super::{
+    maintenance::Backlog,
+    source_watch::{SourceStall, SourceStalls},
+    startable::{self, Startable},
+    watchdog::OutboxStall,
+};
+use crate::{
+    config::RelayConfig,
+    inbox::{
+        forward,
+        intake::{StoreProblem, Storing},
+        rejected_webhooks::{RejectedWebhooks, Rejections},
+        source_activity::{SourceActivities, SourceActivity},
+    },
+    lease::LeaseState,
+    metrics::Metrics,
+    outbox::dispatcher::DispatcherState,
+    retention::CleanupProblem,
+};
+
+/// What users see of a worker.
+#[derive(Debug, Clone, Default)]
+pub struct WorkerState {
+    /// Registration and lanes.
+    pub lease: LeaseState,
+    /// Destinations.
+    pub dispatcher: DispatcherState,
+    /// Why received messages are not stored.
+    pub storing: Option<StoreProblem>,
+    /// The forward, when it is on.
+    pub forward: Option<forward::RelayHealth>,
+    /// The last count of the backlog.
+    pub backlog: Backlog,
+    /// The messages of its lanes that more workers would deliver sooner.
+    pub startable: Startable,
+    /// Why the last cleanup of a table was given up, or has skipped rows.
+    pub retention_failures: Vec<CleanupProblem>,
+    /// What hides messages or breaks their order.
+    pub hazards: Vec<Hazard>,
+    /// How the database keeps the worker waiting.
+    pub waits: DatabaseWaits,
+    /// The state of a migration that runs next to the worker. The program that runs it fills this in.
+    pub migration: Option<String>,
+    /// Messages of the outbox that could start, and don't.
+    pub outbox_stall: Option<OutboxStall>,
+    /// Since when the oldest message of the inbox could be forwarded, and is not.
+    pub forward_stall: Option<Instant>,
+    /// Sources that store nothing of their backlog, by name.
+    pub source_stalls: BTreeMap<String, SourceStall>,
+    /// Webhooks that were rejected recently.
+    pub rejections: Vec<Rejections>,
+    /// What each Source has received, by name.
+    pub sources: BTreeMap<String, SourceActivity>,
+    /// Messages that have reached no queue, by the name of their Destination.
+    pub unrouted: BTreeMap<String, Unrouted>,
+}
+
+/// How the database keeps the worker waiting.
+#[derive(Debug, Clone, Default)]
+pub struct DatabaseWaits {
+    /// What its statements wait for.
+    pub blocker: Option<Blocker>,
+    /// When the backlog was last counted, if that is too long ago.
+    pub uncounted_since: Option<Instant>,
+}
+
+/// A look at a running worker that may be kept while the worker itself is stopped.
+#[derive(Clone)]
+pub struct WorkerView {
+    pub(super) relay: Arc<RelayConfig>,
+    pub(super) lease: watch::Receiver<LeaseState>,
+    pub(super) dispatcher: watch::Receiver<DispatcherState>,
+    pub(super) storing: Storing,
+    pub(super) forward: Option<watch::Receiver<forward::RelayHealth>>,
+    pub(super) backlog: watch::Receiver<Backlog>,
+    pub(super) count_now: Arc<Notify>,
+    pub(super) retention: Vec<watch::Receiver<Option<CleanupProblem>>>,
+    pub(super) obstacles: watch::Sender<BTreeMap<String, String>>,
+    pub(super) findings: Findings,
+}
+
+/// What the watchers of a worker have found.
+#[derive(Clone)]
+pub(super) struct Findings {
+    pub startable: watch::Sender<startable::Count>,
+    pub hazards: watch::Sender<Vec<Hazard>>,
+    pub waits: watch::Sender<DatabaseWaits>,
+    pub outbox_stall: watch::Sender<Option<OutboxStall>>,
+    pub forward_stall: watch::Sender<Option<Instant>>,
+    pub source_stalls: SourceStalls,
+    pub rejected: RejectedWebhooks,
+    pub sources: SourceActivities,
+}
+
+impl Findings {
+    pub fn new(metrics: &Metrics) -> Self {
+        Self {
+            startable: Default::default(),
+            hazards: Default::default(),
+            waits: Default::default(),
+            outbox_stall: Default::default(),
+            forward_stall: Default::default(),
+            source_stalls: Default::default(),
+            sources: metrics.sources.clone(),
+            rejected: RejectedWebhooks::new(metrics.webhooks_rejected.clone()),
+        }
+    }
+}
+
+impl WorkerView {
+    /// Live workers of the Relay, this one included.
+    pub fn workers(&self) -> usize {
+        self.lease.borrow().workers.max(1)
+    }
+
+    /// Tells other workers and commands, through the database, why this worker's messages wait at each Destination.
+    pub fn share_obstacles(&self, obstacles: BTreeMap<String, String>) {
+        self.obstacles.send_replace(obstacles);
+    }
+
+    /// Counts the backlog again. Returns when that is done, or after `within`.
+    pub async fn count_backlog(&self, within: Duration) {
+        let asked_at = Instant::now();
+        self.count_now.notify_one();
+        let mut backlog = self.backlog.clone();
+        let counted = backlog.wait_for(|backlog| backlog.counted_at.is_some_and(|at| at >= asked_at));
+        let _ = tokio::time::timeout(within, counted).await;
+    }
+
+    /// A snapshot for health and status.
+    pub fn state(&self) -> WorkerState {
+        let lease = self.lease.borrow().clone();
+        let destinations = self.relay.destinations.iter();
+        WorkerState {
+            unrouted: destinations.filter_map(|(name, it)| Some((name.to_string(), it.port.unrouted()?))).collect(),
+            startable: self.findings.startable.borrow().of_lanes(LaneSet::from_bits(lease.outbox_lanes)),
+            lease,
+            dispatcher: self.dispatcher.borrow().clone(),
+            storing: self.storing.problem(),
+            forward: self.forward.as_ref().map(|forward| forward.borrow().clone()),
+            backlog: self.backlog.borrow().clone(),
+            retention_failures: self.retention.iter().filter_map(|failure| failure.borrow().clone()).collect(),
+            hazards: self.findings.hazards.borrow().clone(),
+            waits: self.findings.waits.borrow().clone(),
+            migration: None,
+            outbox_stall: self.findings.outbox_stall.borrow().clone(),
+            forward_stall: *self.findings.forward_stall.borrow(),
+            source_stalls: self.findings.source_stalls.borrow().clone(),
+            rejections: self.findings.rejected.recent(),
+            sources: self.findings.sources.snapshot(),
+        }
+    }
+}
