@@ -5,7 +5,7 @@ use queuebox_core::{
     message::{Forward, State},
     ports::{
         Fence, Scope,
-        lanes::{Take, WorkerRow},
+        lanes::{IN_RECOVERY, Take, WorkerRow},
         outbox::{Destinations, Outcome, Routing},
     },
 };
@@ -253,6 +253,17 @@ pub async fn lanes_are_given_to_a_joining_worker<H: StoreHarness>() {
     assert_eq!(give(&a, b.worker.as_str()).await.unwrap(), lane);
     assert!(term(&w, Scope::Outbox, 0).await > before);
     assert_eq!(owned(&w, Scope::Outbox, Some(&b.worker)).await, lane);
+    assert_eq!(owned(&w, Scope::Outbox, Some(&a.worker)).await, w.all_lanes().minus(lane));
+}
+
+/// A lane that is given up in recovery has an owner without a row, while the worker that gave it up goes on.
+pub async fn lanes_are_given_up_in_recovery<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let (a, b) = (w.owner().await, w.worker("relay").await);
+    let lane = LaneSet::first(1);
+    assert_eq!(w.store.give(&a, Scope::Outbox, lane, Some(IN_RECOVERY)).await.unwrap(), lane);
+    assert_eq!(owned(&w, Scope::Outbox, Some(IN_RECOVERY)).await, lane);
+    assert_eq!(w.take_all(&b, Scope::Outbox).await, lane);
     assert_eq!(owned(&w, Scope::Outbox, Some(&a.worker)).await, w.all_lanes().minus(lane));
 }
 

@@ -213,6 +213,7 @@ macro_rules! store_tests {
             scopes_do_not_collide
             lanes_are_given_to_a_joining_worker
             lanes_are_given_back
+            lanes_are_given_up_in_recovery
             a_retired_worker_leaves_nothing_behind
             lanes_in_recovery_keep_the_name_of_a_retired_worker
             registration_sweeps_dead_workers

@@ -15,6 +15,10 @@ use uuid::Uuid;
 
 use crate::{Fault, Lane, LaneSet};
 
+/// The owner of a lane that was given up while in recovery. No worker has this name, so the next one takes the lane over as
+/// from a dead owner, and continues the recovery. Workers of all releases do that.
+pub const IN_RECOVERY: &str = "(in recovery)";
+
 /// The table whose lanes are meant. Stored as the table's own name, so that renamed tables never collide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Scope {
@@ -148,7 +152,7 @@ pub trait Lanes: Send + Sync + 'static {
     async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault>;
 
     /// Gives lanes that are ours to `to`, or back to the free ones. The caller has nothing of them in flight. Returns
-    /// those that moved; a lane is not moved to a worker whose lease has ended.
+    /// those that moved; a lane is moved only to a live worker, or to [`IN_RECOVERY`].
     async fn give_named(&self, fence: &Fence, scope: &str, lanes: LaneSet, to: Option<&str>) -> Result<LaneSet, Fault>;
 
     /// [`survey_named`](Self::survey_named) for a table.

@@ -13,7 +13,7 @@ use queuebox_core::{
     Fault, LaneSet,
     ports::{
         Fence, Lanes, Scope,
-        lanes::{LaneOwnership, LaneRow, Registration, Take, WorkerRow},
+        lanes::{IN_RECOVERY, LaneOwnership, LaneRow, Registration, Take, WorkerRow},
     },
 };
 use queuebox_sql::Condition;
@@ -200,7 +200,7 @@ impl MysqlStore {
                 given.insert(lane.lane);
             }
         }
-        if let Some(to) = to
+        if let Some(to) = to.filter(|to| *to != IN_RECOVERY)
             && tx.rows(&self.sql(RECEIVER), Args::new().bind(to)).await?.is_empty()
         {
             given = LaneSet::EMPTY;

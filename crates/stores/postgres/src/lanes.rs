@@ -13,7 +13,7 @@ use queuebox_core::{
     Fault, LaneSet,
     ports::{
         Fence, Lanes, Scope,
-        lanes::{LaneOwnership, LaneRow, Registration, Take, WorkerRow},
+        lanes::{IN_RECOVERY, LaneOwnership, LaneRow, Registration, Take, WorkerRow},
     },
 };
 use queuebox_sql::Condition;
@@ -138,7 +138,7 @@ WITH fence AS MATERIALIZED (
 ), given AS (
     UPDATE {lane} l SET worker = $5, term = l.term + 1
      WHERE EXISTS (SELECT FROM fence) AND l.scope = $3 AND l.lane = ANY ($4::integer[]) AND l.worker = $1
-       AND ($5::text IS NULL OR EXISTS (SELECT FROM receiver))
+       AND ($5::text IS NULL OR $5 = $6 OR EXISTS (SELECT FROM receiver))
     RETURNING l.lane
 )
 SELECT NULL::integer FROM fence UNION ALL SELECT lane FROM given";
@@ -355,7 +355,8 @@ impl Lanes for PostgresStore {
             .bind(fence.token)
             .bind(scope)
             .bind(lanes.iter().map(i32::from).collect::<Vec<_>>())
-            .bind(to);
+            .bind(to)
+            .bind(IN_RECOVERY);
         let rows = self.db.rows(&self.sql(GIVE), args).await?;
         if rows.is_empty() { Err(Error::Fenced.into()) } else { Ok(lane_set(&rows)?) }
     }

@@ -7,7 +7,7 @@ use queuebox_core::{
     Fault, Lane, LaneSet,
     ports::{
         Fence, Lanes, Scope,
-        lanes::{LaneOwnership, LaneRow, Registration, Take, WorkerRow},
+        lanes::{IN_RECOVERY, LaneOwnership, LaneRow, Registration, Take, WorkerRow},
     },
 };
 use queuebox_sql::Condition;
@@ -75,7 +75,7 @@ INSERT INTO {lane} (scope, lane, term) VALUES (?1, ?2, 0) ON CONFLICT DO NOTHING
 const GIVE: &str = "
 UPDATE {lane} SET worker = ?1, term = term + 1
  WHERE scope = ?2 AND lane = ?3 AND worker = ?4
-   AND (?1 IS NULL OR EXISTS (SELECT 1 FROM {worker} AS w WHERE w.worker = ?1 AND w.lease_expires_at > ?5))";
+   AND (?1 IS NULL OR ?1 = ?6 OR EXISTS (SELECT 1 FROM {worker} AS w WHERE w.worker = ?1 AND w.lease_expires_at > ?5))";
 
 const RELEASE_CLAIMED: &str = "
 UPDATE {outbox} SET {o.state} = 'pending', {o.updated_at} = ?1,
@@ -292,6 +292,7 @@ impl Lanes for SqliteStore {
                 .bind(i64::from(lane))
                 .bind(&fence.worker)
                 .bind(session.now.clone())
+                .bind(IN_RECOVERY)
                 .execute(session.connection())
                 .await
                 .map_err(|error| classify(&error))?;

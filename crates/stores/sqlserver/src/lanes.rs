@@ -11,7 +11,7 @@ use queuebox_core::{
     Fault, LaneSet,
     ports::{
         Fence, Lanes, Scope,
-        lanes::{LaneOwnership, LaneRow, Registration, Take, WorkerRow},
+        lanes::{IN_RECOVERY, LaneOwnership, LaneRow, Registration, Take, WorkerRow},
     },
 };
 use tiberius::Row;
@@ -103,7 +103,7 @@ SELECT w.lane FROM @wanted w";
 const GIVE: &str = "{lock_lanes}
 DECLARE @given TABLE (lane INT NOT NULL PRIMARY KEY);
 UPDATE {worker} SET idle = idle WHERE worker = ?5 AND lease_expires_at > SYSUTCDATETIME();
-IF @@ROWCOUNT > 0 OR ?5 = N''
+IF @@ROWCOUNT > 0 OR ?5 = N'' OR ?5 = ?6
 BEGIN
     INSERT INTO @given (lane)
     SELECT l.lane FROM {lane} l WHERE l.scope = ?3 AND l.worker = ?1 AND l.lane IN (SELECT n.lane FROM OPENJSON(?4) WITH (lane INT '$') n);
@@ -226,7 +226,7 @@ impl Lanes for SqlServerStore {
 
     async fn give_named(&self, fence: &Fence, scope: &str, lanes: LaneSet, to: Option<&str>) -> Result<LaneSet, Fault> {
         let lanes: Vec<u8> = lanes.iter().collect();
-        let args = fence_args(fence).text(scope).text(json(&lanes)?).text(to.unwrap_or_default());
+        let args = fence_args(fence).text(scope).text(json(&lanes)?).text(to.unwrap_or_default()).text(IN_RECOVERY);
         Ok(lanes_of(self.db.rows(&self.sql(GIVE), args).await?)?)
     }
 

@@ -5,7 +5,7 @@ use queuebox_core::{
     message::State,
     ports::{
         Fence,
-        lanes::{LaneOwnership, LaneRow, Registration, Take, WorkerRow},
+        lanes::{IN_RECOVERY, LaneOwnership, LaneRow, Registration, Take, WorkerRow},
         pauses::Pause,
     },
 };
@@ -121,7 +121,7 @@ impl Database {
         let now = self.now();
         let mut tables = self.lock();
         self.fence(&tables, fence)?;
-        if let Some(to) = to
+        if let Some(to) = to.filter(|to| *to != IN_RECOVERY)
             && tables.workers.get(to).is_none_or(|worker| worker.lease <= now)
         {
             return Ok(LaneSet::EMPTY);
