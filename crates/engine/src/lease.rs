@@ -13,7 +13,7 @@ use tokio::time::Instant;
 pub const SURVEY_AT_REST: Duration = Duration::from_secs(10);
 
 /// How long the present lease holds by the local clock.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LocalLease {
     /// Its end, counted from before the renewal was sent.
     pub until: Instant,

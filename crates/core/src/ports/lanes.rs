@@ -101,6 +101,13 @@ pub struct LaneOwnership {
     pub lanes: Vec<LaneRow>,
 }
 
+impl LaneOwnership {
+    /// The lanes that name this worker.
+    pub fn lanes_of(&self, worker: &str) -> LaneSet {
+        self.lanes.iter().filter(|row| row.worker.as_deref() == Some(worker)).map(|row| row.lane).collect()
+    }
+}
+
 /// A lane that a worker wants, with what it saw of it. The take changes nothing where the lane has moved since.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Take {

@@ -10,11 +10,11 @@
 //!
 //! Start it with [`Worker::start`], receive through [`Worker::intake`], end it with [`Worker::stop`].
 
+mod coordination;
 mod count_pace;
 mod hazards;
 pub mod health;
 mod held_keys;
-mod lane_assignment;
 pub mod lease_manager;
 mod maintenance;
 pub(crate) mod shares;
@@ -42,6 +42,13 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use self::{
+    coordination::Coordinator,
+    health::{HealthMonitor, HealthOptions, WithNetwork},
+    lease_manager::{LeaseManager, Statements},
+    view::Findings,
+    watchdog::{ForwardWatchdog, OutboxWatchdog},
+};
 pub use self::{
     count_pace::COUNT_BOUND,
     held_keys::{ExpiredHolders, HeldKey, HeldKeys},
@@ -49,12 +56,6 @@ pub use self::{
     source_watch::SourceStall,
     startable::Startable,
     view::{DatabaseWaits, WorkerState, WorkerView},
-};
-use self::{
-    health::{HealthMonitor, HealthOptions, WithNetwork},
-    lease_manager::LeaseManager,
-    view::Findings,
-    watchdog::{ForwardWatchdog, OutboxWatchdog},
 };
 use crate::{
     config::RelayConfig,
@@ -406,8 +407,8 @@ impl Worker {
         }
     }
 
-    /// Ends the worker within `within`: nothing new starts, what is in flight finishes and is settled, lanes are given back. What is
-    /// still open then is cut off and left to its lease (contract 12.4).
+    /// Ends the worker within `within`: nothing new starts, and each lane leaves when its outcomes are written. What is still in
+    /// flight then is cut off, and the next owner of its lane recovers it (contract 12.4).
     pub async fn stop(self, within: Duration) {
         let deadline = Instant::now() + within;
         self.stop_tasks.cancel();
@@ -477,28 +478,37 @@ impl Wiring {
             time_at_cpu_limit,
             seed: self.seed.wrapping_add(1),
         });
-        let lease_task = LeaseManager::new(lease_manager::Parts {
-            config: self.relay,
-            store: self.store,
-            metrics: self.metrics,
+        let (lane_count, lane_hash) = (self.store.lane_count(), self.store.lane_hash().to_owned());
+        let lease_task = LeaseManager {
+            coordinator: Coordinator::new(self.relay.clone(), lane_count, lane_hash, self.seed, Instant::now()),
+            store: self.store.clone(),
             commands: commands_out.clone(),
             reports,
             lease: lease_out,
             rests_alone: self.rests_alone.subscribe(),
             holding,
             inbox_in_use,
-            state: lease_state_out,
+            state: lease_state_out.clone(),
             stop,
+        };
+        let statements = Statements {
+            config: self.relay,
+            store: self.store,
+            metrics: self.metrics,
+            commands: commands_out.clone(),
+            state: lease_state_out,
+            former: None,
+            pauses: Vec::new(),
+            shares: health.shares(),
             health,
-            seed: self.seed,
-        });
+        };
         Spine {
             commands: commands_out,
             lease: lease_state,
             dispatcher,
             obstacles,
             tasks: vec![
-                spawn_until("lease manager", &self.stop_tasks, lease_task.run()),
+                spawn_until("lease manager", &self.stop_tasks, lease_task.run(statements)),
                 spawn_until("dispatcher", &self.stop_tasks, dispatcher_task.run()),
             ],
         }

@@ -21,7 +21,7 @@ const LAYERS: &[&[&str]] = &[
 
 /// The parts of `worker`. Each may import only those of earlier lines, and nothing that `worker/mod.rs` itself has.
 const WORKER_LAYERS: &[&[&str]] = &[
-    &["count_pace", "hazards", "lane_assignment", "shares", "source_lease"],
+    &["coordination", "count_pace", "hazards", "shares", "source_lease"],
     &["health", "held_keys"],
     &["maintenance"],
     &["lease_manager", "startable", "sweeper", "watchdog"],

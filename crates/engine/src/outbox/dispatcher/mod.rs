@@ -54,14 +54,12 @@ use crate::{
 pub(crate) enum Command {
     /// A registration with its lanes, or more lanes under the same one.
     Own { fence: Fence, lanes: LaneSet, in_recovery: LaneSet },
-    /// Answered by [`Report::Drained`] or [`Report::InRecovery`].
+    /// Answered by a [`Report::Drained`] for each lane, as soon as nothing of it is in flight.
     Drain(LaneSet),
-    /// Drains lanes even if they are in recovery, which a worker that cannot deliver would never finish.
-    GiveUp(LaneSet),
     /// Stop everything, write nothing. Answered with the deliveries that are not written.
     LeaseLost(oneshot::Sender<Vec<(Lane, Settle)>>),
-    /// Finish what is in flight until the deadline. `done` gets the lanes that their next owner must recover.
-    Stop { deadline: Instant, done: oneshot::Sender<LaneSet> },
+    /// Cut off what is in flight, and end. Answered when that is done.
+    Stop(oneshot::Sender<()>),
     /// Rows of a crashed worker are pending again.
     Recovered,
     /// Rows that crashed too many workers, for `queuebox tail`.
@@ -87,10 +85,8 @@ pub(crate) enum Command {
 
 /// What the dispatcher tells the lease manager.
 pub(crate) enum Report {
-    /// These lanes can be given away.
-    Drained(LaneSet),
-    /// These lanes are not drained: their next owner would not know that they are in recovery.
-    InRecovery(LaneSet),
+    /// These lanes can be given away. The next owner of those `in_recovery` must continue that.
+    Drained { lanes: LaneSet, in_recovery: LaneSet },
     /// The database rejected the registration. It must not be used again, even if its clock jumps back.
     Fenced,
 }
@@ -139,7 +135,7 @@ pub(crate) struct Dispatcher {
     is_alone: bool,
     late_lanes: late_lanes::LateLanes,
     processor: processor::Usage,
-    stopping: Option<(Instant, oneshot::Sender<LaneSet>)>,
+    stopping: Option<oneshot::Sender<()>>,
     /// Dead letters without a route: all so far, and their number a minute ago.
     no_route: (u64, Trail<u64>),
     show_state_at: Instant,
@@ -185,7 +181,7 @@ impl Dispatcher {
         }
     }
 
-    /// Runs until it was told to stop and its lanes are drained.
+    /// Runs until it is told to stop.
     pub async fn run(mut self) {
         let store = self.parts.store.clone();
         let mut woken = store.woken();
@@ -193,14 +189,12 @@ impl Dispatcher {
         loop {
             let now = Instant::now();
             heartbeat.beat(now);
-            self.advance(now);
-            let lanes = self.scheduler.lanes();
-            let is_drained = lanes.draining().is_empty() && self.call.is_none();
-            if let Some((_, done)) = self.stopping.take_if(|(deadline, _)| is_drained || now >= *deadline) {
+            if let Some(done) = self.stopping.take() {
                 self.publishes.abort_all();
-                let _ = done.send(lanes.in_recovery().union(lanes.draining()));
+                let _ = done.send(());
                 return self.show_state(now);
             }
+            self.advance(now);
             let wake_at = self.wake_at(now);
             tokio::select! {
                 biased;
@@ -281,7 +275,10 @@ impl Dispatcher {
                 let publisher = self.publishers[destination].clone();
                 self.probes.spawn(async move { (destination, publisher.probe().await) });
             }
-            Action::Drained(lanes) => drop(self.parts.reports.send(Report::Drained(lanes))),
+            Action::Drained(lanes) => {
+                let in_recovery = self.scheduler.lanes().in_recovery();
+                let _ = self.parts.reports.send(Report::Drained { lanes, in_recovery });
+            }
             Action::Availability { destination, held_because } => {
                 self.report_availability(destination, held_because, now)
             }
@@ -304,8 +301,7 @@ impl Dispatcher {
     fn wake_at(&self, now: Instant) -> Instant {
         let look_at = self.gathers_until.unwrap_or(self.pace.look_at);
         let look_at = (self.call.is_none() && self.fence.is_some()).then_some(look_at);
-        let deadline = self.stopping.as_ref().map(|(deadline, _)| *deadline);
-        let timers = [look_at, deadline, self.scheduler.next_timer(now)].into_iter().flatten();
+        let timers = [look_at, self.scheduler.next_timer(now)].into_iter().flatten();
         timers.fold(now + Duration::from_secs(1), Instant::min)
     }
 
@@ -319,14 +315,7 @@ impl Dispatcher {
                 self.scheduler.own(lanes, in_recovery, now);
                 self.pace.look_now(now);
             }
-            Command::Drain(lanes) => {
-                let in_recovery = self.scheduler.lanes().in_recovery().intersect(lanes);
-                self.scheduler.drain(lanes.minus(in_recovery), now);
-                if !in_recovery.is_empty() {
-                    let _ = self.parts.reports.send(Report::InRecovery(in_recovery));
-                }
-            }
-            Command::GiveUp(lanes) => self.scheduler.drain(lanes, now),
+            Command::Drain(lanes) => self.scheduler.drain(lanes, now),
             Command::LeaseLost(answer) => {
                 self.on_lease_lost(now);
                 let _ = answer.send(std::mem::take(&mut self.unwritten));
@@ -350,10 +339,7 @@ impl Dispatcher {
                 let works = self.pace.failing.is_none() && !self.scheduler.refuses_many() && self.may_start(now);
                 let _ = answer.send(if works { self.scheduler.inspect(rows, now) } else { Vec::new() });
             }
-            Command::Stop { deadline, done } => {
-                self.stopping = Some((deadline, done));
-                self.scheduler.drain(self.scheduler.lanes().active(), now);
-            }
+            Command::Stop(done) => self.stopping = Some(done),
         }
     }
 

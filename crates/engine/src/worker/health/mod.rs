@@ -163,6 +163,14 @@ impl HealthMonitor {
         &self.text
     }
 
+    /// Returns the record of a worker that stops. Its evidence stays as it is, because new workers compare themselves with it.
+    pub fn stop(&mut self) -> &str {
+        self.own.is_stopping = true;
+        self.own.is_aside = true;
+        self.text = self.own.to_text();
+        &self.text
+    }
+
     /// What limits this worker until it has passed its rollout check.
     pub fn terms(&self) -> Option<Terms> {
         self.own.is_candidate.then(|| self.terms.clone())
@@ -197,13 +205,23 @@ impl HealthMonitor {
             tracing::info!("a worker that cannot deliver keeps its lanes until queuebox_worker has the column health");
             tracing::info!("an idle worker keeps its share of the limits until queuebox_worker has the column health");
         }
+        let is_stored = survey.workers.iter().any(|it| it.worker == name && it.health.as_ref() == Some(&self.text));
+        let mut own =
+            if self.own.is_stopping { self.own.clone() } else { self.decide(survey.lanes_of(name), stored, now) };
+        own.shares = self.reserve_shares(&Workers { survey, own_name: name, lane_count, is_stored }, now);
+        if own != self.own {
+            self.log_change(&own);
+            self.summary = self.summarize(&own).to_text().into();
+            (self.text, self.own) = (own.to_text(), own);
+        }
+    }
+
+    /// The record with the present evidence, and the decision that follows from it.
+    fn decide(&mut self, lanes: LaneSet, stored: Option<&Verdict>, now: Instant) -> Health {
         let attempts = self.attempts.clone();
         let attempts = &mut *attempts.lock();
-        let lanes = survey.lanes.iter().filter(|it| it.worker.as_deref() == Some(name)).map(|it| it.lane).collect();
         let mut own = self.gather(attempts, lanes, now);
         self.mark_unproven(&mut own);
-        let is_stored = survey.workers.iter().any(|it| it.worker == name && it.health.as_ref() == Some(&self.text));
-        own.shares = self.reserve_shares(&Workers { survey, own_name: name, lane_count, is_stored }, now);
         let mut results = attempts.endings.trial.take().unwrap_or_default();
         let decision = if self.admission == Admission::Admitted {
             self.decide_as_ready_worker(&own, attempts, now)
@@ -223,11 +241,7 @@ impl HealthMonitor {
             own.used_routes.clone_from(&results.used_routes);
             (attempts.endings.trial, own.withheld) = (Some(results), self.candidate.withheld());
         }
-        if own != self.own {
-            self.log_change(&own);
-            self.summary = self.summarize(&own).to_text().into();
-            (self.text, self.own) = (own.to_text(), own);
-        }
+        own
     }
 
     /// This worker's share of the limits of each Destination.
@@ -252,6 +266,12 @@ impl HealthMonitor {
         let all = || self.peers.named().chain([(name, &self.own)]).filter(|_| !self.peers.lacks_records);
         let can_step_aside = table == Scope::Outbox && all().any(|(_, it)| !it.is_aside && !it.is_candidate);
         all().filter(|(_, it)| it.is_aside && (it.is_candidate || can_step_aside)).map(|(name, _)| name).collect()
+    }
+
+    /// The same, and the workers that stop.
+    pub fn aside(&self, table: Scope, name: &str) -> Vec<String> {
+        let stopping = self.peers.named().chain([(name, &self.own)]).filter(|(_, it)| it.is_stopping);
+        stopping.map(|(name, _)| name).chain(self.without_lanes(table, name)).map(str::to_owned).collect()
     }
 
     pub fn state(&self, name: &str) -> HealthState {

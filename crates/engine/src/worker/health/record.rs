@@ -25,6 +25,9 @@ pub struct Health {
     pub is_candidate: bool,
     /// It wants no lanes of the outbox.
     pub is_aside: bool,
+    /// It wants no lanes of either table. Earlier releases know only `is_aside`, which it sets too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopping: bool,
     /// What fails for it that has worked for another worker.
     pub trouble: Option<String>,
     /// Its Sources and Destinations, without those that are paused.

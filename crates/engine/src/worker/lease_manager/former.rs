@@ -1,7 +1,9 @@
 //! What is left of a registration whose lease has ended while the worker lived, as in a fail-over of the database.
 //!
-//! The worker takes its own lanes back first, and writes what it had delivered before it reads them. It must not write that for a
-//! lane that has had another owner, which may have sent the first of these messages again and has yet to send the others.
+//! The worker writes what it had delivered before it reads its lanes again. It must not write that for a lane that has had
+//! another owner, which may have sent the first of these messages again and has yet to send the others.
+
+use std::time::Duration;
 
 use queuebox_core::{
     Lane, LaneSet,
@@ -11,23 +13,20 @@ use queuebox_core::{
         outbox::Settle,
     },
 };
-use tokio::{sync::oneshot, time::Instant};
-
-use super::{PAUSE_MAX, SURVEY_MAX};
+use tokio::sync::oneshot;
 
 /// Rows of one statement.
 const SETTLES_MAX: usize = 1_000;
+const RETIRE_MAX: Duration = Duration::from_secs(1);
 
-pub(super) struct Former {
+pub struct Former {
     fence: Fence,
     deliveries: Option<oneshot::Receiver<Vec<(Lane, Settle)>>>,
-    /// When the database showed the lanes again.
-    back_at: Option<Instant>,
 }
 
 impl Former {
     pub fn new(fence: Fence, deliveries: oneshot::Receiver<Vec<(Lane, Settle)>>) -> Self {
-        Self { fence, deliveries: Some(deliveries), back_at: None }
+        Self { fence, deliveries: Some(deliveries) }
     }
 
     /// Ends the registration if a late renewal has kept it alive in the database. Its lanes would wait for a whole lease.
@@ -37,20 +36,8 @@ impl Former {
             return;
         };
         let retired =
-            tokio::time::timeout(PAUSE_MAX, store.retire(&self.fence, LaneSet::first(store.lane_count()))).await;
+            tokio::time::timeout(RETIRE_MAX, store.retire(&self.fence, LaneSet::first(store.lane_count()))).await;
         row.live = !matches!(retired, Ok(Ok(())));
-    }
-
-    /// Changes the lanes to take. Other workers have probably lost their leases too, and get a moment to take theirs back.
-    pub fn prefer_own_lanes(&mut self, survey: &LaneOwnership, wanted: &mut Vec<Take>) {
-        if self.back_at.get_or_insert_with(Instant::now).elapsed() > PAUSE_MAX + SURVEY_MAX {
-            return;
-        }
-        wanted.retain(|take| take.owner.is_none());
-        if !survey.workers.iter().any(|row| row.worker == self.fence.worker && row.live) {
-            let own = survey.lanes.iter().filter(|row| row.worker.as_ref() == Some(&self.fence.worker));
-            wanted.extend(own.map(|row| Take { lane: row.lane, owner: row.worker.clone(), term: row.term }));
-        }
     }
 
     /// Writes the deliveries of the lanes that were `taken` from this registration. If that fails, they are sent again.

@@ -54,7 +54,7 @@ pub struct Workers<'a> {
 
 impl Workers<'_> {
     fn lanes_of(&self, worker: &str) -> usize {
-        self.survey.lanes.iter().filter(|lane| lane.worker.as_deref() == Some(worker)).count()
+        self.survey.lanes_of(worker).len() as usize
     }
 
     /// The part of `limit` that goes with this many lanes.

@@ -5,21 +5,26 @@
 //! what is above it to the workers below theirs. Since the rule is the same for all and deterministic, no lane is given twice.
 
 use queuebox_core::{
-    Lane, LaneSet,
+    Lane,
     ports::lanes::{LaneOwnership, Take},
 };
 
 /// What a worker should do about the lanes of one scope.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
-    /// Why the worker owns nothing: another Relay, or another lane hash, is at work on this table, or every lane has its owner.
-    pub stand_by: Option<String>,
-    /// The identity of that other Relay.
-    pub other_relay: Option<String>,
+    pub stand_by: Option<StandBy>,
     /// Lanes to take.
     pub take: Vec<Take>,
     /// Lanes to give, with their new owner.
     pub give: Vec<(Lane, String)>,
+}
+
+/// Why a worker owns nothing: another Relay or lane hash is at work on this table, or every lane has its owner.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StandBy {
+    pub reason: String,
+    /// The identity of that other Relay.
+    pub other_relay: Option<String>,
 }
 
 /// The worker for which a plan is made.
@@ -33,14 +38,14 @@ pub struct Me<'a> {
     pub lane_hash: &'a str,
     /// 64, or 1.
     pub lane_count: u8,
-    /// The workers that have [stepped aside](super::health), and so have no share.
-    pub aside: &'a [&'a str],
+    /// The workers that stop or have [stepped aside](crate::worker::health), and so have no share.
+    pub aside: &'a [String],
 }
 
-/// The plan of `me`. `keep`: lanes of mine that must not be given away (those in recovery).
-pub fn plan(survey: &LaneOwnership, me: Me<'_>, keep: LaneSet) -> Plan {
-    if let Some((reason, other_relay)) = stranger(survey, me) {
-        return Plan { stand_by: Some(reason), other_relay, ..Plan::default() };
+/// The plan of `me`, which gives away the first of its `givable` lanes.
+pub fn plan(survey: &LaneOwnership, me: Me<'_>, givable: &[Lane]) -> Plan {
+    if let Some(stand_by) = stranger(survey, me) {
+        return Plan { stand_by: Some(stand_by), ..Plan::default() };
     }
     let mut live: Vec<&str> = survey
         .workers
@@ -53,33 +58,36 @@ pub fn plan(survey: &LaneOwnership, me: Me<'_>, keep: LaneSet) -> Plan {
     let Some(my_index) = live.iter().position(|worker| *worker == me.worker) else {
         return Plan::default();
     };
-    let owned = owned_by(survey, &live);
-    let serving: Vec<usize> = (0..live.len()).filter(|index| !me.aside.contains(&live[*index])).collect();
+    let owned = Vec::from_iter(live.iter().map(|worker| survey.lanes_of(worker).len() as usize));
+    let serving = Vec::from_iter((0..live.len()).filter(|index| !me.aside.iter().any(|it| it == live[*index])));
+    let is_serving = serving.contains(&my_index);
     let shares = shares(usize::from(me.lane_count), &owned, serving);
-    let share = |index: usize| shares[index];
-    let stand_by = (shares[my_index] == 0 && owned[my_index].is_empty() && !me.aside.contains(&me.worker)).then(|| {
-        format!(
+    let stand_by = (shares[my_index] == 0 && owned[my_index] == 0 && is_serving).then(|| {
+        let reason = format!(
             "other workers own all lanes ({} lanes for {} workers); this worker takes over when one of them stops",
             me.lane_count,
             live.len()
-        )
+        );
+        StandBy { reason, other_relay: None }
     });
-    let missing = |index: usize| share(index).saturating_sub(owned[index].len());
+    let missing = |index: usize| shares[index].saturating_sub(owned[index]);
+    let surplus = |index: usize| owned[index].saturating_sub(shares[index]);
     // Each worker leaves those to the workers before it that they are missing, so that joiners do not reach for the same lanes.
     let before: usize = (0..my_index).map(missing).sum();
     let mut free = free_lanes(survey, me.lane_count, &live);
     let before = if before >= free.len() { 0 } else { before };
     free.rotate_left(before);
     free.truncate(missing(my_index));
-    let take = free;
-    let give =
-        moves(&owned, &share, my_index, keep).into_iter().map(|(lane, to)| (lane, live[to].to_owned())).collect();
-    Plan { stand_by, other_relay: None, take, give }
+    // In the same way, the workers before this one give their surplus to the first that are missing lanes.
+    let places = (0..live.len()).flat_map(|index| std::iter::repeat_n(live[index], missing(index)));
+    let successors = places.skip((0..my_index).map(surplus).sum()).take(surplus(my_index));
+    let give = givable.iter().copied().zip(successors.map(str::to_owned)).collect();
+    Plan { stand_by, take: free, give }
 }
 
 /// Lanes that each worker should own. Those that are left over after division go to the workers that own most, then by name.
-fn shares(lanes: usize, owned: &[Vec<Lane>], mut serving: Vec<usize>) -> Vec<usize> {
-    serving.sort_by_key(|index| std::cmp::Reverse(owned[*index].len()));
+fn shares(lanes: usize, owned: &[usize], mut serving: Vec<usize>) -> Vec<usize> {
+    serving.sort_by_key(|index| std::cmp::Reverse(owned[*index]));
     let mut shares = vec![0; owned.len()];
     for (rank, index) in serving.iter().enumerate() {
         shares[*index] = lanes / serving.len() + usize::from(rank < lanes % serving.len());
@@ -88,7 +96,7 @@ fn shares(lanes: usize, owned: &[Vec<Lane>], mut serving: Vec<usize>) -> Vec<usi
 }
 
 /// A live owner of a lane that is not of our kind.
-fn stranger(survey: &LaneOwnership, me: Me<'_>) -> Option<(String, Option<String>)> {
+fn stranger(survey: &LaneOwnership, me: Me<'_>) -> Option<StandBy> {
     let owners = survey.lanes.iter().filter_map(|lane| lane.worker.as_deref());
     for owner in owners {
         let Some(worker) = survey.workers.iter().find(|worker| worker.worker == owner && worker.live) else { continue };
@@ -98,14 +106,14 @@ fn stranger(survey: &LaneOwnership, me: Me<'_>) -> Option<(String, Option<String
                 title(&worker.relay_uid),
                 worker.relay_uid
             );
-            return Some((reason, Some(worker.relay_uid.clone())));
+            return Some(StandBy { reason, other_relay: Some(worker.relay_uid.clone()) });
         }
         if worker.lane_hash != me.lane_hash {
             let reason = format!(
                 "worker {:?} computes lanes with {}, this one with {}; it must stop first",
                 worker.worker, worker.lane_hash, me.lane_hash
             );
-            return Some((reason, None));
+            return Some(StandBy { reason, other_relay: None });
         }
     }
     None
@@ -119,21 +127,6 @@ fn title(relay: &str) -> String {
         (_, Some(name), None) => format!("Relay {name}"),
         _ => format!("Relay {relay}"),
     }
-}
-
-fn owned_by(survey: &LaneOwnership, live: &[&str]) -> Vec<Vec<Lane>> {
-    let mut owned = vec![Vec::new(); live.len()];
-    for lane in &survey.lanes {
-        if let Some(owner) = lane.worker.as_deref()
-            && let Ok(index) = live.binary_search(&owner)
-        {
-            owned[index].push(lane.lane);
-        }
-    }
-    for lanes in &mut owned {
-        lanes.sort_unstable();
-    }
-    owned
 }
 
 /// Lanes without a live owner, those of dead owners first: their rows wait longest.
@@ -152,33 +145,6 @@ fn free_lanes(survey: &LaneOwnership, lane_count: u8, live: &[&str]) -> Vec<Take
     }
     dead.append(&mut free);
     dead
-}
-
-/// Moves from workers above their share to those below, of which mine are returned.
-fn moves(owned: &[Vec<Lane>], share: &impl Fn(usize) -> usize, mine: usize, keep: LaneSet) -> Vec<(Lane, usize)> {
-    let mut wanting: Vec<(usize, usize)> = (0..owned.len())
-        .filter_map(|index| {
-            share(index).checked_sub(owned[index].len()).filter(|wanted| *wanted > 0).map(|wanted| (index, wanted))
-        })
-        .collect();
-    let mut result = Vec::new();
-    for (index, lanes) in owned.iter().enumerate() {
-        let mut surplus = lanes.len().saturating_sub(share(index));
-        let givable: Vec<Lane> =
-            lanes.iter().rev().copied().filter(|lane| index != mine || !keep.contains(*lane)).collect();
-        for lane in givable {
-            let Some(next) = wanting.first_mut().filter(|_| surplus > 0) else { break };
-            if index == mine {
-                result.push((lane, next.0));
-            }
-            surplus -= 1;
-            next.1 -= 1;
-            if next.1 == 0 {
-                wanting.remove(0);
-            }
-        }
-    }
-    result
 }
 
 #[cfg(test)]
@@ -203,6 +169,11 @@ mod tests {
         Me { worker: name, relay_uid: "r", lane_hash: "h/64", lane_count: 64, aside: &[] }
     }
 
+    /// The plan of a worker that may give away all its lanes.
+    fn plan(survey: &LaneOwnership, me: Me<'_>) -> Plan {
+        super::plan(survey, me, &Vec::from_iter(survey.lanes_of(me.worker).iter()))
+    }
+
     fn owned(lanes: std::ops::Range<u8>, by: &str) -> Vec<LaneRow> {
         lanes.map(|lane| LaneRow { lane, worker: Some(by.to_owned()), term: 1 }).collect()
     }
@@ -210,7 +181,7 @@ mod tests {
     #[test]
     fn the_first_worker_takes_everything() {
         let survey = LaneOwnership { workers: vec![worker("a", "r", "h/64", true)], lanes: vec![] };
-        let plan = plan(&survey, me("a"), LaneSet::EMPTY);
+        let plan = plan(&survey, me("a"));
         assert_eq!((plan.take.len(), plan.give.len(), plan.stand_by), (64, 0, None));
     }
 
@@ -219,11 +190,11 @@ mod tests {
         let workers = ["a", "b", "c"].map(|name| worker(name, "r", "h/64", true)).to_vec();
         let lanes = [owned(0..32, "a"), owned(32..64, "b")].concat();
         let survey = LaneOwnership { workers, lanes };
-        let from_a = plan(&survey, me("a"), LaneSet::EMPTY).give;
-        let from_b = plan(&survey, me("b"), LaneSet::EMPTY).give;
+        let from_a = plan(&survey, me("a")).give;
+        let from_b = plan(&survey, me("b")).give;
         assert_eq!(from_a.len() + from_b.len(), 21);
         assert!(from_a.iter().chain(&from_b).all(|(_, to)| to == "c"));
-        assert!(plan(&survey, me("c"), LaneSet::EMPTY).take.is_empty(), "live owners are never robbed");
+        assert!(plan(&survey, me("c")).take.is_empty(), "live owners are never robbed");
     }
 
     #[test]
@@ -232,20 +203,10 @@ mod tests {
             vec![worker("a", "r", "h/64", true), worker("b", "r", "h/64", true), worker("x", "r", "h/64", false)];
         let lanes = [owned(0..22, "a"), owned(22..43, "b"), owned(43..64, "x")].concat();
         let survey = LaneOwnership { workers, lanes };
-        let a = plan(&survey, me("a"), LaneSet::EMPTY).take;
-        let b = plan(&survey, me("b"), LaneSet::EMPTY).take;
+        let a = plan(&survey, me("a")).take;
+        let b = plan(&survey, me("b")).take;
         assert_eq!((a.len(), b.len()), (10, 11));
         assert!(a.iter().all(|take| take.owner.as_deref() == Some("x")));
-    }
-
-    #[test]
-    fn lanes_in_recovery_stay() {
-        let workers = ["a", "b"].map(|name| worker(name, "r", "h/64", true)).to_vec();
-        let survey = LaneOwnership { workers, lanes: owned(0..64, "a") };
-        let keep = LaneSet::first(40);
-        let give = plan(&survey, me("a"), keep).give;
-        assert_eq!(give.len(), 24);
-        assert!(give.iter().all(|(lane, _)| !keep.contains(*lane)));
     }
 
     #[test]
@@ -253,12 +214,12 @@ mod tests {
         let one = |name| Me { lane_count: 1, ..me(name) };
         let workers = ["a", "b"].map(|name| worker(name, "r", "h/64", true)).to_vec();
         let survey = LaneOwnership { workers: workers.clone(), lanes: owned(0..1, "b") };
-        let of_owner = plan(&survey, one("b"), LaneSet::EMPTY);
+        let of_owner = plan(&survey, one("b"));
         assert_eq!(of_owner, Plan::default(), "it is given to nobody");
-        let of_other = plan(&survey, one("a"), LaneSet::EMPTY);
+        let of_other = plan(&survey, one("a"));
         assert!(of_other.take.is_empty() && of_other.stand_by.is_some());
         let survey = LaneOwnership { workers: vec![workers[0].clone()], lanes: owned(0..1, "b") };
-        let of_other = plan(&survey, one("a"), LaneSet::EMPTY);
+        let of_other = plan(&survey, one("a"));
         assert_eq!((of_other.take.len(), of_other.stand_by), (1, None));
     }
 
@@ -273,18 +234,18 @@ mod tests {
                 workers: vec![worker("a", "r", "h/64", true), worker("x", relay, "h/64", true)],
                 lanes: owned(0..1, "x"),
             };
-            let reason = plan(&survey, me("a"), LaneSet::EMPTY).stand_by.unwrap();
+            let reason = plan(&survey, me("a")).stand_by.unwrap().reason;
             assert!(reason.starts_with(title) && reason.contains(relay), "{reason}");
         }
         let survey = LaneOwnership {
             workers: vec![worker("a", "r", "h/64", true), worker("x", "r", "old/64", true)],
             lanes: owned(0..1, "x"),
         };
-        assert!(plan(&survey, me("a"), LaneSet::EMPTY).stand_by.is_some_and(|reason| reason.contains("old/64")));
+        assert!(plan(&survey, me("a")).stand_by.is_some_and(|it| it.reason.contains("old/64")));
         let survey = LaneOwnership {
             workers: vec![worker("a", "r", "h/64", true), worker("x", "other", "h/64", false)],
             lanes: owned(0..64, "x"),
         };
-        assert_eq!(plan(&survey, me("a"), LaneSet::EMPTY).take.len(), 64, "a dead stranger is no hindrance");
+        assert_eq!(plan(&survey, me("a")).take.len(), 64, "a dead stranger is no hindrance");
     }
 }

@@ -1,0 +1,58 @@
+//! What the coordinator asks for, and what it gets back.
+
+use queuebox_core::{
+    LaneSet,
+    ports::{
+        Fence, Scope,
+        lanes::{LaneOwnership, Take},
+    },
+};
+
+use crate::outbox::dispatcher::Command;
+
+pub enum Action {
+    Tell(Command),
+    /// Renews the lease for this many milliseconds, next to the running statement.
+    Renew(Fence, u64),
+    Step(Step),
+}
+
+/// Each step cancels the running statement, if there is one.
+pub enum Step {
+    Run(Fence, Statement),
+    /// This registration has ended, for this reason. Everything that runs under it must stop.
+    Lose(Fence, String),
+    /// The worker ends. Its registration, if it has one, leaves these lanes in recovery.
+    Leave(Option<Fence>, LaneSet),
+}
+
+pub enum Statement {
+    /// With a lease of this many milliseconds.
+    Register(u64),
+    ReadPauses,
+    Survey,
+    /// Records that the worker wants no lanes. Otherwise their next owners would give them back.
+    AnnounceStop,
+    Take(Scope, Vec<Take>),
+    Recover(LaneSet),
+    /// Each set of lanes with its next owner.
+    Give(Vec<(Scope, String, LaneSet)>),
+}
+
+pub enum Response {
+    Registered,
+    Surveyed {
+        outbox: TableSurvey,
+        inbox: TableSurvey,
+    },
+    Taken(Scope, LaneSet),
+    /// These lanes have no claimed rows any more.
+    Recovered(LaneSet),
+    Done,
+}
+
+pub struct TableSurvey {
+    pub ownership: LaneOwnership,
+    /// The workers that get no lanes.
+    pub aside: Vec<String>,
+}
