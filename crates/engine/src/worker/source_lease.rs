@@ -24,10 +24,7 @@ use queuebox_core::{
     redact::redact,
 };
 use sha2::{Digest as _, Sha256};
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::{sync::watch, time::sleep};
 
 use crate::lease::LeaseState;
 
@@ -37,8 +34,6 @@ const ASK_EVERY: Duration = Duration::from_millis(400);
 const EXAMINE_EVERY: Duration = Duration::from_secs(5);
 /// How long a worker that has given up the lease leaves it to the others.
 const STAND_BACK: Duration = Duration::from_secs(2);
-/// Time limit for giving up the lease.
-const RELEASE_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct LeasedSource {
     name: String,
@@ -92,6 +87,22 @@ impl LeasedSource {
         Ok(!self.store.take_named(fence, &self.scope, &[Take { lane: 0, owner, term }]).await?.is_empty())
     }
 
+    /// Tries until the registration ends, which frees the lease too. That of a stopping worker lasts as long as its deliveries.
+    async fn release(&self) {
+        let mut lease = self.lease.clone();
+        let Some(fence) = lease.borrow().fence.clone() else { return };
+        let giving = async {
+            while self.store.give_named(&fence, &self.scope, LaneSet::first(1), None).await.is_err() {
+                sleep(ASK_EVERY).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = giving => {}
+            () = lease.wait_for(|state| state.fence.as_ref() != Some(&fence)).map(drop) => {}
+        }
+    }
+
     /// A wrong address or password must show before this worker is the only one.
     async fn examine_while_waiting(&self) -> Infallible {
         // A worker that gets the lease at once needs no second connection.
@@ -137,17 +148,17 @@ impl Source for LeasedSource {
         loop {
             let fence = tokio::select! {
                 biased;
-                () = stop.clone() => return,
+                // A take that this interrupts may have had its effect.
+                () = stop.clone() => return self.release().await,
                 fence = self.take_lease(pause) => fence,
                 never = self.examine_while_waiting() => match never {},
             };
             tracing::info!(source = self.name, "took the lease of the source");
             *self.waiting.lock() = None;
-            let end = futures::future::select(stop.clone(), self.end_of_turn(fence.clone()).boxed());
+            let end = futures::future::select(stop.clone(), self.end_of_turn(fence).boxed());
             self.source.run(intake.clone(), end.map(drop).boxed()).await;
             *self.waiting.lock() = Some(self.source.health());
-            // If this fails, the lease ends with the registration, or this worker reads again.
-            let _ = timeout(RELEASE_MAX, self.store.give_named(&fence, &self.scope, LaneSet::first(1), None)).await;
+            self.release().await;
             pause = STAND_BACK;
         }
     }
