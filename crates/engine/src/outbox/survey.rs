@@ -1,4 +1,4 @@
-//! What the scheduler asks the store now and then, just before a poll. The poll sees everything that a survey has seen.
+//! What the scheduler asks the store now and then, next to a poll. The poll sees everything that was answered before it.
 
 use std::sync::Arc;
 
@@ -6,13 +6,14 @@ use queuebox_core::{
     Fault, LaneSet, Uuid,
     ports::{
         Fence, Store,
-        outbox::{DeadOfKey, Read, Writers},
+        outbox::{DeadOfKey, Polled, Read, Writers},
+        waiting::WaitingQuery,
     },
 };
 
 use super::holds;
 
-/// Three questions, each followed by its answer. An empty question costs no statement.
+/// Four questions, each followed by its answer. An empty question costs no statement.
 #[derive(Default)]
 pub struct Survey {
     /// The highest known `sequence`, if the open transactions are wanted.
@@ -22,6 +23,9 @@ pub struct Survey {
     pub dead_letters: Vec<DeadOfKey>,
     pub retries: Vec<Uuid>,
     pub pending_retries: Vec<Uuid>,
+    /// A number of the newest pending rows, and the lowest `sequence` among them. It is asked after a scan that has not ended.
+    pub newest_rows: Option<usize>,
+    pub newest_from: Option<i64>,
 }
 
 impl Survey {
@@ -36,5 +40,12 @@ impl Survey {
             self.pending_retries = store.poll(fence, &[], Some(&read)).await?.rows.iter().map(|row| row.id).collect();
         }
         Ok(())
+    }
+
+    pub async fn answer_after(&mut self, store: &dyn Store, polled: &Polled) {
+        let Some(count) = self.newest_rows.filter(|_| !polled.scan_ended) else { return };
+        // Without this answer the worker is only slower to find new rows, so an error must not stop it.
+        let rows = store.waiting_rows(WaitingQuery::Newest).await.unwrap_or_default();
+        self.newest_from = Some(rows.iter().take(count).filter_map(|it| it.row.sequence).min().unwrap_or(i64::MIN));
     }
 }

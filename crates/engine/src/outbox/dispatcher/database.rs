@@ -150,6 +150,9 @@ impl Dispatcher {
                 (Ok(polled), Some(max_age)) => expiry::add_ages(&*store, polled, max_age).await,
                 (other, _) => other,
             };
+            if let Ok(polled) = &result {
+                statement.survey.answer_after(&*store, polled).await;
+            }
             Response::Statement(Box::new(statement), result)
         };
         spawned(call)

@@ -409,8 +409,10 @@ impl Scheduler {
         }
         let (outcomes, mut survey) = (self.writes.take_outcomes(self.queues.messages()), Survey::default());
         let read = self.next_read(scope, now);
-        if read.is_some() {
+        if let Some(read) = &read {
             survey.writers_after = self.search.ask_for_writers(now);
+            let wants_newest = read.scan.is_some() && self.search.wants_newest();
+            survey.newest_rows = wants_newest.then_some(self.config.bounds.scan as usize);
             self.queues.ask_about_blocked_keys(&mut survey, now);
         }
         (!outcomes.is_empty() || read.is_some()).then(|| Statement::new(self.queues.messages(), outcomes, read, survey))
@@ -554,6 +556,9 @@ impl Scheduler {
         }
         for row in polled.due {
             self.queues.found(row, now);
+        }
+        if let Some(sequence) = survey.newest_from {
+            self.search.jump(self.lanes.active(), after_sequence(sequence.saturating_sub(1)));
         }
         self.apply_effects(now);
         self.end_idle_recoveries(now);

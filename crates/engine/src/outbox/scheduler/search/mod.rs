@@ -16,6 +16,9 @@
 //!
 //! The first three run at full speed and take turns. The others are [rescans](rescan), which sleep after each step.
 //! [`scans`] chooses among them. Rows that come [`due`] by time have an index and a scan of their own.
+//!
+//! A worker that gains lanes with many rows moves its cursor to the newest ones. New messages then need not wait until it
+//! has read all rows that are scheduled, paused or waiting for a retry.
 
 mod commits;
 mod due;
@@ -60,6 +63,10 @@ struct Running {
 
 pub struct Search {
     cursor: Position,
+    /// Lanes were gained, and no scan has shown yet whether they have many rows.
+    may_jump: bool,
+    /// The next scan, if it is to find messages that have waited for the move of their lanes.
+    urgent: Option<(LaneSet, Position)>,
     /// The table may end before the cursor. The scan of the gained lanes finds out.
     is_cursor_doubtful: bool,
     /// Where the cursor was before the last scan, if that found only a few new rows.
@@ -95,6 +102,8 @@ impl Search {
     pub fn new(destinations: usize, now: Instant) -> Self {
         Self {
             cursor: START,
+            may_jump: true,
+            urgent: None,
             is_cursor_doubtful: false,
             overlap: None,
             routed_until: i64::MIN,
@@ -122,7 +131,33 @@ impl Search {
     pub fn gain(&mut self, lanes: LaneSet, now: Instant) {
         let known = self.gained.map_or(LaneSet::EMPTY, |(lanes, _)| lanes);
         self.gained = Some((lanes.union(known), START));
+        self.may_jump = true;
+        self.urgent = self.gained;
         self.due = DueRows::new(now);
+    }
+
+    /// Whether the running scan is to be followed by a look at the newest rows, unless it reaches the end of the table.
+    pub fn wants_newest(&self) -> bool {
+        self.may_jump && self.running.as_ref().is_some_and(|running| !running.is_rescan)
+    }
+
+    /// Moves the cursor to just before the `newest` rows, and leaves the rows before them to the scan of gained lanes. It
+    /// may also move back, to the messages that came while their lanes were on their way.
+    pub fn jump(&mut self, lanes: LaneSet, newest: Position) {
+        // Further lanes have come meanwhile, and their own scan decides.
+        if self.urgent.is_some() {
+            return;
+        }
+        self.may_jump = false;
+        let (gained, at) = self.gained.unwrap_or((lanes, self.cursor));
+        if newest <= at {
+            return;
+        }
+        self.urgent = Some((lanes, newest));
+        self.gained = Some((if newest > self.cursor { lanes } else { gained }, at.min(self.cursor)));
+        self.cursor = newest;
+        self.overlap = None;
+        self.at_end = false;
     }
 
     /// Scans all rows, and takes the last of them as the cursor. Frequent errors do not make that begin again and again.

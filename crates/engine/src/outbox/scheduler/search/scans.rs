@@ -77,13 +77,15 @@ impl Search {
         places.iter_mut().for_each(|(_, at)| *at = self.cursor.min(*at));
         places.sort_by_key(|(_, at)| *at);
         places.dedup();
-        let rescan = if std::mem::take(&mut self.scan_was_preempted) || !may_rescan {
+        let urgent = self.urgent.take().map(|(of, at)| (of.intersect(lanes), at)).filter(|(of, _)| !of.is_empty());
+        let rescan = if std::mem::take(&mut self.scan_was_preempted) || !may_rescan || urgent.is_some() {
             None
         } else {
             self.next_rescan(limit, now)
         };
         self.turn += usize::from(rescan.is_none());
-        let (scan_lanes, after) = rescan.map_or(places[self.turn % places.len()], |at| (lanes, at.min(self.cursor)));
+        let place = urgent.unwrap_or(places[self.turn % places.len()]);
+        let (scan_lanes, after) = rescan.map_or(place, |at| (lanes, at.min(self.cursor)));
         let limit = if rescan.is_some() { limit } else { limit.min(self.length) };
         self.length = self.length.saturating_add(self.length / 4);
         let scan = Scan { lanes: scan_lanes, after, limit };
@@ -169,6 +171,7 @@ impl Search {
             self.is_cursor_doubtful = false;
             self.rewind_cursor(last, now);
         }
+        self.may_jump &= !self.has_seen_all();
         self.commits.scanned(self.cursor.sequence, self.at_end, now);
         self.scan_was_preempted = is_rescan && (!is_end || first_wanted < scan.after);
         !is_end && !is_rescan
