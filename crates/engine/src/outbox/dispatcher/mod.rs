@@ -52,8 +52,8 @@ use crate::{
 
 /// What the rest of the worker tells the dispatcher.
 pub(crate) enum Command {
-    /// A registration with its lanes, or more lanes under the same one.
-    Own { fence: Fence, lanes: LaneSet, in_recovery: LaneSet },
+    /// A registration with its lanes, or more lanes under the same one. See [`Scheduler::own`].
+    Own { fence: Fence, lanes: LaneSet, in_recovery: LaneSet, checked: LaneSet },
     /// Answered by a [`Report::Drained`] for each lane, as soon as nothing of it is in flight.
     Drain(LaneSet),
     /// Stop everything, write nothing. Answered with the deliveries that are not written.
@@ -307,15 +307,19 @@ impl Dispatcher {
 
     fn on_command(&mut self, command: Command, now: Instant) {
         match command {
-            Command::Own { fence, lanes, in_recovery } => {
+            Command::Own { fence, lanes, in_recovery, checked } => {
                 let Parts { store, config, state, .. } = &self.parts;
                 let rechecks = Rechecks::new(store.clone(), fence.clone(), config.clone(), state.subscribe());
                 self.rechecks = Some(Arc::new(rechecks));
                 self.fence = Some(fence);
-                self.scheduler.own(lanes, in_recovery, now);
+                self.scheduler.own(lanes, in_recovery, checked, now);
                 self.pace.look_now(now);
             }
-            Command::Drain(lanes) => self.scheduler.drain(lanes, now),
+            Command::Drain(lanes) => {
+                self.scheduler.drain(lanes, now);
+                // These lanes must not count as checked when they come back from a worker with other routes.
+                self.show_state(now);
+            }
             Command::LeaseLost(answer) => {
                 self.on_lease_lost(now);
                 let _ = answer.send(std::mem::take(&mut self.unwritten));
@@ -385,5 +389,6 @@ impl Dispatcher {
             let (id, when) = (message.row.position.id, if message.may_have_arrived { "after" } else { "during" });
             tracing::warn!(message_id = %id, "the lease was lost {when} the publish; the message may be delivered twice");
         }
+        self.show_state(now);
     }
 }

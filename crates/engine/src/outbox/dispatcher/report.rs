@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Fault, Uuid,
+    Fault, LaneSet, Uuid,
     ending::Ending,
     message::{DeadCode, Position},
     ports::{
@@ -35,6 +35,8 @@ pub struct DispatcherState {
     pub lookups: Vec<LookupState>,
     /// Lanes owned.
     pub lanes: u32,
+    /// Those of them that have no rows which were written by other routes.
+    pub checked_lanes: LaneSet,
     /// The first row that nothing holds back.
     pub first_free_row: Option<Position>,
     /// The number of lanes in which late messages were just delivered.
@@ -260,6 +262,7 @@ impl Dispatcher {
             destinations,
             lookups: self.parts.directories.states(),
             lanes: scheduler.lanes().active().len(),
+            checked_lanes: scheduler.checked_lanes(),
             first_free_row,
             late_lanes: self.late_lanes.count(scheduler.lanes().active(), now),
             no_route_per_minute: *no_route - trail.earlier(),

@@ -127,13 +127,14 @@ impl Scheduler {
     }
 
     /// Takes over lanes. The last owner of those `in_recovery` has crashed, and what it was doing is unknown.
-    pub fn own(&mut self, lanes: LaneSet, in_recovery: LaneSet, now: Instant) {
+    /// That of the `checked` ones had the same routes, and had found no rows of other routes.
+    pub fn own(&mut self, lanes: LaneSet, in_recovery: LaneSet, checked: LaneSet, now: Instant) {
         if self.lanes.active().is_empty() {
             self.search = Search::new(self.destinations().len(), now);
         } else {
             self.search.gain(lanes, now);
         }
-        self.queues.gain(lanes);
+        self.queues.gain(lanes, checked);
         // A recovery lasts for more outcomes than the last owner can have had in flight.
         let in_flight = self.config.outbox.max_in_flight.max(self.config.bounds.crashed_in_flight);
         self.lanes.gain(lanes, in_recovery, in_flight.saturating_mul(2));
@@ -622,6 +623,11 @@ impl Scheduler {
 impl Scheduler {
     pub fn lanes(&self) -> &Lanes {
         &self.lanes
+    }
+
+    /// The active lanes that have no rows which were written by other routes.
+    pub fn checked_lanes(&self) -> LaneSet {
+        self.queues.checked_lanes()
     }
 
     /// Lets the simulation check the invariants of the queues. `is_evaluating` says that an [`Action::Evaluate`] has no

@@ -73,6 +73,8 @@ pub struct Coordinator {
     former: Option<Former>,
     outbox: Lanes,
     inbox: Lanes,
+    /// As in the last survey.
+    checked: LaneSet,
     stand_by: Option<StandBy>,
     is_stopping: bool,
     rests_alone: bool,
@@ -102,6 +104,7 @@ impl Coordinator {
             former: None,
             outbox: Lanes::new(),
             inbox: Lanes::new(),
+            checked: LaneSet::EMPTY,
             stand_by: None,
             is_stopping: false,
             rests_alone: false,
@@ -155,7 +158,8 @@ impl Coordinator {
                 self.extend_lease(sent_at);
                 self.timers.set(Timer::Round, now);
             }
-            Ok(Response::Surveyed { outbox, inbox }) => {
+            Ok(Response::Surveyed { outbox, inbox, checked }) => {
+                self.checked = checked;
                 self.surveyed(Scope::Outbox, &outbox, now);
                 self.surveyed(Scope::Inbox, &inbox, now);
             }
@@ -363,7 +367,8 @@ impl Coordinator {
         let in_recovery = own.in_recovery.intersect(lanes);
         own.in_recovery = own.in_recovery.minus(lanes);
         if table == Scope::Outbox && !lanes.is_empty() {
-            self.actions.push_back(Action::Tell(Command::Own { fence: self.fence.clone(), lanes, in_recovery }));
+            let own = Command::Own { fence: self.fence.clone(), lanes, in_recovery, checked: self.checked };
+            self.actions.push_back(Action::Tell(own));
         }
     }
 

@@ -44,6 +44,8 @@ pub enum Response {
     Surveyed {
         outbox: TableSurvey,
         inbox: TableSurvey,
+        /// The lanes of the outbox whose rows are known to fit this worker's routes.
+        checked: LaneSet,
     },
     Taken(Scope, LaneSet),
     /// These lanes have no claimed rows any more.

@@ -9,6 +9,7 @@
 //! ```
 
 mod candidate;
+mod checked;
 mod connections;
 mod obstacles;
 mod peers;
@@ -110,6 +111,8 @@ pub(super) struct HealthMonitor {
     admission: Admission,
     serving: Serving,
     shares: Vec<DestinationShare>,
+    /// The lanes of the outbox that need no [check](checked) if this worker starts on them before its next survey.
+    pub checked_lanes: LaneSet,
     /// `None` until the first survey.
     unproven: Option<BTreeSet<Connector>>,
     /// The time by which decisions are made. It stands still without surveys, so an outage of the database ends nothing.
@@ -146,6 +149,7 @@ impl HealthMonitor {
             admission: if is_candidate { Admission::Checking } else { Admission::Admitted },
             serving: Serving::default(),
             shares: config.destinations.keys().map(|_| DestinationShare::default()).collect(),
+            checked_lanes: LaneSet::EMPTY,
             unproven: None,
             clock: Duration::ZERO,
             assessed_at: Instant::now(),
@@ -209,6 +213,12 @@ impl HealthMonitor {
         let mut own =
             if self.own.is_stopping { self.own.clone() } else { self.decide(survey.lanes_of(name), stored, now) };
         own.shares = self.reserve_shares(&Workers { survey, own_name: name, lane_count, is_stored }, now);
+        if self.config.routes_in_database() {
+            let known = self.peers.with_routes_of(survey, name).chain([&self.own]).map(|it| &it.checked_terms);
+            let by_dispatcher = self.dispatcher.borrow().checked_lanes;
+            (own.checked_terms, self.checked_lanes) =
+                checked::update(survey, name, by_dispatcher, &Vec::from_iter(known));
+        }
         if own != self.own {
             self.log_change(&own);
             self.summary = self.summarize(&own).to_text().into();

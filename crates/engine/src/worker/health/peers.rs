@@ -62,6 +62,12 @@ impl Peers {
         self.records.values().map(|(_, health)| health)
     }
 
+    /// Those whose routes have the same hash as those of the worker `name`.
+    pub fn with_routes_of(&self, survey: &LaneOwnership, name: &str) -> impl Iterator<Item = &Health> {
+        let hash = |name: &str| survey.workers.iter().find(|it| it.worker == name)?.config.rsplit('/').next();
+        self.named().filter(move |(other, _)| hash(other) == hash(name)).map(|(_, health)| health)
+    }
+
     /// Those that have passed their rollout check.
     pub fn running(&self) -> impl Iterator<Item = &Health> {
         self.all().filter(|it| !it.is_candidate)

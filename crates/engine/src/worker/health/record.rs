@@ -11,6 +11,7 @@ use std::{
 use queuebox_core::ports::lanes::LaneOwnership;
 use serde::{Deserialize, Serialize};
 
+use super::checked::CheckedTerms;
 use crate::{
     outbox::evidence::{Digest, Evidence},
     worker::shares::Reservations,
@@ -51,6 +52,9 @@ pub struct Health {
     /// Its [shares](crate::worker::shares) of the limits, by Destination.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub shares: BTreeMap<String, Reservations>,
+    /// Up to which term the rows of each lane are [known to fit](super::checked) its routes.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub checked_terms: CheckedTerms,
     /// What keeps its late messages waiting, by Destination. These sentences are only shown to users.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub obstacles: BTreeMap<String, String>,

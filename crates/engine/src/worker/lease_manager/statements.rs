@@ -116,6 +116,7 @@ impl Statements {
         Ok(Response::Surveyed {
             outbox: TableSurvey { ownership: outbox, aside: aside(Scope::Outbox) },
             inbox: TableSurvey { ownership: inbox, aside: aside(Scope::Inbox) },
+            checked: self.health.checked_lanes,
         })
     }
 

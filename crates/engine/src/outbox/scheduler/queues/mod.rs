@@ -208,9 +208,9 @@ impl Queues {
     }
 
     /// Forgets what was known of lanes that another worker has had meanwhile.
-    pub fn gain(&mut self, lanes: LaneSet) {
+    pub fn gain(&mut self, lanes: LaneSet, checked: LaneSet) {
         if self.routes.fans_out {
-            self.checked.forget(lanes);
+            self.checked.gain(lanes, checked);
         }
         self.claims.lanes_gained();
         self.distrust_caches();

@@ -21,9 +21,9 @@ pub struct Checked([Option<Position>; 64]);
 impl Checked {
     pub const ALL: Self = Self([None; 64]);
 
-    /// Nothing is known of the rows of these lanes.
-    pub fn forget(&mut self, lanes: LaneSet) {
-        lanes.iter().for_each(|lane| self.0[usize::from(lane)] = Some(START));
+    /// Nothing is known of the rows of these lanes, unless their last owner has `checked` them with the same routes.
+    pub fn gain(&mut self, lanes: LaneSet, checked: LaneSet) {
+        lanes.iter().for_each(|lane| self.0[usize::from(lane)] = (!checked.contains(lane)).then_some(START));
     }
 
     fn covers(&self, lane: Lane, row: Position) -> bool {
@@ -39,6 +39,10 @@ impl Checked {
 }
 
 impl Queues {
+    pub fn checked_lanes(&self) -> LaneSet {
+        self.lanes.iter().filter(|lane| self.checked.0[usize::from(*lane)].is_none()).collect()
+    }
+
     /// Moves on the lanes whose check this scan continues.
     pub fn check_routed_rows(
         &mut self,
