@@ -84,6 +84,20 @@ async fn bench_measures_receivers_in_trouble_and_groups() {
 }
 
 #[tokio::test]
+async fn bench_measures_the_longest_wait_in_a_rollout() {
+    let url = testkit::postgres().await.url();
+    let words = ["bench", "--suite", "rollout", "--receiver-seconds", "1", "--output", "json", "--database-url", &url];
+    let (status, stdout, stderr) = Process::queuebox(words).run(PATIENCE * 3).await;
+    assert!(status.success(), "{stderr}");
+    let report: Value = serde_json::from_str(&stdout).unwrap();
+    let suites = report["suites"].as_array().unwrap();
+    let names: Vec<&str> = suites.iter().map(|suite| suite["suite"].as_str().unwrap()).collect();
+    assert_eq!(names, ["rollout-update", "rollout-scaling", "rollout-kill"]);
+    // The messages of a killed worker wait for its lease, of which at least two thirds are left.
+    assert!(suites[2]["max_ms"].as_f64().unwrap() > 5_000.0, "{report}");
+}
+
+#[tokio::test]
 async fn bench_measures_bad_days() {
     let url = testkit::postgres().await.url();
     let sizes = "--messages 90 --held 90 --keys 8 --groups 3 --idle-seconds 1 --snapshot-seconds 1 --snapshot-rate 16";

@@ -171,6 +171,13 @@ impl Process {
         tokio::time::timeout(patience, self.during(ready)).await.context("the worker did not start")?
     }
 
+    /// Asks it to stop, as Kubernetes does.
+    pub async fn terminate(&self) -> anyhow::Result<()> {
+        let status = Command::new("sh").args(["-c", &format!("kill -TERM {}", self.id)]).status().await?;
+        ensure!(status.success(), "cannot stop the worker");
+        Ok(())
+    }
+
     /// Its processor time so far.
     pub fn cpu(&self) -> Option<Duration> {
         cpu::of_process(self.id)

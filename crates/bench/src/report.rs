@@ -30,6 +30,9 @@ pub struct Measured {
     pub p95_ms: Option<f64>,
     /// Of the same, 99 in 100 are below.
     pub p99_ms: Option<f64>,
+    /// The longest of the same. In JSON only in `rollout`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_ms: Option<f64>,
     /// Processor time of relay and database server together.
     pub cpu_us_per_message: Option<f64>,
     /// Write-ahead log of the database.
@@ -192,6 +195,7 @@ impl Report {
                     .database_cpu_percent
                     .map(|cpu| format!("\n{}: the database uses {cpu:.1} % of a core", suite.suite)),
             );
+            text.extend(suite.max_ms.map(|ms| format!("\n{}: the longest wait was {ms:.0} ms", suite.suite)));
             text.extend(suite.peak_sockets.map(|count| format!("\n{}: at most {count} sockets", suite.suite)));
             text.extend(suite.threads.map(|threads| format!("\n{}: {threads} threads", suite.suite)));
             let (Some(rate), Some(connections)) = (suite.transactions_per_second, suite.connections) else { continue };

@@ -12,7 +12,7 @@ pub struct Options {
     /// inbox-http, inbox-nats, inbox-kafka, inbox-rabbitmq, latency, depth, held, snapshot, backlog, forward, fan-out,
     /// unique-keys, no-key, steady, idle, pull, pull-hot, sqs, failing-tenant, rate-limited, two-threads, import, outage,
     /// groups, report, paused, discard, conditions, bare-updates, batch, batch-far, batch-far-one-key, endpoints,
-    /// endpoints-failing, endpoints-table, kafka-keys, rates. Default: those up to latency.
+    /// endpoints-failing, endpoints-table, kafka-keys, rates, rollout. Default: those up to latency.
     #[arg(long, alias = "rungs", value_delimiter = ',', value_name = "NAME,…")]
     suite: Vec<Suite>,
 
@@ -54,10 +54,11 @@ pub struct Options {
     idle_seconds: u64,
 
     /// Length of `failing-tenant`, `rate-limited`, `two-threads`, `import`, `outage` and each rate of `rates`, in seconds.
+    /// The request in `rollout` hangs for as long, but for at most 25 seconds.
     #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     receiver_seconds: u64,
 
-    /// Number of workers in `failing-tenant`, `rate-limited`, `two-threads`, `import` and `outage`.
+    /// Number of workers in `failing-tenant`, `rate-limited`, `two-threads`, `import`, `outage` and `rollout`.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64))]
     workers: u64,
 
@@ -106,7 +107,8 @@ enum Output {
     /// {"suites": [{"suite", "messages_per_second", "p50_ms", "p99_ms", "cpu_us_per_message",
     /// "log_bytes_per_message", "database_cpu_us_per_message"}]}. `idle` also has "transactions_per_second",
     /// "connections" and "memory_bytes". The suites from `failing-tenant` on have some of "requests", "delivered",
-    /// "dead_letters", "first_ms", "p95_ms", "peak_memory_bytes", "database_cpu_percent", "peak_sockets" and "threads".
+    /// "dead_letters", "first_ms", "p95_ms", "max_ms", "peak_memory_bytes", "database_cpu_percent", "peak_sockets" and
+    /// "threads".
     Json,
 }
 

@@ -10,6 +10,7 @@ mod outbox;
 mod pull;
 mod rates;
 mod receivers;
+mod rollout;
 mod routes;
 #[cfg(feature = "aws")]
 mod sqs;
@@ -127,11 +128,13 @@ pub enum Suite {
     KafkaKeys,
     /// Latencies at 2, 20 and 200 messages a second.
     Rates,
+    /// The longest wait during a rolling update, scaling and a kill, next to a request that hangs.
+    Rollout,
 }
 
 impl Suite {
     /// All of them, in the order of the list.
-    pub const ALL: [Self; 48] = [
+    pub const ALL: [Self; 49] = [
         Self::Naive,
         Self::ClaimBatch,
         Self::Null,
@@ -180,6 +183,7 @@ impl Suite {
         Self::EndpointsTable,
         Self::KafkaKeys,
         Self::Rates,
+        Self::Rollout,
     ];
 
     /// What runs when nothing else is asked for: those up to `latency`.
@@ -238,6 +242,7 @@ impl Suite {
             Self::EndpointsTable => "endpoints-table",
             Self::KafkaKeys => "kafka-keys",
             Self::Rates => "rates",
+            Self::Rollout => "rollout",
         }
     }
 }
@@ -309,6 +314,7 @@ impl<'a> Stage<'a> {
             Suite::EndpointsTable => Box::pin(endpoints::table_sizes(self, &database)).await,
             Suite::KafkaKeys => Box::pin(kafka_keys::run(self, &database)).await,
             Suite::Rates => Box::pin(rates::run(self)).await,
+            Suite::Rollout => Box::pin(rollout::run(self)).await,
             Suite::Groups => Box::pin(workloads::groups(self, &database)).await,
             Suite::Report => Box::pin(bad_days::report(self, &database)).await,
             Suite::Paused => Box::pin(bad_days::paused(self, &database)).await,
