@@ -6,9 +6,10 @@ use queuebox_testkit as testkit;
 use serde_json::{Value, json};
 
 use super::{
-    node::{PATIENCE, has_condition},
-    team::{ROLE, Team},
+    node::{HOST, PATIENCE, has_condition},
+    team::{ROLE, Team, custom},
 };
+use crate::support::OutboxRow;
 
 /// Repeats that the contract allows when a worker is killed: what it had in flight at its destination and had not settled.
 const IN_FLIGHT_MAX: usize = 64;
@@ -29,6 +30,43 @@ async fn scaling_from_1_to_4_and_back_under_load() {
     prober.under_load(scale(1)).await;
     prober.delivered(200).await;
     team.finish(prober, 0).await;
+}
+
+#[tokio::test]
+async fn a_rolling_update_next_to_a_hanging_receiver() {
+    let team = Team::new("roll next to a hanging receiver").await;
+    let hanging = testkit::Recorder::start_at(HOST).await;
+    hanging.answer_always(testkit::Answer::stall());
+    let slow = custom("Destination", "slow", json!({"http": {"url": hanging.url(), "timeout": "10m"}}));
+    team.apply(&[slow]).await;
+    let routes = json!([
+        {"topics": ["report"], "destinations": ["slow"]},
+        {"topics": ["**"], "destinations": ["receiver"]},
+    ]);
+    let mut spec = json!({"replicas": 2, "routes": routes, "drainTimeout": "10m"});
+    team.start(spec.clone()).await;
+    // No key of the prober is in the lane of this one.
+    team.db.insert(OutboxRow::new("report", 0).key("report-1")).await;
+    hanging.wait_for(1, PATIENCE).await;
+    let prober = team.probe().await;
+    prober.delivered(100).await;
+
+    spec["pod"] = json!({"annotations": {"rolled": "once"}});
+    team.apply(&[team.relay(spec)]).await;
+    let is_old = |pod: &Value| pod["metadata"]["annotations"]["rolled"].is_null();
+    let only_the_hanging_worker_is_left = testkit::eventually("the old pods stop", PATIENCE, || async {
+        let old = Vec::from_iter(team.pods().await.into_iter().filter(is_old));
+        matches!(old.as_slice(), [pod] if pod["metadata"]["deletionTimestamp"].is_string()).then_some(())
+    });
+    prober.under_load(only_the_hanging_worker_is_left).await;
+    prober.delivered(100).await;
+    team.judge(prober, 0).await;
+    assert_eq!(hanging.count(), 1, "the request is still under way");
+    let longest =
+        "SELECT (max(extract(epoch FROM updated_at - created_at)) * 1000)::bigint FROM outbox WHERE state = 'sent'";
+    eprintln!("the longest wait of a healthy message was {} ms", team.db.count(longest).await);
+    hanging.stop().await;
+    team.leave().await;
 }
 
 #[tokio::test]

@@ -289,15 +289,15 @@ async fn killed_until_dead(world: &World, killer: &str, limit: i64) -> Vec<usize
     }
 }
 
-/// Whoever got such a lane would not know that its rows must be marked first, so that a killer among them would kill uncounted.
-async fn careful_lanes_are_not_handed_on(kind: Kind) {
+/// The next owner of such a lane must mark its rows first too, or a poison message among them would kill uncounted.
+async fn lanes_that_are_handed_on_stay_in_recovery(kind: Kind) {
     const ROWS: i64 = 400;
     let world = World::on(kind)
         .await
         .short_lease()
         .relay(json!({ "outbox": { "maxInFlight": 8 } }))
         .destination("receiver", json!({ "http": { "timeout": "60s" } }));
-    // So slow that no lane has finished its recovery when the third worker has checked the lanes several times.
+    // So slow that no lane has finished its recovery when the third worker joins.
     world.receiver.answer_always(Answer::ok().after(Duration::from_secs(12)));
     let dies = world.start().await;
     world.db.insert_all((0..ROWS).map(|n| OutboxRow::new("order", n).key(&format!("k{n}")))).await;
@@ -307,16 +307,9 @@ async fn careful_lanes_are_not_handed_on(kind: Kind) {
     world.start().await;
     // It has all lanes once rows are marked in them; none comes to an end.
     world.db.wait_row("SELECT count(*) AS n FROM outbox WHERE state = 'processing'", |row| number(row, "n") > 0).await;
-    let world = world.short_lease();
-    let joins = world.start().await;
-    // Two renewals of its lease take much longer than two checks of the lanes.
-    let lease = "SELECT max(lease_expires_at) AS at FROM queuebox_worker \
-                 WHERE worker NOT IN (SELECT worker FROM queuebox_lane WHERE worker IS NOT NULL AND scope = 'outbox')";
-    for _ in 0..3 {
-        let before = world.db.wait_row(lease, |row| !row["at"].is_null()).await;
-        world.db.wait_row(lease, |row| row["at"] != before["at"]).await;
-    }
-    assert_eq!(joins.get("/status").await.json()["lanes"]["outbox"], 0, "it was given careful lanes");
+    world.start().await;
+    let claimers = "SELECT count(DISTINCT claim_token) AS n FROM outbox WHERE state = 'processing' AND crashes = 0";
+    world.db.wait_row(claimers, |row| number(row, "n") == 2).await;
     world.receiver.answer_always(Answer::ok());
     world.spread_over(2).await;
     world.db.wait_states("outbox", &[("sent", ROWS)]).await;
@@ -427,6 +420,30 @@ async fn stop_gives_back_at_once(kind: Kind) {
     stop_gives_back::hanging(kind).await;
 }
 
+/// The request never ends, and its worker would wait for ten minutes.
+async fn stopping_worker_keeps_only_the_lane_of_its_request(kind: Kind) {
+    let world = World::on(kind)
+        .await
+        .relay(json!({ "drainTimeout": "10m" }))
+        .destination("receiver", json!({ "http": { "timeout": "10m" } }));
+    world.receiver.answer_next([Answer::stall()]);
+    let first = world.start().await;
+    world.db.insert(OutboxRow::new("order", 0).key("hangs")).await;
+    world.receiver.wait_for(1, PATIENCE).await;
+    first.process.sigterm();
+    let second = world.start().await;
+    testkit::eventually("all other lanes have moved", PATIENCE, || async {
+        (second.get("/status").await.json()["lanes"] == json!({ "outbox": 63, "inbox": 64 })).then_some(())
+    })
+    .await;
+    // Each row without a key has a lane by chance, so at least one of these is in another lane.
+    world.db.insert_all((1..=10).map(|n| OutboxRow::new("order", n))).await;
+    let requests = world.receiver.wait_for(2, PATIENCE).await;
+    assert!(first.process.is_running() && by_id(&requests).values().all(|count| *count == 1));
+    first.process.kill9().await;
+    world.finish().await;
+}
+
 async fn slow_request_survives_stop(kind: Kind) {
     let world = World::on(kind)
         .await
@@ -498,7 +515,12 @@ on_every_database!(
     stop_gives_back_at_once
 );
 crate::support::on_mysql!(slow_request_survives_stop);
-on_servers!(careful_lanes_are_not_handed_on, killer_behind_a_million_held_rows, retries_do_not_multiply);
+on_servers!(
+    stopping_worker_keeps_only_the_lane_of_its_request,
+    lanes_that_are_handed_on_stay_in_recovery,
+    killer_behind_a_million_held_rows,
+    retries_do_not_multiply
+);
 on_sqlserver!(killed_worker_loses_nothing, stop_gives_back_at_once, crashing_message_ends_dead);
 
 async fn key_waits_for_a_claimed_row_that_its_outcome_does_not_match(kind: Kind) {
