@@ -54,27 +54,18 @@ impl Backlog {
     }
 }
 
-/// See the module. Run it with [`run`](Self::run).
 pub(super) struct Maintenance {
-    /// The Relay.
     pub relay: Arc<RelayConfig>,
-    /// How often the gauges of the inbox are counted.
     pub inbox_gauge_interval: Duration,
     /// The Sources of the Relay, by name.
     pub sources: Vec<(String, Consumption)>,
-    /// The database.
     pub store: Arc<dyn Store>,
-    /// Gauges and counters.
     pub metrics: Arc<Metrics>,
-    /// Whose lanes are ours.
     pub lease: watch::Receiver<LeaseState>,
-    /// To the dispatcher.
     pub commands: mpsc::UnboundedSender<Command>,
-    /// For status.
     pub backlog: watch::Sender<Backlog>,
     /// Somebody wants to know the backlog as it is now.
     pub count_now: Arc<Notify>,
-    /// Ends it.
     pub stop: CancellationToken,
 }
 

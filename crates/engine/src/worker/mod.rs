@@ -10,6 +10,7 @@
 //!
 //! Start it with [`Worker::start`], receive through [`Worker::intake`], end it with [`Worker::stop`].
 
+mod context;
 mod coordination;
 mod count_pace;
 mod hazards;
@@ -27,11 +28,10 @@ mod view;
 mod waits;
 pub mod watchdog;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
 use queuebox_core::{
-    LaneSet,
     message::Consumption,
     ports::{Intake, MessageHistory, Scope, Source, Store},
 };
@@ -43,9 +43,12 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    context::Context,
     coordination::Coordinator,
     health::{HealthMonitor, HealthOptions, WithNetwork},
     lease_manager::{LeaseManager, Statements},
+    startable::StartableCounter,
+    sweeper::Sweeper,
     view::Findings,
     watchdog::{ForwardWatchdog, OutboxWatchdog},
 };
@@ -134,8 +137,6 @@ async fn track_endpoints(directory: Arc<Directory>, lease: watch::Receiver<Lease
 
 /// A running worker.
 pub struct Worker {
-    relay: Arc<RelayConfig>,
-    store: Arc<dyn Store>,
     admissions: Admissions,
     outages: forward::Outages,
     ids: Arc<Ids>,
@@ -145,8 +146,7 @@ pub struct Worker {
     stop_at: watch::Sender<Option<Instant>>,
     stop_tasks: CancellationToken,
     view: WorkerView,
-    main_tasks: Vec<JoinHandle<()>>,
-    side_tasks: Vec<JoinHandle<()>>,
+    tasks: Vec<JoinHandle<()>>,
 }
 
 impl Worker {
@@ -188,139 +188,150 @@ impl Worker {
         let admissions = Admissions::start(inbox, config.admissions, stored.clone(), direct);
         let relay =
             config.forward.map(|forward| forward::Relay::new(forward, parts).rest_with(rests_alone.subscribe()));
-        let in_use = relay.as_ref().map_or_else(|| watch::channel(Default::default()).1, forward::Relay::lanes_in_use);
+        let inbox_in_use =
+            relay.as_ref().map_or_else(|| watch::channel(Default::default()).1, forward::Relay::lanes_in_use);
         let forward = relay.as_ref().map(forward::Relay::health);
 
-        let tail = Tail::default();
+        let (commands, commands_in) = mpsc::unbounded_channel();
+        let (reports_out, reports) = mpsc::unbounded_channel();
+        let (dispatcher_out, dispatcher) = watch::channel(DispatcherState::default());
+        let (stop_at, stop) = watch::channel(None);
+        let (tail, local_lease) = (Tail::default(), watch::Sender::new(None));
         let directories = Arc::new(Directories::new(&config.relay, &store, &metrics));
         let check = WithNetwork(health.check.unwrap_or_else(|| config.relay.clone()), directories.clone());
+        let time_at_cpu_limit = health.time_at_cpu_limit.clone();
         let health = HealthOptions { check: Some(Arc::new(check)), ..health };
-        let wiring = Wiring {
-            directories: directories.clone(),
-            relay: config.relay.clone(),
+        let health = HealthMonitor::new(config.relay.clone(), health, dispatcher.clone());
+        let obstacles = health.obstacles.clone();
+        let (state, lease) = watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });
+        let dispatching = Dispatcher::new(dispatcher::Parts {
+            config: config.relay.clone(),
             store: store.clone(),
             metrics: metrics.clone(),
+            directories: directories.clone(),
             tail: tail.clone(),
             tracer: config.tracer.clone(),
-            rests_alone,
-            health,
-            stop_tasks: stop_tasks.clone(),
-            seed,
+            commands: commands_in,
+            reports: reports_out,
+            lease: local_lease.subscribe(),
+            wake: wake.clone(),
+            state: dispatcher_out,
+            rests_alone: rests_alone.clone(),
+            attempts: health.attempts(),
+            time_at_cpu_limit,
+            seed: seed.wrapping_add(1),
+        });
+        let (lane_count, lane_hash) = (store.lane_count(), store.lane_hash().to_owned());
+        let lease_manager = LeaseManager {
+            coordinator: Coordinator::new(config.relay.clone(), lane_count, lane_hash, seed, Instant::now()),
+            store: store.clone(),
+            commands: commands.clone(),
+            reports,
+            lease: local_lease,
+            rests_alone: rests_alone.subscribe(),
+            holding,
+            inbox_in_use,
+            state: state.clone(),
+            stop,
         };
-        let (stop_at, stopping) = watch::channel(None);
-        let spine = wiring.spine(wake.clone(), holding, in_use, stopping);
-        let (backlog, backlog_seen) = watch::channel(maintenance::Backlog::default());
+        let statements = Statements {
+            config: config.relay.clone(),
+            store: store.clone(),
+            metrics: metrics.clone(),
+            commands: commands.clone(),
+            state,
+            former: None,
+            pauses: Vec::new(),
+            shares: health.shares(),
+            health,
+        };
+        let mut tasks = vec![
+            spawn_until("lease manager", &stop_tasks, lease_manager.run(statements)),
+            spawn_until("dispatcher", &stop_tasks, dispatching.run()),
+        ];
+
+        let (backlog, backlog_seen) = watch::channel(Backlog::default());
         let count_now = Arc::new(Notify::new());
         let findings = Findings::new(&metrics);
-        let outbox_watchdog = OutboxWatchdog {
+        let context = Context {
             relay: config.relay.clone(),
             store: store.clone(),
-            lease: spine.lease.clone(),
-            backlog: backlog_seen.clone(),
-            dispatcher: spine.dispatcher.clone(),
-            commands: spine.commands.clone(),
-            wake,
-            stall: findings.outbox_stall.clone(),
+            lease: lease.clone(),
+            backlog: backlog_seen,
+            dispatcher,
+            commands: commands.clone(),
         };
+        let outbox_watchdog = OutboxWatchdog { context: context.clone(), wake, stall: findings.outbox_stall.clone() };
         let forward_watchdog = forward.clone().map(|health| ForwardWatchdog {
+            context: context.clone(),
             wake: stored,
-            store: store.clone(),
             holding: held,
             health,
-            backlog: backlog_seen.clone(),
             stalled_since: findings.forward_stall.clone(),
         });
-        let sweeper = sweeper::Sweeper {
-            directories: directories.clone(),
-            relay: config.relay.clone(),
-            store: store.clone(),
-            lease: spine.lease.clone(),
-            backlog: backlog_seen.clone(),
-            commands: spine.commands.clone(),
-        };
-        let startable_counter = startable::StartableCounter {
-            store: store.clone(),
-            lease: spine.lease.clone(),
-            backlog: backlog_seen.clone(),
-            dispatcher: spine.dispatcher.clone(),
-            commands: spine.commands.clone(),
-            count: findings.startable.clone(),
-        };
+        let sweeper = Sweeper { context: context.clone(), directories: directories.clone() };
+        let startable_counter = StartableCounter { context: context.clone(), count: findings.startable.clone() };
         let maintenance = maintenance::Maintenance {
             relay: config.relay.clone(),
             inbox_gauge_interval: config.inbox_gauge_interval,
             sources: config.sources.clone(),
             store: store.clone(),
             metrics: metrics.clone(),
-            lease: spine.lease.clone(),
-            commands: spine.commands,
+            lease: lease.clone(),
+            commands,
             backlog,
             count_now: count_now.clone(),
             stop: stop_tasks.clone(),
         };
-        let mut side_tasks = vec![
+        tasks.extend([
             spawn_until("maintenance", &stop_tasks, maintenance.run()),
             spawn_watcher("hazards", &stop_tasks, hazards::watch_hazards(store.clone(), findings.hazards.clone())),
             spawn_watcher("outbox watchdog", &stop_tasks, outbox_watchdog.run()),
             spawn_watcher("expiry", &stop_tasks, sweeper.run()),
             spawn_watcher("startable messages", &stop_tasks, startable_counter.run()),
-        ];
-        side_tasks
-            .extend(forward_watchdog.map(|watchdog| spawn_watcher("forward watchdog", &stop_tasks, watchdog.run())));
-        let relay = relay.map(|relay| relay.on_trial_by(spine.lease.clone()));
-        side_tasks.extend(relay.map(|relay| spawn_until("forward", &stop_tasks, relay.run())));
+        ]);
+        tasks.extend(forward_watchdog.map(|watchdog| spawn_watcher("forward watchdog", &stop_tasks, watchdog.run())));
+        let relay = relay.map(|relay| relay.on_trial_by(lease.clone()));
+        tasks.extend(relay.map(|relay| spawn_until("forward", &stop_tasks, relay.run())));
         for directory in directories.all() {
-            let task = track_endpoints(directory.clone(), spine.lease.clone(), ids.clone());
-            side_tasks.push(spawn_watcher("failing endpoints", &stop_tasks, task));
+            let task = track_endpoints(directory.clone(), lease.clone(), ids.clone());
+            tasks.push(spawn_watcher("failing endpoints", &stop_tasks, task));
         }
         let mut retention = Vec::new();
         for (table, keep) in config.retention {
             let (failure, seen) = watch::channel(None);
             retention.push(seen);
             let history: Arc<dyn MessageHistory> = store.clone();
-            let (ids, observer, records, lease) = (ids.clone(), observer.clone(), store.clone(), spine.lease.clone());
+            let (ids, observer, records) = (ids.clone(), observer.clone(), store.clone());
             let holding = (table == Scope::Outbox && config.relay.holds_keys()).then(|| config.relay.clone());
             let clock = crate::retention::clock_of(store.clone());
             // The alert needs the series also if no cleanup ever succeeds.
             metrics.cleanup_last.with_label_values(&[table.as_str()]);
-            let task = Retention { table, keep, history, records, lease, clock, holding, ids, observer, failure }.run();
-            side_tasks.push(spawn_watcher("retention", &stop_tasks, once_admitted(spine.lease.clone(), task)));
+            let task = Retention {
+                table,
+                keep,
+                history,
+                records,
+                lease: lease.clone(),
+                clock,
+                holding,
+                ids,
+                observer,
+                failure,
+            }
+            .run();
+            tasks.push(spawn_watcher("retention", &stop_tasks, once_admitted(lease.clone(), task)));
         }
         let storing = admissions.storing();
-        let view = WorkerView {
-            relay: config.relay.clone(),
-            lease: spine.lease,
-            dispatcher: spine.dispatcher,
-            storing,
-            forward,
-            backlog: backlog_seen,
-            count_now,
-            retention,
-            obstacles: spine.obstacles,
-            findings,
-        };
+        let view = WorkerView { context, storing, forward, count_now, retention, obstacles, findings };
         let waits = waits::watch_waits(store.clone(), view.clone(), config.relay.outbox.gauge_interval);
-        side_tasks.push(spawn_watcher("database waits", &stop_tasks, waits));
-        Self {
-            relay: config.relay,
-            store,
-            admissions,
-            outages,
-            ids,
-            metrics,
-            tail,
-            tracer: config.tracer,
-            stop_at,
-            stop_tasks,
-            view,
-            main_tasks: spine.tasks,
-            side_tasks,
-        }
+        tasks.push(spawn_watcher("database waits", &stop_tasks, waits));
+        Self { admissions, outages, ids, metrics, tail, tracer: config.tracer, stop_at, stop_tasks, view, tasks }
     }
 
     /// Resolves when the worker has passed its rollout check. Until then, `report` gets each change of its state.
     pub fn admitted<R: Fn(&LeaseState)>(&self, report: R) -> impl Future<Output = ()> + use<R> {
-        let mut lease = self.view.lease.clone();
+        let mut lease = self.view.context.lease.clone();
         async move {
             let is_admitted = |state: &LeaseState| {
                 report(state);
@@ -351,8 +362,8 @@ impl Worker {
         if !source.has_one_reader() {
             return source;
         }
-        let (store, lease) = (self.store.clone(), self.view.lease.clone());
-        Arc::new(source_lease::LeasedSource::new(&self.relay.relay_uid, name, source, store, lease))
+        let (store, lease) = (self.view.context.store.clone(), self.view.context.lease.clone());
+        Arc::new(source_lease::LeasedSource::new(&self.view.context.relay.relay_uid, name, source, store, lease))
     }
 
     /// Runs a broker source until `stop` resolves, and reports it if it stores nothing of its backlog.
@@ -369,7 +380,8 @@ impl Worker {
     /// Shares the last arrival and the losses of these Sources with other workers and later ones, until `stop`.
     pub fn share_history(&self, sources: Vec<String>, stop: &CancellationToken) -> JoinHandle<()> {
         let saved = sources.into_iter().map(|source| (source, None)).collect();
-        let exchange = source_history::HistoryExchange { inbox: self.store.clone(), view: self.watch(), saved };
+        let exchange =
+            source_history::HistoryExchange { inbox: self.view.context.store.clone(), view: self.watch(), saved };
         spawn_until("history of sources", stop, exchange.run(stop.clone()))
     }
 
@@ -385,7 +397,7 @@ impl Worker {
 
     /// The database.
     pub fn store(&self) -> &Arc<dyn Store> {
-        &self.store
+        &self.view.context.store
     }
 
     /// A snapshot for health and status.
@@ -402,7 +414,7 @@ impl Worker {
     pub fn abort(self) {
         // A task may notice the end of another one before its own, which must not count as a failure.
         self.stop_tasks.cancel();
-        for task in self.main_tasks.iter().chain(&self.side_tasks) {
+        for task in &self.tasks {
             task.abort();
         }
     }
@@ -414,103 +426,10 @@ impl Worker {
         self.stop_tasks.cancel();
         let _ = self.stop_at.send(Some(deadline));
         let grace = deadline + Duration::from_secs(6);
-        for mut task in self.main_tasks.into_iter().chain(self.side_tasks) {
+        for mut task in self.tasks {
             if tokio::time::timeout_at(grace, &mut task).await.is_err() {
                 task.abort();
             }
-        }
-    }
-}
-
-/// The lease manager and the dispatcher, tied together.
-struct Spine {
-    commands: mpsc::UnboundedSender<dispatcher::Command>,
-    lease: watch::Receiver<LeaseState>,
-    dispatcher: watch::Receiver<DispatcherState>,
-    obstacles: watch::Sender<BTreeMap<String, String>>,
-    tasks: Vec<JoinHandle<()>>,
-}
-
-struct Wiring {
-    directories: Arc<Directories>,
-    relay: Arc<RelayConfig>,
-    store: Arc<dyn Store>,
-    metrics: Arc<Metrics>,
-    tail: Tail,
-    tracer: Tracer,
-    rests_alone: watch::Sender<bool>,
-    health: HealthOptions,
-    stop_tasks: CancellationToken,
-    seed: u64,
-}
-
-impl Wiring {
-    fn spine(
-        self,
-        wake: Arc<Notify>,
-        holding: watch::Sender<Option<forward::InboxAssignment>>,
-        inbox_in_use: watch::Receiver<LaneSet>,
-        stop: watch::Receiver<Option<Instant>>,
-    ) -> Spine {
-        let (commands_out, commands) = mpsc::unbounded_channel();
-        let (reports_out, reports) = mpsc::unbounded_channel();
-        let (lease_out, lease) = watch::channel(None);
-        let (dispatcher_out, dispatcher) = watch::channel(DispatcherState::default());
-        let time_at_cpu_limit = self.health.time_at_cpu_limit.clone();
-        let health = HealthMonitor::new(self.relay.clone(), self.health, dispatcher.clone());
-        let obstacles = health.obstacles.clone();
-        let (lease_state_out, lease_state) =
-            watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });
-        let dispatcher_task = Dispatcher::new(dispatcher::Parts {
-            config: self.relay.clone(),
-            store: self.store.clone(),
-            metrics: self.metrics.clone(),
-            directories: self.directories,
-            tail: self.tail,
-            tracer: self.tracer,
-            commands,
-            reports: reports_out,
-            lease,
-            wake,
-            state: dispatcher_out,
-            rests_alone: self.rests_alone.clone(),
-            attempts: health.attempts(),
-            time_at_cpu_limit,
-            seed: self.seed.wrapping_add(1),
-        });
-        let (lane_count, lane_hash) = (self.store.lane_count(), self.store.lane_hash().to_owned());
-        let lease_task = LeaseManager {
-            coordinator: Coordinator::new(self.relay.clone(), lane_count, lane_hash, self.seed, Instant::now()),
-            store: self.store.clone(),
-            commands: commands_out.clone(),
-            reports,
-            lease: lease_out,
-            rests_alone: self.rests_alone.subscribe(),
-            holding,
-            inbox_in_use,
-            state: lease_state_out.clone(),
-            stop,
-        };
-        let statements = Statements {
-            config: self.relay,
-            store: self.store,
-            metrics: self.metrics,
-            commands: commands_out.clone(),
-            state: lease_state_out,
-            former: None,
-            pauses: Vec::new(),
-            shares: health.shares(),
-            health,
-        };
-        Spine {
-            commands: commands_out,
-            lease: lease_state,
-            dispatcher,
-            obstacles,
-            tasks: vec![
-                spawn_until("lease manager", &self.stop_tasks, lease_task.run(statements)),
-                spawn_until("dispatcher", &self.stop_tasks, dispatcher_task.run()),
-            ],
         }
     }
 }

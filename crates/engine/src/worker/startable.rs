@@ -6,27 +6,20 @@
 //! rows are scanned, without payloads. The scan begins where the scheduler works, and so costs nothing for the rows that
 //! have piled up for a destination that is paused, down or at its limit.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use queuebox_core::{
     Lane, LaneSet, Uuid,
     message::Position,
-    ports::{
-        Store,
-        outbox::{FoundRow, Read, Scan},
-    },
+    ports::outbox::{FoundRow, Read, Scan},
 };
 use tokio::{
-    sync::{mpsc, oneshot, watch},
+    sync::watch,
     time::{Instant, sleep},
 };
 
-use super::{count_pace::COUNT_BOUND, maintenance::Backlog};
-use crate::{
-    budget,
-    lease::LeaseState,
-    outbox::dispatcher::{Command, DispatcherState},
-};
+use super::{context::Context, count_pace::COUNT_BOUND};
+use crate::{budget, outbox::dispatcher::Command};
 
 /// A message that has been due for less is on its way.
 const OVERDUE_US: i64 = 1_000_000;
@@ -91,11 +84,7 @@ impl Count {
 }
 
 pub(super) struct StartableCounter {
-    pub store: Arc<dyn Store>,
-    pub lease: watch::Receiver<LeaseState>,
-    pub backlog: watch::Receiver<Backlog>,
-    pub dispatcher: watch::Receiver<DispatcherState>,
-    pub commands: mpsc::UnboundedSender<Command>,
+    pub context: Context,
     pub count: watch::Sender<Count>,
 }
 
@@ -121,7 +110,7 @@ impl StartableCounter {
     }
 
     fn may_have_overdue_rows(&self) -> bool {
-        let outbox = self.backlog.borrow().outbox;
+        let outbox = self.context.backlog.borrow().outbox;
         outbox.oldest_due_age_us >= OVERDUE_US || outbox.pending >= COUNT_BOUND
     }
 
@@ -130,40 +119,32 @@ impl StartableCounter {
         let mut seen = Vec::new();
         for _ in 0..LOOKS {
             sleep(LOOK_EVERY).await;
-            seen.extend(self.dispatcher.borrow().first_free_row);
+            seen.extend(self.context.dispatcher.borrow().first_free_row);
         }
         seen.sort_unstable();
         seen.get(LOOKS / 2).copied()
     }
 
     async fn count_from(&self, first: Position) -> Option<Count> {
-        let fence = self.lease.borrow().fence.clone()?;
-        let own_lanes = LaneSet::from_bits(self.lease.borrow().outbox_lanes);
         let deadline = Instant::now() + COUNT_MAX;
         let mut after = Position { id: Uuid::nil(), ..first };
         let mut count = Count::default();
         loop {
-            let lanes = own_lanes.minus(count.full_lanes());
+            let lanes = self.context.lanes().minus(count.full_lanes());
             if lanes.is_empty() || count.scanned >= COUNT_BOUND || count.is_cut_short {
                 return Some(count);
             }
-            let read = Read { lanes, scan: Some(Scan { lanes, after, limit: PAGE }), ..Read::default() };
-            let page = self.store.poll(&fence, &[], Some(&read)).await.ok()?;
+            let scan = Some(Scan { lanes, after, limit: PAGE });
+            let page = self.context.read(|_| Read { scan, ..Read::default() }).await?;
             let last = page.scanned.last().map(|row| row.position).filter(|_| !page.scan_ended);
             count.scanned += page.scanned.len() as u64;
-            for row in self.keep_startable(page.scanned).await? {
+            let rows = page.scanned.into_iter().filter(|row| row.due_in_us <= -OVERDUE_US).collect();
+            for row in self.context.ask(|answer| Command::Startable { rows, answer }).await? {
                 count.add(&row);
             }
             let Some(last) = last else { return Some(count) };
             after = last;
             count.is_cut_short = Instant::now() >= deadline;
         }
-    }
-
-    async fn keep_startable(&self, mut rows: Vec<FoundRow>) -> Option<Vec<FoundRow>> {
-        rows.retain(|row| row.due_in_us <= -OVERDUE_US);
-        let (answer, answered) = oneshot::channel();
-        self.commands.send(Command::Startable { rows, answer }).ok()?;
-        answered.await.ok()
     }
 }

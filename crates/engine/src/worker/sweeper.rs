@@ -8,29 +8,21 @@ use std::{
 };
 
 use queuebox_core::{
-    Fault, LaneSet, Uuid,
+    Uuid,
     message::Position,
     ports::{
-        Store,
         endpoints::{Recipient, endpoint_of},
         outbox::{FRESH_FOR, FoundRow, Read, Scan},
     },
 };
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
-use crate::{
-    config::RelayConfig,
-    lease::LeaseState,
-    outbox::{
-        dispatcher::Command,
-        endpoints::Directories,
-        expiry::{PAGE, duration, error, time_left},
-        routing::{Routes, Way},
-    },
-    worker::maintenance::Backlog,
+use super::context::Context;
+use crate::outbox::{
+    dispatcher::Command,
+    endpoints::Directories,
+    expiry::{PAGE, duration, error, time_left},
+    routing::{Routes, Way},
 };
 
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
@@ -42,63 +34,54 @@ const WAIT_FOR_ROOM: Duration = Duration::from_millis(10);
 
 /// Finds the expired rows of this worker's lanes.
 pub struct Sweeper {
-    pub relay: Arc<RelayConfig>,
-    pub store: Arc<dyn Store>,
+    pub context: Context,
     pub directories: Arc<Directories>,
-    pub lease: watch::Receiver<LeaseState>,
-    pub backlog: watch::Receiver<Backlog>,
-    pub commands: mpsc::UnboundedSender<Command>,
 }
 
 impl Sweeper {
     /// Runs until it is dropped.
     pub async fn run(self) {
-        let ages = self.relay.shortest_max_age().into_iter().chain(self.relay.has_endpoints().then_some(FRESH_FOR));
+        let relay = &self.context.relay;
+        let ages = relay.shortest_max_age().into_iter().chain(relay.has_endpoints().then_some(FRESH_FOR));
         let Some(shortest) = ages.min() else { return std::future::pending().await };
-        let mut routes = Routes::new(self.relay.clone());
+        let mut routes = Routes::new(relay.clone());
         loop {
             sleep(SWEEP_EVERY).await;
-            if self.greatest_possible_age() >= shortest {
-                match self.sweep(&mut routes).await {
-                    Ok(in_vain) => sleep((in_vain * SLEEP_FACTOR).min(SLEEP_MAX)).await,
-                    // The dispatcher runs the same statements, and reports their failure.
-                    Err(fault) => tracing::debug!("cannot search for expired messages: {fault}"),
-                }
+            if self.greatest_possible_age() >= shortest
+                && let Some(in_vain) = self.sweep(&mut routes).await
+            {
+                sleep((in_vain * SLEEP_FACTOR).min(SLEEP_MAX)).await;
             }
         }
     }
 
     /// By the last count of the backlog. So a Relay that keeps up needs no sweep.
     fn greatest_possible_age(&self) -> Duration {
-        let backlog = self.backlog.borrow();
+        let backlog = self.context.backlog.borrow();
         let oldest = duration(backlog.outbox.oldest_pending_age_us.max(backlog.outbox.oldest_due_age_us));
         backlog.counted_at.map_or(Duration::MAX, |at| oldest + at.elapsed())
     }
 
     /// Returns the time that it spent on pages without an expired row.
-    async fn sweep(&self, routes: &mut Routes) -> Result<Duration, Fault> {
+    async fn sweep(&self, routes: &mut Routes) -> Option<Duration> {
         let (mut next, mut in_vain) = (Some(Position { sequence: i64::MIN, id: Uuid::nil() }), Duration::ZERO);
         while let Some(after) = next {
-            let LeaseState { fence, outbox_lanes, .. } = self.lease.borrow().clone();
-            let (Some(fence), lanes) = (fence.filter(|_| outbox_lanes != 0), LaneSet::from_bits(outbox_lanes)) else {
-                break;
-            };
-            let read = Read { lanes, scan: Some(Scan { lanes, after, limit: PAGE }), ..Read::default() };
             let began = Instant::now();
-            let page = self.store.poll(&fence, &[], Some(&read)).await?;
+            let page = self
+                .context
+                .read(|lanes| Read { scan: Some(Scan { lanes, after, limit: PAGE }), ..Read::default() })
+                .await?;
             next = page.scanned.last().map(|row| row.position).filter(|_| !page.scan_ended);
             let mut rows = self.without_endpoint(&page.scanned).await;
             let error = error();
             rows.extend(self.expired_among(page.scanned, routes).await?.into_iter().map(|row| (row, error.clone())));
             in_vain += if rows.is_empty() { began.elapsed() } else { Duration::ZERO };
             while !rows.is_empty() {
-                let (answer, left) = oneshot::channel();
-                let _ = self.commands.send(Command::Expire { rows, answer });
-                rows = left.await.unwrap_or_default();
+                rows = self.context.ask(|answer| Command::Expire { rows, answer }).await?;
                 sleep(WAIT_FOR_ROOM).await;
             }
         }
-        Ok(in_vain)
+        Some(in_vain)
     }
 
     /// The copies whose endpoint is deleted or disabled, each with its `last_error`.
@@ -122,9 +105,9 @@ impl Sweeper {
         ended
     }
 
-    async fn expired_among(&self, mut rows: Vec<FoundRow>, routes: &mut Routes) -> Result<Vec<FoundRow>, Fault> {
+    async fn expired_among(&self, mut rows: Vec<FoundRow>, routes: &mut Routes) -> Option<Vec<FoundRow>> {
         let max_ages: Vec<_> =
-            self.relay.destinations.values().map(|destination| destination.settings.max_age).collect();
+            self.context.relay.destinations.values().map(|destination| destination.settings.max_age).collect();
         let mut max_age =
             |row: &FoundRow| match routes.way(&row.topic, row.destination.as_deref(), row.parent_id.is_some()) {
                 Way::One { destination, .. } => max_ages[destination],
@@ -135,11 +118,14 @@ impl Sweeper {
             max_age(row).is_some_and(|it| was_tried || time_left(it, None, row.due_in_us).is_zero())
         });
         let ids: Vec<Uuid> = rows.iter().map(|row| row.position.id).collect();
-        let ages: HashMap<Uuid, i64> =
-            if ids.is_empty() { HashMap::new() } else { self.store.ages(&ids).await?.into_iter().collect() };
+        let ages: HashMap<Uuid, i64> = if ids.is_empty() {
+            HashMap::new()
+        } else {
+            self.context.store.ages(&ids).await.ok()?.into_iter().collect()
+        };
         rows.retain(|row| {
             max_age(row).zip(ages.get(&row.position.id)).is_some_and(|(max_age, age_us)| duration(*age_us) >= max_age)
         });
-        Ok(rows)
+        Some(rows)
     }
 }

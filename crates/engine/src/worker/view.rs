@@ -12,13 +12,13 @@ use tokio::{
 };
 
 use super::{
+    context::Context,
     maintenance::Backlog,
     source_watch::{SourceStall, SourceStalls},
     startable::{self, Startable},
     watchdog::OutboxStall,
 };
 use crate::{
-    config::RelayConfig,
     inbox::{
         forward,
         intake::{StoreProblem, Storing},
@@ -80,12 +80,9 @@ pub struct DatabaseWaits {
 /// A look at a running worker that may be kept while the worker itself is stopped.
 #[derive(Clone)]
 pub struct WorkerView {
-    pub(super) relay: Arc<RelayConfig>,
-    pub(super) lease: watch::Receiver<LeaseState>,
-    pub(super) dispatcher: watch::Receiver<DispatcherState>,
+    pub(super) context: Context,
     pub(super) storing: Storing,
     pub(super) forward: Option<watch::Receiver<forward::RelayHealth>>,
-    pub(super) backlog: watch::Receiver<Backlog>,
     pub(super) count_now: Arc<Notify>,
     pub(super) retention: Vec<watch::Receiver<Option<CleanupProblem>>>,
     pub(super) obstacles: watch::Sender<BTreeMap<String, String>>,
@@ -123,7 +120,7 @@ impl Findings {
 impl WorkerView {
     /// Live workers of the Relay, this one included.
     pub fn workers(&self) -> usize {
-        self.lease.borrow().workers.max(1)
+        self.context.lease.borrow().workers.max(1)
     }
 
     /// Tells other workers and commands, through the database, why this worker's messages wait at each Destination.
@@ -135,23 +132,23 @@ impl WorkerView {
     pub async fn count_backlog(&self, within: Duration) {
         let asked_at = Instant::now();
         self.count_now.notify_one();
-        let mut backlog = self.backlog.clone();
+        let mut backlog = self.context.backlog.clone();
         let counted = backlog.wait_for(|backlog| backlog.counted_at.is_some_and(|at| at >= asked_at));
         let _ = tokio::time::timeout(within, counted).await;
     }
 
     /// A snapshot for health and status.
     pub fn state(&self) -> WorkerState {
-        let lease = self.lease.borrow().clone();
-        let destinations = self.relay.destinations.iter();
+        let lease = self.context.lease.borrow().clone();
+        let destinations = self.context.relay.destinations.iter();
         WorkerState {
             unrouted: destinations.filter_map(|(name, it)| Some((name.to_string(), it.port.unrouted()?))).collect(),
             startable: self.findings.startable.borrow().of_lanes(LaneSet::from_bits(lease.outbox_lanes)),
             lease,
-            dispatcher: self.dispatcher.borrow().clone(),
+            dispatcher: self.context.dispatcher.borrow().clone(),
             storing: self.storing.problem(),
             forward: self.forward.as_ref().map(|forward| forward.borrow().clone()),
-            backlog: self.backlog.borrow().clone(),
+            backlog: self.context.backlog.borrow().clone(),
             retention_failures: self.retention.iter().filter_map(|failure| failure.borrow().clone()).collect(),
             hazards: self.findings.hazards.borrow().clone(),
             waits: self.findings.waits.borrow().clone(),

@@ -17,31 +17,21 @@ use std::{
 };
 
 use queuebox_core::{
-    LaneSet, Uuid,
+    Uuid,
     message::Position,
-    ports::{
-        Store,
-        outbox::{FoundRow, Polled, Read, Scan},
-    },
+    ports::outbox::{FoundRow, Read, Scan},
 };
 use tokio::{
-    sync::{Notify, mpsc, oneshot, watch},
+    sync::{Notify, watch},
     time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout},
 };
 
 pub(super) use self::forward::ForwardWatchdog;
 use self::further::Further;
-use super::maintenance::Backlog;
+use super::{context::Context, maintenance::Backlog};
 use crate::{
     budget,
-    config::RelayConfig,
-    lease::LeaseState,
-    outbox::{
-        DueRow,
-        dispatcher::{Command, DispatcherState},
-        holds::Holds,
-        routing::Routes,
-    },
+    outbox::{DueRow, dispatcher::Command, holds::Holds, routing::Routes},
 };
 
 /// From the start of one look to that of the next.
@@ -143,12 +133,7 @@ fn is_current(backlog: &Backlog) -> bool {
 
 /// Watches the outbox lanes of this worker.
 pub(super) struct OutboxWatchdog {
-    pub relay: Arc<RelayConfig>,
-    pub store: Arc<dyn Store>,
-    pub lease: watch::Receiver<LeaseState>,
-    pub backlog: watch::Receiver<Backlog>,
-    pub dispatcher: watch::Receiver<DispatcherState>,
-    pub commands: mpsc::UnboundedSender<Command>,
+    pub context: Context,
     /// Makes the dispatcher poll.
     pub wake: Arc<Notify>,
     pub stall: watch::Sender<Option<OutboxStall>>,
@@ -201,14 +186,14 @@ impl OutboxWatchdog {
     }
 
     fn destination_of(&self, due: &DueRow) -> Option<&String> {
-        self.relay.destinations.keys().nth(due.destination?)
+        self.context.relay.destinations.keys().nth(due.destination?)
     }
 
     /// The due rows among the first ones, and where it is worth looking on. `None` if nothing is overdue, or if the
     /// database fails, which has a cause of its own.
     async fn front(&self, seen: &HashMap<Unmoved, Seen>) -> Option<(Vec<DueRow>, Option<Position>)> {
         let is_calm = |backlog: &Backlog| is_current(backlog) && backlog.outbox.oldest_due_age_us < OVERDUE_US;
-        if is_calm(&self.backlog.borrow()) {
+        if is_calm(&self.context.backlog.borrow()) {
             return None;
         }
         // A backlog that is delivered at full speed is not worth more pages.
@@ -227,7 +212,8 @@ impl OutboxWatchdog {
         let mut rows: Vec<FoundRow> = Vec::new();
         while rows.len() < ROWS {
             let limit = if rows.is_empty() { FIRST_PAGE } else { PAGE.min(ROWS - rows.len()) } as u32;
-            let page = self.read(|lanes| Read { scan: Some(Scan { lanes, after, limit }), ..Read::default() }).await?;
+            let read = |lanes| Read { scan: Some(Scan { lanes, after, limit }), ..Read::default() };
+            let page = self.context.read(read).await?;
             let (first, last) = (rows.len(), page.scanned.last().map(|row| row.position));
             rows.extend(page.scanned);
             let is_last = page.scan_ended || is_enough(&rows, &rows[first..]);
@@ -239,20 +225,11 @@ impl OutboxWatchdog {
         Some((rows, Some(after)))
     }
 
-    /// Reads in the lanes of this worker: no payloads, and only the first row of a queue.
-    async fn read(&self, read: impl FnOnce(LaneSet) -> Read) -> Option<Polled> {
-        let (fence, lanes) = {
-            let lease = self.lease.borrow();
-            (lease.fence.clone()?, Some(LaneSet::from_bits(lease.outbox_lanes)).filter(|lanes| !lanes.is_empty())?)
-        };
-        let read = Read { lanes, queue_limit: 1, payload_max: 0, bytes_max: 1 << 30, ..read(lanes) };
-        self.store.poll(&fence, &[], Some(&read)).await.ok()
-    }
-
     /// The scheduler remembers no held keys, so the database is asked for them.
     async fn without_held(&self, mut due: Vec<DueRow>) -> Vec<DueRow> {
         let first = due.iter().filter(|due| due.could_start || due.is_behind_limit).map(|due| &due.row).collect();
-        let Ok(holds) = Holds::of(&*self.store, &mut Routes::new(self.relay.clone()), first).await else {
+        let Ok(holds) = Holds::of(&*self.context.store, &mut Routes::new(self.context.relay.clone()), first).await
+        else {
             return Vec::new();
         };
         for due in due.iter_mut().filter(|due| holds.holder_of(&due.row).is_some()) {
@@ -262,10 +239,9 @@ impl OutboxWatchdog {
     }
 
     async fn inspect(&self, rows: Vec<FoundRow>) -> Vec<DueRow> {
-        let (answer, answered) = oneshot::channel();
-        let _ = self.commands.send(Command::Inspect { rows: rows.clone(), answer });
-        if let Ok(Ok(due)) = timeout(LOOK_EVERY, answered).await {
-            return if self.relay.holds_keys() { self.without_held(due).await } else { due };
+        let answered = self.context.ask(|answer| Command::Inspect { rows: rows.clone(), answer });
+        if let Ok(Some(due)) = timeout(LOOK_EVERY, answered).await {
+            return if self.context.relay.holds_keys() { self.without_held(due).await } else { due };
         }
         // Without a dispatcher nothing moves.
         let stuck = |row| DueRow {

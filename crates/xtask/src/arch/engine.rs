@@ -24,6 +24,7 @@ const WORKER_LAYERS: &[&[&str]] = &[
     &["coordination", "count_pace", "hazards", "shares", "source_lease"],
     &["health", "held_keys"],
     &["maintenance"],
+    &["context"],
     &["lease_manager", "startable", "sweeper", "watchdog"],
     &["source_watch"],
     &["view"],

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use queuebox_core::{Uuid, message::Consumption, ports::Store};
+use queuebox_core::{Uuid, message::Consumption};
 use tokio::{
     sync::{Notify, watch},
     time::Instant,
@@ -11,16 +11,15 @@ use tokio::{
 use super::{LOOK_EVERY, OVERDUE_US, Streak, is_current, ticks};
 use crate::{
     inbox::forward::{InboxAssignment, RelayHealth},
-    worker::maintenance::Backlog,
+    worker::{context::Context, maintenance::Backlog},
 };
 
 pub(in crate::worker) struct ForwardWatchdog {
     /// Makes forwarding poll.
     pub wake: Arc<Notify>,
-    pub store: Arc<dyn Store>,
+    pub context: Context,
     pub holding: watch::Receiver<Option<InboxAssignment>>,
     pub health: watch::Receiver<RelayHealth>,
-    pub backlog: watch::Receiver<Backlog>,
     pub stalled_since: watch::Sender<Option<Instant>>,
 }
 
@@ -47,10 +46,10 @@ impl ForwardWatchdog {
             let mut pushed = backlog.inbox.iter().filter(|source| source.consumption == Consumption::Push);
             is_current(backlog) && pushed.all(|source| source.oldest_pending_age_us < OVERDUE_US)
         };
-        if is_calm(&self.backlog.borrow()) || *self.health.borrow() != RelayHealth::default() {
+        if is_calm(&self.context.backlog.borrow()) || *self.health.borrow() != RelayHealth::default() {
             return None;
         }
         let holding = self.holding.borrow().clone().filter(|holding| !holding.lanes.is_empty())?;
-        Some(self.store.waiting(&holding.fence, holding.lanes, 1, &[]).await.ok()?.first()?.id)
+        Some(self.context.store.waiting(&holding.fence, holding.lanes, 1, &[]).await.ok()?.first()?.id)
     }
 }

@@ -61,7 +61,7 @@ impl Window {
 impl OutboxWatchdog {
     /// `after`: the end of the rows that this look has read at the front.
     pub(super) async fn look_further(&self, further: &mut Further, after: Position) -> Option<OutboxStall> {
-        let newest = Position { sequence: self.dispatcher.borrow().front.saturating_sub(NEWEST), ..after };
+        let newest = Position { sequence: self.context.dispatcher.borrow().front.saturating_sub(NEWEST), ..after };
         let window = further.newest.take().filter(Window::stays).unwrap_or_else(|| Window::new(newest.max(after)));
         let mut stall;
         (stall, further.newest) = self.look_through(window).await;
@@ -97,9 +97,9 @@ impl OutboxWatchdog {
     async fn due_rows(&self, after: Position) -> Option<(Vec<DueRow>, Option<Position>)> {
         let (rows, mut more_after) = self.scan(after, |_, _| false).await?;
         let mut due = self.inspect(rows).await;
-        let fans_out = self.relay.routes_in_database();
+        let fans_out = self.context.relay.routes_in_database();
         let queue_of = |due: &DueRow| {
-            let keeps_order = self.relay.keeps_order(due.row.destination.as_deref());
+            let keeps_order = self.context.relay.keeps_order(due.row.destination.as_deref());
             let key = due.row.key.as_deref().filter(|_| due.could_start && keeps_order)?.into();
             let endpoint = endpoint_of(due.row.destination.as_deref());
             let destination = self
@@ -115,7 +115,7 @@ impl OutboxWatchdog {
             due.truncate(last + 1);
             more_after = Some(due[last].row.position);
         }
-        let queues = self.read(|_| Read { queues, ..Read::default() }).await?.queues;
+        let queues = self.context.read(|_| Read { queues, ..Read::default() }).await?.queues;
         for (place, queue) in places.into_iter().zip(queues) {
             let due = &mut due[place];
             due.could_start = queue.first().is_none_or(|first| first.position() >= due.row.position);
