@@ -212,6 +212,10 @@ impl Database {
         lane_of(row.key.as_deref(), row.parent_id, row.id, self.lane_count)
     }
 
+    pub fn lane_of_key(&self, key: &str) -> u8 {
+        lane_of(Some(key), None, Uuid::nil(), self.lane_count)
+    }
+
     fn fence(&self, tables: &Tables, fence: &Fence) -> Result<(), Fault> {
         let now = self.now();
         match tables.workers.get(&fence.worker) {
@@ -564,7 +568,7 @@ impl Tables {
         Some(row)
     }
 
-    fn get(&self, id: Uuid) -> Option<&Row> {
+    pub fn get(&self, id: Uuid) -> Option<&Row> {
         self.rows.get(self.places.get(&id)?)
     }
 

@@ -2,7 +2,7 @@
 
 mod dead_letters;
 mod failover;
-mod inbox;
+pub mod inbox;
 mod oracle;
 mod receiver;
 mod renames;

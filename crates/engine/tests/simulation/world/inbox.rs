@@ -30,7 +30,7 @@ pub fn forwarding(plan: &Plan) -> Option<RelayConfig> {
     })
 }
 
-fn source() -> SourceConfig {
+pub fn source() -> SourceConfig {
     let header = |name: &str| Origins { header: Some(name.to_owned()), ..Origins::default() };
     SourceConfig {
         name: "in".to_owned(),

@@ -1,10 +1,11 @@
-//! Judges what happens when the number of workers changes: the [closed loop](autoscaler) of workers and autoscaler, and
-//! the [shares] of a Destination's limits.
+//! Judges what happens when the number of workers changes: the [closed loop](autoscaler) of workers and autoscaler,
+//! the [shares] of a Destination's limits, and the waits of messages in [fleets] that roll and scale.
 //!
 //! `QUEUEBOX_WORLDS=20000` runs more worlds in the modules `full`. With `QUEUEBOX_SEED=17`, those run only one.
 
 mod autoscaler;
 mod counts;
+mod fleets;
 mod pods;
 mod shares;
 

@@ -31,7 +31,7 @@ use crate::{
 
 /// The receiver refuses all messages of this tenant. The others are numbered.
 pub const BROKEN: &str = "broken";
-const TENANTS: usize = 20;
+pub const TENANTS: usize = 20;
 
 /// The settings of the judged Destination, and the speed of its workers and its receiver.
 #[derive(Debug, Clone, Copy)]
@@ -65,7 +65,7 @@ impl Settings {
         }
     }
 
-    fn apply(&self, relay: &mut RelayConfig) {
+    pub fn apply(&self, relay: &mut RelayConfig) {
         // Polls that find nothing would take most of the time of the simulation.
         relay.outbox = OutboxSettings { poll_interval: SECOND / 2, ..OutboxSettings::default() };
         if self.has_paused_neighbour {
@@ -141,6 +141,15 @@ impl Destination for Port {
     }
 }
 
+/// Has small payloads, and an endpoint for each tenant.
+pub fn database_with_tenants() -> Arc<Database> {
+    let database = database();
+    database.payload.set("1".into()).unwrap();
+    let tenants = (0..TENANTS).map(|tenant| tenant.to_string()).chain([BROKEN.to_owned()]);
+    database.lock().endpoints.rows.extend(tenants.map(|tenant| (tenant.clone(), endpoints::endpoint(&tenant))));
+    database
+}
+
 pub struct Pods {
     pub database: Arc<Database>,
     pub receiver: Arc<Mutex<Receiver>>,
@@ -152,10 +161,7 @@ pub struct Pods {
 
 impl Pods {
     pub fn new(settings: Settings, weather: Weather) -> Self {
-        let database = database();
-        database.payload.set("1".into()).unwrap();
-        let tenants = (0..TENANTS).map(|tenant| tenant.to_string()).chain([BROKEN.to_owned()]);
-        database.lock().endpoints.rows.extend(tenants.map(|tenant| (tenant.clone(), endpoints::endpoint(&tenant))));
+        let database = database_with_tenants();
         let weather = Weather { lists_writers: true, ..weather };
         Self { database, receiver: Arc::default(), workers: Vec::new(), settings, weather, started: 0 }
     }
