@@ -551,6 +551,7 @@ impl Scheduler {
         for rows in [&mut polled.scanned, &mut polled.due] {
             rows.retain(|row| self.queues.is_still_pending(row));
         }
+        let (scanned, buffers) = (polled.scanned.len(), self.queues.buffer_count());
         if let Some(scan) = read.scan {
             has_more |=
                 self.take_scanned(scan, scan.lanes == read.lanes, polled.scanned, (last, polled.scan_ended), now);
@@ -558,10 +559,16 @@ impl Scheduler {
         for row in polled.due {
             self.queues.found(row, now);
         }
-        if let Some(sequence) = survey.newest_from {
-            self.search.jump(self.lanes.active(), after_sequence(sequence.saturating_sub(1)));
-        }
         self.apply_effects(now);
+        if let Some(sequence) = survey.newest_from {
+            // A backlog that can be delivered is taken from its front.
+            let has_taken_most = self.queues.buffer_count() > buffers + scanned / 2;
+            if has_taken_most || !self.destinations().any(|to| self.queues.wants_scan(to, now)) {
+                self.search.stay();
+            } else {
+                self.search.jump(self.lanes.active(), after_sequence(sequence.saturating_sub(1)));
+            }
+        }
         self.end_idle_recoveries(now);
         has_more
     }

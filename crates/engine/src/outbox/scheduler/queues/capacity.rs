@@ -196,6 +196,11 @@ impl Queues {
         may_scan.then(|| self.outlets[to].next_scan(self.budget(to), now))?
     }
 
+    /// The queues and rows that all destinations and the router hold.
+    pub fn buffer_count(&self) -> usize {
+        self.loads.all().map(|load| load.buffers).sum()
+    }
+
     pub(super) fn router_has_capacity(&self) -> bool {
         self.loads[Holder::Router].buffers < self.config.bounds.routings
     }

@@ -117,10 +117,11 @@ impl Commits {
         self.list_at.filter(|_| self.has_lists)
     }
 
-    /// The highest known number, if the next poll is to be preceded by a list.
-    pub fn ask(&mut self, now: Instant) -> Option<i64> {
+    /// The highest known number, if the next poll is to be preceded by a list. An urgent poll leaves that to the next one.
+    pub fn ask(&mut self, is_urgent: bool, now: Instant) -> Option<i64> {
         let sequence = self.cursor.sequence.max(self.listed[1].sequence);
-        self.asked = self.list_at.filter(|at| *at <= now).map(|_| Mark { sequence, at: now });
+        let can_wait = is_urgent && self.has_lists;
+        self.asked = self.list_at.filter(|at| *at <= now && !can_wait).map(|_| Mark { sequence, at: now });
         self.asked.map(|mark| mark.sequence)
     }
 

@@ -17,8 +17,8 @@
 //! The first three run at full speed and take turns. The others are [rescans](rescan), which sleep after each step.
 //! [`scans`] chooses among them. Rows that come [`due`] by time have an index and a scan of their own.
 //!
-//! A worker that gains lanes with many rows moves its cursor to the newest ones. New messages then need not wait until it
-//! has read all rows that are scheduled, paused or waiting for a retry.
+//! A worker that gains lanes with many rows that it cannot take moves its cursor to the newest ones. New messages then need
+//! not wait until it has read all rows that are scheduled, paused or waiting for a retry.
 
 mod commits;
 mod due;
@@ -55,6 +55,7 @@ struct Running {
     began: Instant,
     is_for_gained: bool,
     is_rescan: bool,
+    is_urgent: bool,
     /// The earliest position that a destination or a gained lane was waiting for.
     first_wanted: Position,
     /// Positions that readers have asked for since the scan began. It may not show their rows, so it does not pass them.
@@ -141,13 +142,14 @@ impl Search {
         self.may_jump && self.running.as_ref().is_some_and(|running| !running.is_rescan)
     }
 
+    /// Leaves the cursor where it is, until further lanes are gained.
+    pub fn stay(&mut self) {
+        self.may_jump = self.urgent.is_some();
+    }
+
     /// Moves the cursor to just before the `newest` rows, and leaves the rows before them to the scan of gained lanes. It
     /// may also move back, to the messages that came while their lanes were on their way.
     pub fn jump(&mut self, lanes: LaneSet, newest: Position) {
-        // Further lanes have come meanwhile, and their own scan decides.
-        if self.urgent.is_some() {
-            return;
-        }
         self.may_jump = false;
         let (gained, at) = self.gained.unwrap_or((lanes, self.cursor));
         if newest <= at {
@@ -290,7 +292,7 @@ impl Search {
 
     /// The highest known sequence number, if the next poll is to be preceded by a list of open transactions.
     pub fn ask_for_writers(&mut self, now: Instant) -> Option<i64> {
-        self.commits.ask(now)
+        self.commits.ask(self.running.as_ref().is_some_and(|running| running.is_urgent), now)
     }
 
     /// Under an old snapshot, returns the sequence number below which a row can only join its queue by coming due. The

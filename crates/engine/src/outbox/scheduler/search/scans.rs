@@ -95,6 +95,7 @@ impl Search {
             began: now,
             is_for_gained,
             is_rescan,
+            is_urgent: urgent.is_some(),
             first_wanted: places[0].1,
             revisits: Default::default(),
         });
@@ -131,7 +132,7 @@ impl Search {
 
     /// Ends the running scan, whose last row was `last`. Returns whether there is more to find.
     pub fn scanned(&mut self, last: Option<Position>, is_end: bool, now: Instant) -> bool {
-        let Some(Running { scan, began, is_for_gained, is_rescan, first_wanted, revisits }) = self.running.take()
+        let Some(Running { scan, began, is_for_gained, is_rescan, first_wanted, revisits, .. }) = self.running.take()
         else {
             return false;
         };
