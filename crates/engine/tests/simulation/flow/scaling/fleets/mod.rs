@@ -32,6 +32,8 @@ use crate::{
 const SEEDS: u64 = 60;
 /// The round trips from a stop until the next owner has the lanes, next to its pause between two surveys.
 const ROUND_TRIPS: u32 = 10;
+/// An owner that still reads older rows spends every other poll on them, and a poll has up to this many statements.
+const ROUND_TRIPS_OF_A_POLL: u32 = 5;
 /// After the lease of a killed worker has ended, its lanes have this long to recover.
 const RECOVERY: Duration = Duration::from_secs(3);
 
@@ -123,11 +125,12 @@ fn judge_history(world: &World, history: &History) -> Result<(), String> {
     }
     judge_repeats(history)?;
     let waits = waits(history)?;
+    let round_trips = ROUND_TRIPS + if world.waiting_rows > 0 { ROUND_TRIPS_OF_A_POLL } else { 0 };
     for is_received in [false, true] {
         let of_kind = || waits.iter().filter(|it| it.message.is_received == is_received);
         let usual = of_kind().filter(|it| it.span.end < history.first_event_at).map(Wait::length).max().unwrap();
         // The next owner has to find and read the message again, which takes as long as usual.
-        let allowance = SECOND.max(SECOND / 2 + ROUND_TRIPS * world.round_trip + usual);
+        let allowance = SECOND.max(SECOND / 2 + round_trips * world.round_trip + usual);
         // A message may meet several starts and stops, one after the other.
         let excess = |wait: &Wait<'_>| {
             let met = history.changes.iter().filter(|at| **at <= wait.span.end && **at + allowance >= wait.span.start);
