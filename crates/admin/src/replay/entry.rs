@@ -14,7 +14,7 @@ use queuebox_core::{
         MessageHistory, Scope,
         history::{Direction, HistoryEntry, HistoryFilter, HistoryRow, Omitted},
     },
-    redact::redact,
+    redact::{redact, redact_whole},
     tables::camel_case,
 };
 use queuebox_engine::{memory::MemoryLimit, transform::iso_8601};
@@ -371,11 +371,11 @@ impl Serialize for Entry {
 
 /// Stored headers without credentials, since applications may put any header into the outbox (contract 10.3).
 pub(crate) fn shown_headers(text: &str) -> Value {
-    let Ok(Value::Object(mut headers)) = serde_json::from_str(text) else { return redact(text).into() };
+    let Ok(Value::Object(mut headers)) = serde_json::from_str(text) else { return redact_whole(text).into() };
     for (name, value) in &mut headers {
         if let Value::String(content) = value {
             let is_secret = redact(&format!("{name}: x")) != format!("{name}: x");
-            *content = if is_secret { "[REDACTED]".to_owned() } else { redact(content) };
+            *content = if is_secret { "[REDACTED]".to_owned() } else { redact_whole(content) };
         }
     }
     headers.into()

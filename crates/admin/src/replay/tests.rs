@@ -476,3 +476,12 @@ async fn a_replay_moves_or_counts_each_row_of_the_list() {
         assert_eq!(run(&memory, Scope::Outbox, Verb::Replay, &routes, filter).await, expected);
     }
 }
+
+#[test]
+fn long_headers_are_shown_whole_and_without_credentials() {
+    let long = "x".repeat(3_000);
+    let stored = json!({ "x-context": format!("{long} password=hunter2") });
+    let shown = shown_headers(&stored.to_string());
+    let value = shown["x-context"].as_str().unwrap();
+    assert!(value.starts_with(&long) && !value.contains("hunter2"), "{value}");
+}
