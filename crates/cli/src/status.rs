@@ -15,6 +15,7 @@ use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
 use queuebox_api::status::{Backlog, CauseKind, DestinationState, WorkerStatus};
+use queuebox_engine::worker::COUNT_BOUND;
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -103,6 +104,11 @@ fn explanation(status: &WorkerStatus) -> String {
         Some(outbox) if outbox.oldest_due_age_seconds > 0.0 => {
             format!("Messages are being delivered. {}\n", waiting(status))
         }
+        Some(outbox) if outbox.pending >= COUNT_BOUND.cast_signed() => format!(
+            "No cause is known. At least {} None of the counted ones is due, but others may be: \
+             look at one with \"queuebox explain --id\".\n",
+            waiting(status)
+        ),
         Some(outbox)
             if outbox.next_due_in_seconds.is_some() || outbox.oldest_pending_age_seconds >= SCHEDULED_SECONDS =>
         {
@@ -344,6 +350,14 @@ mod tests {
         assert!(explanation(&typed(&status)).contains("3 pending; 0 dead. None is due: "));
         status["backlog"]["outbox"] = json!({"pending": 1, "nextDueInSeconds": 32_399.5});
         assert!(explanation(&typed(&status)).ends_with("scheduled_at. The next is due in 9h.\n"));
+    }
+
+    #[test]
+    fn nothing_is_claimed_of_messages_beyond_the_count() {
+        let mut status = healthy();
+        status["backlog"]["outbox"] = json!({"pending": COUNT_BOUND, "nextDueInSeconds": 32_399.5});
+        let text = explanation(&typed(&status));
+        assert!(text.contains("At least 100000 pending") && !text.contains("Nothing is blocking"), "{text}");
     }
 
     #[test]
