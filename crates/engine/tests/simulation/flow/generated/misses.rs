@@ -8,14 +8,12 @@ use super::{LISTED_SEEDS, draw, promises::Promise};
 
 const KNOWN_MISSES: &[(Promise, &[u64])] = &[
     // Each of these has a rate limit that several groups or workers share.
-    (Promise::LittleWasteShared, &[106, 1008, 1016, 1158, 1211]),
-    // The receiver gets 1.31 requests for each message, and 1.3 are promised.
-    (Promise::LittleWaste, &[1377]),
+    (Promise::LittleWasteShared, &[1016, 1158, 1211]),
     // Responses take more than half of the time-out, and messages hang or are refused.
-    (Promise::NeverWorseWhenVerySlow, &[41, 146]),
+    (Promise::NeverWorseWhenVerySlow, &[146]),
     (Promise::NeverWorseWithSeveralTraits, &[165]),
     // In the rest, the default does well, but `adaptive: false` delivers less than its baseline.
-    (Promise::NeverWorseWithLimitAndBacklog, &[27, 38]),
+    (Promise::NeverWorseWithLimitAndBacklog, &[38]),
     (Promise::NeverWorseWithSeveralTraits, &[42, 85]),
 ];
 
