@@ -45,6 +45,22 @@ async fn bench_measures_a_worker_process_under_each_workload() {
     assert!(suites[5]["connections"].as_u64().unwrap() > 0, "{report}");
 }
 
+/// Only its owner delivers the messages of a lane, and a suite fails if one is missing.
+#[tokio::test]
+async fn bench_shares_the_lanes_among_several_workers() {
+    let url = testkit::postgres().await.url();
+    let sizes = "--workers 3 --messages 300 --messages-few 16 --keys 300 --rates 100";
+    let words = ["bench", "--suite", "naive,null,backlog,rates", "--output", "json", "--database-url", &url];
+    let (status, stdout, stderr) = Process::queuebox(words.into_iter().chain(sizes.split(' '))).run(PATIENCE * 3).await;
+    assert!(status.success(), "{stderr}");
+    let report: Value = serde_json::from_str(&stdout).unwrap();
+    let suites = report["suites"].as_array().unwrap();
+    let workers: Vec<_> =
+        suites.iter().map(|suite| (suite["suite"].as_str().unwrap(), suite["workers"].as_u64())).collect();
+    assert_eq!(workers, [("naive", None), ("null", Some(3)), ("backlog", Some(3)), ("rate-100", Some(3))]);
+    assert!(stderr.contains("note: --workers does not apply to naive"), "{stderr}");
+}
+
 #[tokio::test]
 async fn bench_runs_on_sqlite_and_leaves_no_file() {
     let directory = tempfile::tempdir().unwrap();
@@ -62,6 +78,9 @@ async fn bench_runs_on_sqlite_and_leaves_no_file() {
     let (status, _, stderr) =
         Process::queuebox(["bench", "--suite", "idle", "--database-url", &url]).run(PATIENCE).await;
     assert!(!status.success() && stderr.contains("needs PostgreSQL"), "{stderr}");
+    let (status, _, stderr) =
+        Process::queuebox(["bench", "--workers", "2", "--database-url", &url]).run(PATIENCE).await;
+    assert!(!status.success() && stderr.contains("remove --workers"), "{stderr}");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
 
     let missing = format!("{url}/shop.db");

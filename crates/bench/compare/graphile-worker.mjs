@@ -10,20 +10,25 @@ const logger = new Logger(() => () => {});
 const agent = new Agent({ keepAlive: true });
 
 // Each row of the outbox becomes a job. Jobs have no queue name, so they keep no order.
-const utils = await makeWorkerUtils({ connectionString, logger });
-await utils.migrate();
-await utils.withPgClient(async (client) => {
-  await client.query(`SELECT count(*) FROM graphile_worker.add_jobs(ARRAY(
-    SELECT ROW('post', payload::json, NULL, NULL, NULL, NULL, NULL, NULL)::graphile_worker.job_spec
-      FROM outbox ORDER BY sequence))`);
-  await client.query("VACUUM ANALYZE");
-  // A later insert adds a job instead of a row.
-  await client.query(`DROP TRIGGER queuebox_wake ON outbox;
-    CREATE FUNCTION as_job() RETURNS trigger LANGUAGE plpgsql AS
-      $$ BEGIN PERFORM graphile_worker.add_job('post', NEW.payload::json); RETURN NULL; END $$;
-    CREATE TRIGGER as_job BEFORE INSERT ON outbox FOR EACH ROW EXECUTE FUNCTION as_job()`);
-});
-await utils.release();
+async function prepare() {
+  const utils = await makeWorkerUtils({ connectionString, logger });
+  await utils.migrate();
+  await utils.withPgClient(async (client) => {
+    await client.query(`SELECT count(*) FROM graphile_worker.add_jobs(ARRAY(
+      SELECT ROW('post', payload::json, NULL, NULL, NULL, NULL, NULL, NULL)::graphile_worker.job_spec
+        FROM outbox ORDER BY sequence))`);
+    await client.query("VACUUM ANALYZE");
+    // A later insert adds a job instead of a row.
+    await client.query(`DROP TRIGGER queuebox_wake ON outbox;
+      CREATE FUNCTION as_job() RETURNS trigger LANGUAGE plpgsql AS
+        $$ BEGIN PERFORM graphile_worker.add_job('post', NEW.payload::json); RETURN NULL; END $$;
+      CREATE TRIGGER as_job BEFORE INSERT ON outbox FOR EACH ROW EXECUTE FUNCTION as_job()`);
+  });
+  await utils.release();
+}
+
+// Further processes start when the first one has prepared the database.
+if ((process.env.BENCH_WORKER ?? "0") === "0") await prepare();
 writeFileSync(prepared, "");
 
 function post(payload) {

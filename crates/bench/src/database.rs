@@ -1,6 +1,6 @@
 //! The database of one suite: made for it, filled, watched, dropped.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use queuebox_sql_client::{Connection, Kind};
@@ -31,6 +31,9 @@ pub struct Cost {
 /// Rows of one INSERT when a table is filled: a transaction stays small compared with the memory of the server.
 const FILL_STEP: u64 = 500_000;
 
+/// The lanes of a table, on every database but SQLite.
+const LANES: u64 = 64;
+
 impl Database {
     /// Makes a database on the server of `server`, a URL whose role may do so.
     ///
@@ -60,8 +63,18 @@ impl Database {
         Ok(())
     }
 
-    /// Its transactions so far and its connections, on PostgreSQL. Asking adds none.
+    /// For suites that need a server's counters or snapshots.
+    pub fn require_postgres_or_mysql(&self) -> anyhow::Result<()> {
+        ensure!(matches!(self.kind, Kind::Postgres | Kind::Mysql), "this suite needs PostgreSQL or MySQL");
+        Ok(())
+    }
+
+    /// Its transactions so far and its connections. On PostgreSQL, asking adds none. MySQL counts the statements of the
+    /// whole server instead.
     pub async fn activity(&self) -> anyhow::Result<(u64, u64)> {
+        if self.kind == Kind::Mysql {
+            return mysql::activity(&self.server, &self.name).await;
+        }
         let sql = "SELECT d.xact_commit + d.xact_rollback, \
                           (SELECT count(*) FROM pg_stat_activity WHERE datname = $1 AND backend_type = 'client backend') \
                      FROM pg_stat_database d WHERE d.datname = $1";
@@ -107,38 +120,79 @@ impl Database {
 
     /// Inserts rows with payloads of about 512 bytes, and leaves the table as autovacuum would.
     pub async fn fill(&self, rows: Rows<'_>) -> anyhow::Result<()> {
+        self.fill_with(rows.table, &self.inserts(rows)).await
+    }
+
+    /// The statements that insert `rows`.
+    pub fn inserts(&self, rows: Rows<'_>) -> Vec<String> {
         match self.kind {
-            Kind::Postgres => self.fill_postgres(rows, None).await,
-            Kind::Mysql => mysql::fill(&self.url, rows).await,
-            Kind::SqlServer => sqlserver::fill(&self.url, rows).await,
-            Kind::Sqlite => sqlite::fill(&self.url, rows).await,
+            Kind::Postgres => postgres_inserts(rows, None),
+            Kind::Mysql => mysql::inserts(rows),
+            Kind::SqlServer => sqlserver::inserts(rows),
+            Kind::Sqlite => vec![sqlite::insert(rows)],
         }
     }
 
-    /// `headers`: an expression over the number `n` of a row.
-    pub async fn fill_postgres(&self, rows: Rows<'_>, headers: Option<&str>) -> anyhow::Result<()> {
-        let (column, value) = headers.map(|headers| (", headers", format!(", {headers}"))).unwrap_or_default();
-        let Rows { table, count, keys, key_prefix, topic } = rows;
-        let mut connection = self.connect().await?;
-        // As in a table from which rows are taken soon after they came: their pages were first written since the last checkpoint, so
-        // the run logs no images of whole pages. Only a superuser may; without it a checkpoint may fall into the run.
-        let _ = connection.execute("CHECKPOINT").await;
-        let mut from = 1;
-        while from <= count {
-            let to = (from + FILL_STEP - 1).min(count);
-            let sql = format!(
-                "INSERT INTO {table} (topic, key, payload{column}) SELECT '{topic}', '{key_prefix}' || (n % nullif({keys}, 0)), \
-                 jsonb_build_object('n', n, 'fill', repeat(md5(n::text), 14)){value} FROM generate_series({from}, {to}) n"
-            );
-            connection.execute(AssertSqlSafe(sql)).await.context("cannot fill the outbox")?;
-            from = to + 1;
+    /// Commits each of the `inserts`, and leaves the table as autovacuum would.
+    pub async fn fill_with(&self, table: &str, inserts: &[String]) -> anyhow::Result<()> {
+        let mut connection = self.connect_to_fill().await?;
+        insert(&mut connection, inserts).await?;
+        match self.kind {
+            Kind::Postgres => connection.run(&format!("VACUUM ANALYZE {table}")).await,
+            Kind::Mysql => connection.run(&format!("ANALYZE TABLE {table}")).await,
+            Kind::SqlServer => Ok(()),
+            Kind::Sqlite => connection.run("PRAGMA wal_checkpoint(TRUNCATE)").await,
         }
-        connection.execute(AssertSqlSafe(format!("VACUUM ANALYZE {table}"))).await?;
+    }
+
+    /// Commits all `inserts` into the outbox in one transaction, so that running workers get no row before this returns.
+    pub async fn fill_at_once(&self, inserts: &[String]) -> anyhow::Result<()> {
+        let mut connection = self.connect_to_fill().await?;
+        connection.run(if self.kind == Kind::SqlServer { "BEGIN TRANSACTION" } else { "BEGIN" }).await?;
+        insert(&mut connection, inserts).await?;
+        // MySQL's ANALYZE would commit.
+        if self.kind == Kind::Postgres {
+            connection.run("ANALYZE outbox").await?;
+        }
+        connection.run("COMMIT").await
+    }
+
+    async fn connect_to_fill(&self) -> anyhow::Result<Connection> {
+        let mut connection = Connection::open(&self.url).await?;
+        if self.kind == Kind::Postgres {
+            // As in a table from which rows are taken soon after they came: their pages were first written since the last checkpoint, so
+            // the run logs no images of whole pages. Only a superuser may; without it a checkpoint may fall into the run.
+            let _ = connection.run("CHECKPOINT").await;
+        }
+        Ok(connection)
+    }
+
+    /// Waits until each of the `workers` owns its share of the lanes of `table`, so that no further lane moves.
+    pub async fn wait_for_lanes(&self, table: &str, workers: u64, patience: Duration) -> anyhow::Result<()> {
+        let lanes = if self.kind == Kind::Sqlite { 1 } else { LANES };
+        let (least, most) = (lanes / workers, lanes.div_ceil(workers));
+        let with_share = format!(
+            "SELECT count(*) FROM queuebox_worker w \
+              WHERE (SELECT count(*) FROM queuebox_lane l WHERE l.scope = '{table}' AND l.worker = w.worker) \
+                    BETWEEN {least} AND {most}"
+        );
+        let began = Instant::now();
+        while self.count(&with_share).await? < workers {
+            ensure!(began.elapsed() < patience, "not all workers got their share of the {table}'s lanes");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
         Ok(())
+    }
+
+    /// The number of workers that own lanes of the outbox.
+    pub async fn lane_owners(&self) -> anyhow::Result<u64> {
+        self.count("SELECT count(DISTINCT worker) FROM queuebox_lane WHERE scope = 'outbox'").await
     }
 
     /// What it has cost its server so far. SQLite has none: its time is part of the worker's.
     pub async fn cost(&self) -> anyhow::Result<Option<Cost>> {
+        // First, because running workers go on while this connects.
+        let cpu = self.postmaster.and_then(cpu::of_server);
         let log_bytes = match self.kind {
             Kind::Postgres => {
                 self.connect().await?.fetch_one("SELECT (pg_current_wal_lsn() - '0/0')::bigint").await?.get(0)
@@ -147,7 +201,7 @@ impl Database {
             Kind::SqlServer => sqlserver::log_position(&self.url).await?,
             Kind::Sqlite => return Ok(None),
         };
-        Ok(Some(Cost { log_bytes, cpu: self.postmaster.and_then(cpu::of_server) }))
+        Ok(Some(Cost { log_bytes, cpu }))
     }
 
     /// The number that a query gives.
@@ -166,6 +220,26 @@ impl Database {
             let _ = maintenance.run(&format!("DROP DATABASE IF EXISTS {}{force}", self.name)).await;
         }
     }
+}
+
+/// The statements that insert `rows` on PostgreSQL. `headers` is an expression over the number `n` of a row.
+pub fn postgres_inserts(rows: Rows<'_>, headers: Option<&str>) -> Vec<String> {
+    let (column, value) = headers.map(|headers| (", headers", format!(", {headers}"))).unwrap_or_default();
+    let Rows { table, keys, key_prefix, topic, .. } = rows;
+    let insert = |(from, to)| {
+        format!(
+            "INSERT INTO {table} (topic, key, payload{column}) SELECT '{topic}', '{key_prefix}' || (n % nullif({keys}, 0)), \
+             jsonb_build_object('n', n, 'fill', repeat(md5(n::text), 14)){value} FROM generate_series({from}, {to}) n"
+        )
+    };
+    rows.steps(FILL_STEP).map(insert).collect()
+}
+
+async fn insert(connection: &mut Connection, inserts: &[String]) -> anyhow::Result<()> {
+    for sql in inserts {
+        connection.run(sql).await.context("cannot fill the outbox")?;
+    }
+    Ok(())
 }
 
 async fn connect_to_postgres(url: &str) -> anyhow::Result<PgConnection> {

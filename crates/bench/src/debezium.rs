@@ -7,7 +7,7 @@ use sqlx::Executor;
 use tokio::process::Command;
 use url::Url;
 
-use crate::{database::Database, process::Process};
+use crate::{database::Database, process::Fleet};
 
 const SETTINGS: &str = include_str!("../compare/debezium.properties");
 /// Debezium needs neither a state nor further indexes.
@@ -23,7 +23,7 @@ pub async fn start(
     bootstrap: &str,
     topic: &str,
     patience: Duration,
-) -> anyhow::Result<Process> {
+) -> anyhow::Result<Fleet> {
     database.connect().await?.execute(TABLE).await?;
     let url = Url::parse(&database.url)?;
     let port = url.port().unwrap_or(5432).to_string();
@@ -47,14 +47,15 @@ pub async fn start(
         .kill_on_drop(true)
         .spawn()
         .with_context(|| format!("cannot start run.sh in {}", directory.display()))?;
-    let mut process = Process::without_port(child);
+    let mut fleet = Fleet::default();
+    fleet.adopt(child);
     let streams = async {
         while database.count(IS_STREAMING).await? == 0 {
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
         Ok(())
     };
-    let started = async { tokio::time::timeout(patience, process.during(streams)).await? };
+    let started = async { tokio::time::timeout(patience, fleet.during(streams)).await? };
     started.await.context("Debezium Server did not start")?;
-    Ok(process)
+    Ok(fleet)
 }

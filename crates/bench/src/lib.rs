@@ -55,7 +55,9 @@ pub struct Options {
     pub idle_seconds: u64,
     /// Seconds of each suite with a receiver in trouble.
     pub receiver_seconds: u64,
-    /// Workers of those suites.
+    /// Messages a second in `rates`.
+    pub rates: Vec<u64>,
+    /// Workers of each suite that can have several.
     pub workers: u64,
     /// Groups in `groups`.
     pub groups: u64,
@@ -82,6 +84,7 @@ impl Default for Options {
             snapshot_rate: 800,
             idle_seconds: 60,
             receiver_seconds: 60,
+            rates: vec![2, 20, 200],
             workers: 1,
             groups: 100,
             program: "queuebox".into(),
@@ -97,7 +100,7 @@ impl Default for Options {
 pub struct OtherRelay {
     /// Name of the suite.
     pub name: String,
-    /// Runs in a shell with `BENCH_DATABASE_URL`, `BENCH_SINK_URL` and `BENCH_ROWS`.
+    /// Runs in a shell with `BENCH_DATABASE_URL`, `BENCH_SINK_URL`, `BENCH_ROWS` and `BENCH_WORKER`.
     pub command: String,
 }
 

@@ -38,25 +38,28 @@ pub async fn doubts(url: &str) -> anyhow::Result<Vec<String>> {
     Ok(doubts.into_iter().filter(|(is_off, _)| *is_off).map(|(_, why)| told(why)).collect())
 }
 
-/// Inserts rows with payloads of about 512 bytes.
-pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
-    let Rows { table, count, keys, key_prefix, topic } = rows;
-    let mut connection = connect(url).await?;
-    let mut from = 1;
-    while from <= count {
-        let to = (from + FILL_STEP - 1).min(count);
-        let sql = format!(
+/// The statements that insert rows with payloads of about 512 bytes.
+pub fn inserts(rows: Rows<'_>) -> Vec<String> {
+    let Rows { table, keys, key_prefix, topic, .. } = rows;
+    let insert = |(from, to)| {
+        format!(
             "INSERT INTO {table} (topic, `key`, payload) \
              WITH RECURSIVE d (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM d WHERE n < 999), \
                   s (n) AS (SELECT {from} + a.n + 1000 * b.n FROM d a CROSS JOIN d b WHERE b.n < {FILL_STEP} / 1000) \
              SELECT '{topic}', CONCAT('{key_prefix}', n % NULLIF({keys}, 0)), JSON_OBJECT('n', n, 'fill', REPEAT(MD5(n), 14)) \
                FROM s WHERE n <= {to} ORDER BY n"
-        );
-        connection.execute(AssertSqlSafe(sql)).await.context("cannot fill the outbox")?;
-        from = to + 1;
-    }
-    connection.fetch_all(AssertSqlSafe(format!("ANALYZE TABLE {table}"))).await?;
-    Ok(())
+        )
+    };
+    rows.steps(FILL_STEP).map(insert).collect()
+}
+
+/// The statements of the whole server so far, and the connections to the database `name`.
+pub async fn activity(server: &str, name: &str) -> anyhow::Result<(u64, u64)> {
+    let mut connection = connect(server).await?;
+    let statements: String = connection.fetch_one("SHOW GLOBAL STATUS LIKE 'Questions'").await?.try_get_unchecked(1)?;
+    let sql = format!("SELECT count(*) FROM information_schema.processlist WHERE db = '{name}'");
+    let connections: i64 = connection.fetch_one(AssertSqlSafe(sql)).await?.try_get_unchecked(0)?;
+    Ok((statements.parse()?, connections.unsigned_abs()))
 }
 
 /// Position of the redo log in bytes.

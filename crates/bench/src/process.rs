@@ -1,4 +1,4 @@
-//! A worker as a process of its own, as users run it. Its program may be another version than the one that measures.
+//! Workers as processes of their own, as users run them. Their program may be another version than the one that measures.
 
 use std::{
     net::{SocketAddr, TcpListener},
@@ -8,6 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, bail, ensure};
+use futures::future::select_all;
 use serde_json::{Value, json};
 use tokio::{
     io::AsyncWriteExt,
@@ -19,13 +20,16 @@ use crate::{
     cpu,
     database::Database,
     relay::{SOURCE, TOPIC, database_spec, object},
+    suites::PATIENCE,
 };
 
 /// A program with the manifests of one Relay.
 pub struct Program<'a> {
     path: &'a Path,
-    manifests: String,
-    data_port: SocketAddr,
+    /// The Relay's `spec` without the ports, which differ for each worker.
+    relay: Value,
+    /// All other manifests.
+    objects: Vec<Value>,
 }
 
 impl<'a> Program<'a> {
@@ -69,39 +73,63 @@ impl<'a> Program<'a> {
         destinations: Vec<Value>,
         routes: Value,
     ) -> anyhow::Result<Self> {
-        let ports = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
-        let (data_port, management_port) = (ports[0].local_addr()?, ports[1].local_addr()?);
-        let relay = json!({
-            "database": database_spec(&database.url),
-            "routes": routes,
-            "http": { "address": "127.0.0.1", "port": data_port.port(), "managementPort": management_port.port() },
-        });
+        let relay = json!({ "database": database_spec(&database.url), "routes": routes });
         let source = json!({
             "relayRef": { "name": "bench" }, "http": { "path": "/bench" }, "topic": TOPIC, "idempotencyKeyPath": "$.id",
         });
         let mut objects = vec![
             json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "bench" },
                     "stringData": { "database": database.url } }),
-            object("Relay", "bench", relay),
             object("Source", SOURCE, source),
         ];
         for (index, spec) in destinations.into_iter().enumerate() {
             objects.push(object("Destination", &format!("sink-{index}"), spec));
         }
-        let manifests = objects.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n");
-        let program = Self { path, manifests, data_port };
-        let status = program.spawn("migrate").await?.wait().await?;
+        let program = Self { path, relay, objects };
+        let status = program.spawn("migrate").await?.child.wait().await?;
         ensure!(status.success(), "{} migrate exited with {status}", path.display());
         Ok(program)
     }
 
-    /// Starts a worker, without waiting for it.
-    pub async fn run(&self) -> anyhow::Result<Process> {
-        let child = self.spawn("run").await?;
-        Ok(Process { id: child.id().unwrap_or_default(), child, data_port: self.data_port })
+    /// Starts workers, and waits until they have shared the lanes and receive webhooks.
+    pub async fn start(&self, workers: u64, database: &Database) -> anyhow::Result<Fleet> {
+        let mut fleet = self.run(workers).await?;
+        for table in ["outbox", "inbox"] {
+            fleet.during(database.wait_for_lanes(table, workers, PATIENCE)).await?;
+        }
+        Ok(fleet)
     }
 
-    async fn spawn(&self, command: &str) -> anyhow::Result<Child> {
+    /// Starts workers, without waiting for their lanes.
+    pub async fn run(&self, workers: u64) -> anyhow::Result<Fleet> {
+        let mut fleet = Fleet::default();
+        for _ in 0..workers {
+            self.add_worker(&mut fleet).await?;
+        }
+        Ok(fleet)
+    }
+
+    /// Starts a worker, and waits until it listens. Until then, its ports could be chosen for the next one too.
+    pub async fn add_worker(&self, fleet: &mut Fleet) -> anyhow::Result<()> {
+        let process = self.spawn("run").await?;
+        let data_port = process.data_port;
+        fleet.processes.push(process);
+        let listens = async {
+            while TcpStream::connect(data_port).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+            Ok(())
+        };
+        tokio::time::timeout(PATIENCE, fleet.during(listens)).await.context("the worker did not start")?
+    }
+
+    async fn spawn(&self, command: &str) -> anyhow::Result<Process> {
+        let (data_port, management_port) = free_ports()?;
+        let mut relay = self.relay.clone();
+        relay["http"] =
+            json!({ "address": "127.0.0.1", "port": data_port.port(), "managementPort": management_port.port() });
+        let relay = object("Relay", "bench", relay);
+        let manifests: Vec<_> = self.objects.iter().chain([&relay]).map(Value::to_string).collect();
         let mut child = Command::new(self.path)
             .args([command, "--file", "-", "--log", "error"])
             .stdin(Stdio::piped())
@@ -110,9 +138,90 @@ impl<'a> Program<'a> {
             .spawn()
             .with_context(|| format!("cannot start {}", self.path.display()))?;
         let mut input = child.stdin.take().context("no standard input")?;
-        let written = input.write_all(self.manifests.as_bytes()).await;
+        let written = input.write_all(manifests.join("\n---\n").as_bytes()).await;
         written.with_context(|| format!("{} does not read manifests", self.path.display()))?;
-        Ok(child)
+        Ok(Process { data_port, ..Process::without_port(child) })
+    }
+}
+
+fn free_ports() -> std::io::Result<(SocketAddr, SocketAddr)> {
+    let (first, second) = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
+    Ok((first.local_addr()?, second.local_addr()?))
+}
+
+/// The running workers of one relay. Each figure is the sum over all of them. They are killed when this is dropped.
+#[derive(Default)]
+pub struct Fleet {
+    /// The oldest first.
+    processes: Vec<Process>,
+}
+
+impl Fleet {
+    /// Adds a process of another relay, which receives no webhooks.
+    pub fn adopt(&mut self, child: Child) {
+        self.processes.push(Process::without_port(child));
+    }
+
+    pub fn size(&self) -> usize {
+        self.processes.len()
+    }
+
+    /// Takes out the oldest worker, which may then exit.
+    pub fn remove_oldest(&mut self) -> Process {
+        self.processes.remove(0)
+    }
+
+    /// Where the workers receive webhooks.
+    pub fn data_ports(&self) -> Vec<SocketAddr> {
+        self.processes.iter().map(|process| process.data_port).collect()
+    }
+
+    /// Waits for `work`, and fails if a worker exits meanwhile. The fleet must not be empty.
+    pub async fn during<T>(&mut self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+        let exits = self.processes.iter_mut().map(|process| Box::pin(process.child.wait()));
+        tokio::select! {
+            done = work => done,
+            (status, ..) = select_all(exits) => bail!("a worker exited with {}", status?),
+        }
+    }
+
+    /// The same, and also returns the most sockets that the workers had open meanwhile.
+    pub async fn counting_sockets<T>(
+        &mut self,
+        work: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<(T, Option<usize>)> {
+        let (mut work, mut most) = (std::pin::pin!(work), None);
+        loop {
+            let done = tokio::time::timeout(Duration::from_millis(500), self.during(&mut work)).await;
+            most = most.max(self.processes.iter().map(Process::sockets).sum());
+            if let Ok(done) = done {
+                return Ok((done?, most));
+            }
+        }
+    }
+
+    /// Their processor time so far.
+    pub fn cpu(&self) -> Option<Duration> {
+        self.processes.iter().map(|process| cpu::of_process(process.id)).sum()
+    }
+
+    /// Their resident memory. Code that they share counts for each.
+    pub fn memory_bytes(&self) -> Option<u64> {
+        Some(self.sum_of("VmRSS:")? * 1024)
+    }
+
+    /// The most resident memory that each has had.
+    pub fn peak_memory_bytes(&self) -> Option<u64> {
+        Some(self.sum_of("VmHWM:")? * 1024)
+    }
+
+    /// Their threads at present.
+    pub fn threads(&self) -> Option<u64> {
+        self.sum_of("Threads:")
+    }
+
+    fn sum_of(&self, field: &str) -> Option<u64> {
+        self.processes.iter().map(|process| process.status_of(field)).sum()
     }
 }
 
@@ -121,54 +230,12 @@ pub struct Process {
     child: Child,
     id: u32,
     /// Where it receives webhooks.
-    pub data_port: SocketAddr,
+    data_port: SocketAddr,
 }
 
 impl Process {
-    /// Watches another relay, which receives no webhooks.
-    pub fn without_port(child: Child) -> Self {
+    fn without_port(child: Child) -> Self {
         Self { id: child.id().unwrap_or_default(), child, data_port: ([127, 0, 0, 1], 0).into() }
-    }
-
-    /// Waits for `work`, which would never end without the worker.
-    pub async fn during<T>(&mut self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-        tokio::select! {
-            done = work => done,
-            status = self.child.wait() => bail!("the worker exited with {}", status?),
-        }
-    }
-
-    /// The same, and also returns the most sockets that the worker had open meanwhile.
-    pub async fn counting_sockets<T>(
-        &mut self,
-        work: impl Future<Output = anyhow::Result<T>>,
-    ) -> anyhow::Result<(T, Option<usize>)> {
-        let (directory, mut most) = (format!("/proc/{}/fd", self.id), None);
-        let is_socket = |file: &std::fs::DirEntry| {
-            file.path().read_link().is_ok_and(|it| it.to_string_lossy().starts_with("socket:"))
-        };
-        let mut work = std::pin::pin!(self.during(work));
-        loop {
-            let done = tokio::time::timeout(Duration::from_millis(500), &mut work).await;
-            most = most.max(std::fs::read_dir(&directory).ok().map(|files| files.flatten().filter(is_socket).count()));
-            if let Ok(done) = done {
-                return Ok((done?, most));
-            }
-        }
-    }
-
-    /// Waits until it has lanes and receives webhooks.
-    pub async fn ready(&mut self, database: &Database, patience: Duration) -> anyhow::Result<()> {
-        let data_port = self.data_port;
-        let ready = async {
-            let scopes =
-                "SELECT count(DISTINCT scope) FROM queuebox_lane WHERE worker IN (SELECT worker FROM queuebox_worker)";
-            while database.count(scopes).await? < 2 || TcpStream::connect(data_port).await.is_err() {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-            Ok(())
-        };
-        tokio::time::timeout(patience, self.during(ready)).await.context("the worker did not start")?
     }
 
     /// Asks it to stop, as Kubernetes does.
@@ -178,28 +245,10 @@ impl Process {
         Ok(())
     }
 
-    /// Its processor time so far.
-    pub fn cpu(&self) -> Option<Duration> {
-        cpu::of_process(self.id)
-    }
-
-    /// Its resident memory.
-    pub fn memory_bytes(&self) -> Option<u64> {
-        self.bytes_of("VmRSS:")
-    }
-
-    /// The most resident memory that it has had.
-    pub fn peak_memory_bytes(&self) -> Option<u64> {
-        self.bytes_of("VmHWM:")
-    }
-
-    /// Its threads at present.
-    pub fn threads(&self) -> Option<u64> {
-        self.status_of("Threads:")
-    }
-
-    fn bytes_of(&self, field: &str) -> Option<u64> {
-        Some(self.status_of(field)? * 1024)
+    fn sockets(&self) -> Option<usize> {
+        let files = std::fs::read_dir(format!("/proc/{}/fd", self.id)).ok()?;
+        let targets = files.flatten().filter_map(|file| file.path().read_link().ok());
+        Some(targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count())
     }
 
     fn status_of(&self, field: &str) -> Option<u64> {

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow, bail};
+use futures::future::join_all;
 use queuebox_api::{Manifests, SecretResolver, Target, checked};
 use queuebox_catalog::{Catalog, open_store};
 use queuebox_core::ports::{Destination, Store, schema::MigrateOptions};
@@ -14,8 +15,10 @@ use queuebox_sql_client::Kind;
 use serde_json::{Value, json};
 
 use crate::{
+    database::Database,
     report::histogram_quantile,
     sink::{Seen, Sink},
+    suites::PATIENCE,
 };
 
 /// Topic of the messages that are measured; they go to the destination `sink`.
@@ -105,11 +108,25 @@ impl Plan {
         Ok(())
     }
 
-    /// Starts a worker whose deliveries `seen` counts.
-    ///
-    /// # Errors
-    /// The database.
-    pub async fn start(&self, seen: &Arc<Seen>) -> anyhow::Result<Running> {
+    /// Starts workers whose deliveries `seen` counts. If there are several, it waits until they have shared the lanes.
+    pub async fn start(&self, workers: u64, seen: &Arc<Seen>, database: &Database) -> anyhow::Result<Vec<Running>> {
+        let running = self.run(workers, seen).await?;
+        if workers > 1 {
+            database.wait_for_lanes("outbox", workers, PATIENCE).await?;
+        }
+        Ok(running)
+    }
+
+    /// Starts workers whose deliveries `seen` counts, without waiting for their lanes.
+    pub async fn run(&self, workers: u64, seen: &Arc<Seen>) -> anyhow::Result<Vec<Running>> {
+        let mut running = Vec::new();
+        for _ in 0..workers {
+            running.push(self.start_worker(seen).await?);
+        }
+        Ok(running)
+    }
+
+    async fn start_worker(&self, seen: &Arc<Seen>) -> anyhow::Result<Running> {
         let store = open_store(&self.relay, &self.secrets).await.map_err(failed)?.store;
         store.check().await.map_err(failed)?;
         let mut config = self.catalog().worker("1/bench".to_owned(), "bench".to_owned(), None)?;
@@ -177,10 +194,13 @@ impl Running {
         let scrape = self.metrics.encode();
         (histogram_quantile(&scrape, histogram, 0.5), histogram_quantile(&scrape, histogram, 0.99))
     }
+}
 
-    /// Ends it cleanly: what was delivered is settled when this returns.
-    pub async fn stop(self) {
-        self.worker.stop(Duration::from_secs(20)).await;
-        self.store.close().await;
-    }
+/// Ends the workers cleanly: what was delivered is settled when this returns.
+pub async fn stop(workers: Vec<Running>) {
+    let stop = async |running: Running| {
+        running.worker.stop(Duration::from_secs(20)).await;
+        running.store.close().await;
+    };
+    join_all(workers.into_iter().map(stop)).await;
 }

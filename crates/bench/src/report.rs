@@ -40,16 +40,19 @@ pub struct Measured {
     /// The database server's part of the processor time.
     #[serde(rename = "database_cpu_us_per_message")]
     pub database_cpu_us: Option<f64>,
-    /// Of an idle worker. In JSON only there, like the next two.
+    /// The workers that owned lanes at the end of a backlog, a stream or `idle`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workers: Option<u64>,
+    /// Of all idle workers together. In JSON only there, like the next two.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions_per_second: Option<f64>,
-    /// Its connections to the database.
+    /// Their connections to the database.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connections: Option<u64>,
-    /// Its resident memory.
+    /// Their resident memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_bytes: Option<u64>,
-    /// The most memory that the worker of `groups` or `paused` has had.
+    /// The most memory that the workers of `groups` or `paused` have had.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peak_memory_bytes: Option<u64>,
     /// What a receiver in trouble got.
@@ -67,10 +70,10 @@ pub struct Measured {
     /// How much of one core the database server uses in `paused`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub database_cpu_percent: Option<f64>,
-    /// Of the worker at the end of `conditions`.
+    /// Of the workers at the end of `conditions`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub threads: Option<u64>,
-    /// The most sockets that the worker of the suites with endpoints has had open.
+    /// The most sockets that the workers of the suites with endpoints have had open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peak_sockets: Option<usize>,
     /// Messages that were counted.

@@ -14,3 +14,10 @@ pub struct Rows<'a> {
     /// Topic of all.
     pub topic: &'a str,
 }
+
+impl Rows<'_> {
+    /// The first and the last number of each statement that inserts up to `step` of these rows.
+    pub fn steps(self, step: u64) -> impl Iterator<Item = (u64, u64)> {
+        (0..self.count.div_ceil(step)).map(move |index| (index * step + 1, self.count.min((index + 1) * step)))
+    }
+}

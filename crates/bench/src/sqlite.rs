@@ -28,16 +28,14 @@ pub fn remove(parent: &str, name: &str) {
     let _ = std::fs::remove_dir_all(path(parent).join(name));
 }
 
-/// Inserts rows with payloads of about 512 bytes.
-pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
+/// The statement that inserts rows with payloads of about 512 bytes.
+pub fn insert(rows: Rows<'_>) -> String {
     let Rows { table, count, keys, key_prefix, topic } = rows;
-    let sql = format!(
+    format!(
         "WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s LIMIT {count}) \
          INSERT INTO {table} (topic, key, payload) \
-         SELECT '{topic}', '{key_prefix}' || (n % nullif({keys}, 0)), json_object('n', n, 'fill', hex(randomblob(224))) FROM s; \
-         PRAGMA wal_checkpoint(TRUNCATE)"
-    );
-    Connection::open(url).await?.run(&sql).await.context("cannot fill the outbox")
+         SELECT '{topic}', '{key_prefix}' || (n % nullif({keys}, 0)), json_object('n', n, 'fill', hex(randomblob(224))) FROM s"
+    )
 }
 
 /// Claims a batch, reads it, marks it, until nothing is left: the suites `naive` and `claim-batch`.

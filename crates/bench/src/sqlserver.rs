@@ -32,25 +32,20 @@ pub async fn doubts(url: &str) -> anyhow::Result<Vec<String>> {
     Ok(doubts)
 }
 
-/// Inserts rows with payloads of about 512 bytes.
-pub async fn fill(url: &str, rows: Rows<'_>) -> anyhow::Result<()> {
-    let Rows { table, count, keys, key_prefix, topic } = rows;
-    let mut app = Connection::open(url).await?;
-    let mut from = 1;
-    while from <= count {
-        let to = (from + FILL_STEP - 1).min(count);
-        let sql = format!(
+/// The statements that insert rows with payloads of about 512 bytes.
+pub fn inserts(rows: Rows<'_>) -> Vec<String> {
+    let Rows { table, keys, key_prefix, topic, .. } = rows;
+    let insert = |(from, to)| {
+        format!(
             "WITH d (n) AS (SELECT n FROM (VALUES (0), (1), (2), (3), (4), (5), (6), (7), (8), (9)) v (n)), \
                   s (n) AS (SELECT {from} + a.n + 10 * b.n + 100 * c.n + 1000 * e.n + 10000 * f.n \
                               FROM d a CROSS JOIN d b CROSS JOIN d c CROSS JOIN d e CROSS JOIN d f) \
              INSERT INTO {table} (topic, [key], payload) \
              SELECT N'{topic}', N'{key_prefix}' + CAST(n % NULLIF({keys}, 0) AS nvarchar(20)), CONCAT(N'{{\"n\":', n, N',\"fill\":\"', REPLICATE(N'x', 470), N'\"}}') \
                FROM s WHERE n <= {to} ORDER BY n"
-        );
-        app.run(&sql).await.context("cannot fill the outbox")?;
-        from = to + 1;
-    }
-    Ok(())
+        )
+    };
+    rows.steps(FILL_STEP).map(insert).collect()
 }
 
 /// Bytes written to the log of the database; 0 if the server doesn't say.

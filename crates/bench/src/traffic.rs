@@ -135,12 +135,19 @@ pub fn whole_request(buffer: &[u8]) -> Option<Range<usize>> {
     (buffer.len() >= whole).then_some(head..whole)
 }
 
-/// Sends `count` different requests over `connections` kept connections; how long each took, in seconds.
-pub async fn send(port: SocketAddr, path: &'static str, count: u64, connections: u64) -> anyhow::Result<Vec<f64>> {
+/// Sends `count` different requests over `connections` kept connections, which are spread over the `ports`. Returns how long
+/// each took, in seconds.
+pub async fn send(
+    ports: Vec<SocketAddr>,
+    path: &'static str,
+    count: u64,
+    connections: usize,
+) -> anyhow::Result<Vec<f64>> {
     let next = Arc::new(AtomicU64::new(1));
     let all = Arc::new(Mutex::new(Vec::with_capacity(usize::try_from(count).unwrap_or(0))));
+    let ports = ports.into_iter().cycle().take(connections);
     let senders: Vec<_> =
-        (0..connections).map(|_| tokio::spawn(send_some(port, path, count, next.clone(), all.clone()))).collect();
+        ports.map(|port| tokio::spawn(send_some(port, path, count, next.clone(), all.clone()))).collect();
     for sender in senders {
         sender.await??;
     }

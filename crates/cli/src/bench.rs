@@ -58,7 +58,13 @@ pub struct Options {
     #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     receiver_seconds: u64,
 
-    /// Number of workers in `failing-tenant`, `rate-limited`, `two-threads`, `import`, `outage` and `rollout`.
+    /// Messages per second in `rates`, which runs once for each number.
+    #[arg(long, value_delimiter = ',', value_name = "RATE,…", default_values_t = [2, 20, 200])]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    rates: Vec<u64>,
+
+    /// Number of workers. Several share the lanes before a benchmark begins, and their costs are added up. A note names
+    /// the benchmarks that it does not apply to, such as `naive`, `workers-2` and `pull`. SQLite allows only one.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64))]
     workers: u64,
 
@@ -66,7 +72,7 @@ pub struct Options {
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
     groups: u64,
 
-    /// Program that runs the worker in `backlog`, `forward`, `fan-out`, `unique-keys`, `no-key`, `steady`, `idle` and
+    /// Program that runs the workers in `backlog`, `forward`, `fan-out`, `unique-keys`, `no-key`, `steady`, `idle` and
     /// the suites from `failing-tenant` on, such as another version of QueueBox. Default: this one.
     #[arg(long, value_name = "PATH")]
     program: Option<std::path::PathBuf>,
@@ -91,7 +97,8 @@ pub struct Options {
     /// Measure another relay too. Its command runs in a shell with BENCH_DATABASE_URL (the filled outbox), BENCH_ROWS
     /// (number of messages) and BENCH_SINK_URL, to which it sends each message with POST. It can exit with 0 when it is
     /// done. If it creates the file BENCH_PREPARED_FILE, the measurement starts then. In `rates`, BENCH_ROWS is 0, and
-    /// the messages are inserted once that file exists. Can be repeated.
+    /// the command runs once for each of --workers, with BENCH_WORKER from 0. Each must create that file before the next
+    /// one starts, and the messages are inserted after the last. Can be repeated.
     #[arg(long, alias = "peer", value_name = "NAME=COMMAND")]
     compare: Vec<OtherRelay>,
 
@@ -108,7 +115,7 @@ enum Output {
     /// "log_bytes_per_message", "database_cpu_us_per_message"}]}. `idle` also has "transactions_per_second",
     /// "connections" and "memory_bytes". The suites from `failing-tenant` on have some of "requests", "delivered",
     /// "dead_letters", "first_ms", "p95_ms", "max_ms", "peak_memory_bytes", "database_cpu_percent", "peak_sockets" and
-    /// "threads".
+    /// "threads". Most suites have "workers", the number that owned lanes. Notes go to standard error.
     Json,
 }
 
@@ -130,6 +137,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         snapshot_rate: options.snapshot_rate,
         idle_seconds: options.idle_seconds,
         receiver_seconds: options.receiver_seconds,
+        rates: options.rates,
         workers: options.workers,
         groups: options.groups,
         program: options.program.map_or_else(std::env::current_exe, Ok)?,
@@ -148,7 +156,10 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     let report = queuebox_bench::run(&plan, |suite| shown.part(suite)).await?;
     drop(shown);
     match options.output {
-        Output::Json => outln!("{}", report.json()?),
+        Output::Json => {
+            report.notes.iter().for_each(|note| eprintln!("note: {note}"));
+            outln!("{}", report.json()?);
+        }
         Output::Table => outln!("{}", report.table()),
     }
     Ok(())

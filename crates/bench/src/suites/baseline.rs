@@ -126,7 +126,7 @@ pub async fn other(stage: &Stage<'_>, other: &OtherRelay, database: &Database) -
     let receiver = Receiver::start(&aside).await?;
     let mut spent = Spent::begin(database).await?;
     let mut started = Instant::now();
-    let (mut child, prepared) = start_other(other, database, receiver.address, count)?;
+    let (mut child, prepared) = start_other(other, database, receiver.address, count, 0)?;
     let (mut seen, mut moved_at) = (0, Instant::now());
     let ended_by_itself = loop {
         if seen == 0 && std::fs::remove_file(&prepared).is_ok() {
@@ -161,12 +161,14 @@ pub async fn other(stage: &Stage<'_>, other: &OtherRelay, database: &Database) -
     Ok(measured)
 }
 
-/// Starts another relay on an outbox with `rows`. Returns its process, and the file that it may create when it is prepared.
+/// Starts the process number `worker` of another relay on an outbox with `rows`. Returns it, and the file that it may create
+/// when it is prepared.
 pub fn start_other(
     other: &OtherRelay,
     database: &Database,
     sink: SocketAddr,
     rows: u64,
+    worker: u64,
 ) -> anyhow::Result<(Child, PathBuf)> {
     let prepared = std::env::temp_dir().join(crate::servers::fresh_name());
     let child = Command::new("sh")
@@ -174,6 +176,7 @@ pub fn start_other(
         .env("BENCH_DATABASE_URL", &database.url)
         .env("BENCH_SINK_URL", format!("http://{sink}/"))
         .env("BENCH_ROWS", rows.to_string())
+        .env("BENCH_WORKER", worker.to_string())
         .env("BENCH_PREPARED_FILE", &prepared)
         .stdin(Stdio::null())
         .stdout(Stdio::null())

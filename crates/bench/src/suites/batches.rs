@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{PATIENCE, Spent, Stage, Suite, workloads::end};
+use super::{
+    PATIENCE, Stage, Suite,
+    workloads::{end, start_with_backlog},
+};
 use crate::{
     database::Database,
     process::Program,
@@ -31,9 +34,8 @@ pub async fn run(stage: &Stage<'_>, suite: Suite, database: &Database) -> anyhow
     let receiver = Receiver::start_far_away(&aside, delay, on_body).await?;
     let settings = json!({ "batch": { "format": "JsonLines" } });
     let program = Program::migrate_with(&stage.options.program, database, &[receiver.address], &settings).await?;
-    database.fill(Rows { table: "outbox", count, keys, key_prefix: "k", topic: TOPIC }).await?;
-    let spent = Spent { before: database.cost().await?, own: Some(Duration::ZERO) };
-    let mut worker = program.run().await?;
-    worker.during(seen.complete(PATIENCE)).await?;
-    end(Measured::new(suite.name(), count, seen.verdict()?), spent, &worker, database).await
+    let inserts = database.inserts(Rows { table: "outbox", count, keys, key_prefix: "k", topic: TOPIC });
+    let (mut fleet, spent) = start_with_backlog(stage, &program, database, &inserts).await?;
+    fleet.during(seen.complete(PATIENCE)).await?;
+    end(Measured::new(suite.name(), count, seen.verdict()?), spent, &fleet, database).await
 }

@@ -11,8 +11,8 @@ use sqlx::{AssertSqlSafe, Executor};
 use tokio::net::TcpSocket;
 
 use super::{
-    PATIENCE, Spent, Stage, Suite,
-    workloads::{end, receiver},
+    PATIENCE, Stage, Suite,
+    workloads::{end, receiver, start_with_backlog},
 };
 use crate::{
     database::Database,
@@ -81,21 +81,20 @@ async fn backlog(
         addresses.push(receiver(&aside, seen, keys).await?);
     }
     let program = prepare(stage, database, (keys * PER_TENANT * factor, PER_TENANT), &addresses).await?;
-    database.fill(Rows { table: "outbox", count, keys, key_prefix: "k", topic: TOPIC }).await?;
-    let spent = Spent { before: database.cost().await?, own: Some(Duration::ZERO) };
-    let mut worker = program.run().await?;
+    let inserts = database.inserts(Rows { table: "outbox", count, keys, key_prefix: "k", topic: TOPIC });
+    let (mut fleet, spent) = start_with_backlog(stage, &program, database, &inserts).await?;
     let (mut spans, mut peak_sockets) = (Vec::new(), None);
     for seen in &all {
-        peak_sockets = peak_sockets.max(worker.counting_sockets(seen.complete(PATIENCE)).await?.1);
+        peak_sockets = peak_sockets.max(fleet.counting_sockets(seen.complete(PATIENCE)).await?.1);
         spans.push(seen.span()?);
     }
     let (first, last) = spans.into_iter().reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))).context("no endpoint")?;
     let measured = Measured {
         peak_sockets,
-        peak_memory_bytes: worker.peak_memory_bytes(),
+        peak_memory_bytes: fleet.peak_memory_bytes(),
         ..Measured::new(name, count * PER_TENANT, last - first)
     };
-    end(measured, spent, &worker, database).await
+    end(measured, spent, &fleet, database).await
 }
 
 /// Of each twenty endpoints, the first hangs and the second refuses connections. The stream begins when all of these have failed.
@@ -109,7 +108,8 @@ pub async fn failing(stage: &Stage<'_>, database: &Database) -> anyhow::Result<M
     let refusing = TcpSocket::new_v4()?;
     refusing.bind(([127, 0, 0, 1], 0).into())?;
     addresses[1] = refusing.local_addr()?;
-    let mut worker = prepare(stage, database, (count, 1), &addresses).await?.run().await?;
+    let program = prepare(stage, database, (count, 1), &addresses).await?;
+    let mut fleet = program.start(stage.options.workers, database).await?;
     let (mut connection, began) = (database.connect().await?, Instant::now());
     let insert = |rows: String| {
         AssertSqlSafe(format!(
@@ -131,12 +131,12 @@ pub async fn failing(stage: &Stage<'_>, database: &Database) -> anyhow::Result<M
         }
         seen.complete(PATIENCE).await.map(|()| inserted)
     };
-    let (inserted, peak_sockets) = worker.counting_sockets(stream).await?;
+    let (inserted, peak_sockets) = fleet.counting_sockets(stream).await?;
     let waits: Vec<f64> = seen
         .arrivals()
         .into_iter()
         .map(|(number, at)| (at - inserted[(number / each) as usize]).as_secs_f64())
         .collect();
     let measured = Measured::new(Suite::EndpointsFailing.name(), waits.len() as u64, seen.verdict()?).latencies(waits);
-    Ok(Measured { peak_sockets, peak_memory_bytes: worker.peak_memory_bytes(), ..measured })
+    Ok(Measured { peak_sockets, peak_memory_bytes: fleet.peak_memory_bytes(), ..measured })
 }

@@ -17,12 +17,12 @@ use queuebox_core::{
 };
 use queuebox_http::DataPort;
 use serde_json::{Value, json};
-use tokio::{net::TcpListener, sync::Notify};
+use tokio::{net::TcpListener, sync::Notify, task::JoinSet};
 
 use super::{PATIENCE, Spent, Stage, Suite, outbox};
 use crate::{
     database::Database,
-    relay::{Plan, Wish},
+    relay::{self, Plan, Running, Wish},
     report::Measured,
     servers,
     sink::Seen,
@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// Connections of the senders.
-pub const CONNECTIONS: u64 = 64;
+pub const CONNECTIONS: usize = 64;
 /// Messages that wait in a queue at most: with more the broker of the tests (1 GB) blocks its publishers.
 const RABBITMQ_WAITING_MAX: u64 = 60_000;
 /// Messages that a broker may hand over at a time.
@@ -46,23 +46,26 @@ pub async fn http(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Meas
     let source = source("http", json!({ "path": "/bench" }));
     let plan = Plan::new(&Wish { database: database.url.clone(), source: Some(source), ..Wish::default() })?;
     plan.migrate().await?;
-    let sources = plan.catalog().sources()?;
-    let running = plan.start(&Seen::new(0, false)).await?;
-    let routes = sources.http.into_iter().map(|parts| (parts.route, running.worker.intake(parts.intake))).collect();
-    let port = Arc::new(DataPort::new(sources.port, routes)?);
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let address = listener.local_addr()?;
-    let serving = tokio::spawn(port.serve(listener, std::future::pending(), Duration::ZERO));
+    let running = plan.start(stage.options.workers, &Seen::new(0, false), database).await?;
+    let (mut addresses, mut serving) = (Vec::new(), JoinSet::new());
+    for Running { worker, .. } in &running {
+        let sources = plan.catalog().sources()?;
+        let routes = sources.http.into_iter().map(|parts| (parts.route, worker.intake(parts.intake))).collect();
+        let port = Arc::new(DataPort::new(sources.port, routes)?);
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        addresses.push(listener.local_addr()?);
+        serving.spawn(port.serve(listener, std::future::pending(), Duration::ZERO));
+    }
 
     let aside = Aside::start()?;
     let count = stage.options.messages;
     let spent = Spent::begin(database).await?;
     let started = Instant::now();
-    let took = aside.run(traffic::send(address, "/inbox/bench", count, CONNECTIONS)).await??;
+    let took = aside.run(traffic::send(addresses, "/inbox/bench", count, CONNECTIONS)).await??;
     let measured = Measured::new(Suite::InboxHttp.name(), count, started.elapsed()).latencies(took);
     let measured = spent.end(measured, database, aside.cpu()).await?;
-    serving.abort();
-    running.stop().await;
+    serving.abort_all();
+    relay::stop(running).await;
     all_stored(database, count).await?;
     Ok(measured)
 }
@@ -116,31 +119,28 @@ async fn receive(stage: &Stage<'_>, suite: Suite, database: &Database, wish: &Wi
     let count = stage.options.messages.min(most);
     fill(plan.connector()?, count, stage.options.keys).await?;
 
-    let running = plan.start(&Seen::new(0, false)).await?;
-    let broker = plan.catalog().sources()?.brokers.into_iter().next().context("no source")?;
-    let counting = Arc::new(Counting {
-        inner: running.worker.intake(broker.intake),
-        stored: AtomicU64::new(0),
-        count,
-        first: Notify::new(),
-        done: Notify::new(),
-    });
+    let running = plan.start(stage.options.workers, &Seen::new(0, false), database).await?;
+    let progress = Arc::new(Progress { stored: AtomicU64::new(0), count, first: Notify::new(), done: Notify::new() });
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let source = broker.source;
+    let stopped = stopped.map(drop).shared();
+    let mut consumers = Vec::new();
+    for Running { worker, .. } in &running {
+        let broker = plan.catalog().sources()?.brokers.into_iter().next().context("no source")?;
+        let intake = Arc::new(Counting { inner: worker.intake(broker.intake), progress: progress.clone() });
+        let (source, stopped) = (broker.source, stopped.clone().boxed());
+        consumers.push(async move { source.run(intake, stopped).await });
+    }
     let spent = Spent::begin(database).await?;
-    let polling = {
-        let intake = counting.clone();
-        tokio::spawn(async move { source.run(intake, stopped.map(drop).boxed()).await })
-    };
+    let polling: JoinSet<_> = consumers.into_iter().collect();
     // Joining a group and the like is no part of the rate.
-    tokio::time::timeout(PATIENCE, counting.first.notified()).await.context("received no message")?;
+    tokio::time::timeout(PATIENCE, progress.first.notified()).await.context("received no message")?;
     let started = Instant::now();
-    counting.complete().await?;
+    progress.complete().await?;
     let took = started.elapsed();
     let measured = spent.end(Measured::new(suite.name(), count, took), database, Duration::ZERO).await?;
     let _ = stop.send(());
-    polling.await?;
-    running.stop().await;
+    polling.join_all().await;
+    relay::stop(running).await;
     all_stored(database, count).await?;
     Ok(measured)
 }
@@ -180,13 +180,18 @@ async fn fill(connector: Arc<dyn Destination>, count: u64, keys: u64) -> anyhow:
 /// Counts what the intake behind it has stored.
 struct Counting {
     inner: Arc<dyn Intake>,
+    progress: Arc<Progress>,
+}
+
+/// What all workers have stored.
+struct Progress {
     stored: AtomicU64,
     count: u64,
     first: Notify,
     done: Notify,
 }
 
-impl Counting {
+impl Progress {
     async fn complete(&self) -> anyhow::Result<()> {
         let mut before = 0;
         while tokio::time::timeout(PATIENCE, self.done.notified()).await.is_err() {
@@ -203,11 +208,11 @@ impl Counting {
 #[async_trait]
 impl Intake for Counting {
     async fn admit(&self, batch: Vec<Received>) -> Vec<Admission> {
-        self.first.notify_one();
+        self.progress.first.notify_one();
         let admissions = self.inner.admit(batch).await;
         let stored = admissions.iter().filter(|admission| matches!(admission, Admission::Stored(_))).count() as u64;
-        if self.stored.fetch_add(stored, SeqCst) + stored >= self.count {
-            self.done.notify_one();
+        if self.progress.stored.fetch_add(stored, SeqCst) + stored >= self.progress.count {
+            self.progress.done.notify_one();
         }
         admissions
     }

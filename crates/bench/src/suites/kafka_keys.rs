@@ -17,7 +17,7 @@ use crate::{
     Options,
     database::Database,
     debezium,
-    process::{Process, Program},
+    process::{Fleet, Program},
     relay::TOPIC,
     report::Measured,
     servers,
@@ -36,7 +36,7 @@ const INSERT: &str = "INSERT INTO outbox (topic, key, payload) \
 
 struct Relay<'a> {
     name: &'static str,
-    process: Process,
+    fleet: Fleet,
     database: &'a Database,
     topic: Topic,
     most_per_key: u64,
@@ -67,16 +67,16 @@ async fn start_and_measure(
         let (database, topic) = (databases[index], Topic::create(bootstrap, &topics[index]).await?);
         spec["kafka"] = json!({ "bootstrapServers": bootstrap, "topic": topic.name });
         let routes = json!([{ "topics": ["**"], "destinations": ["sink-0"] }]);
-        let mut process =
-            Program::migrate_specs(&stage.options.program, database, vec![spec], routes).await?.run().await?;
-        process.ready(database, PATIENCE).await?;
-        relays.push(Relay { name, process, database, topic, most_per_key });
+        let program = Program::migrate_specs(&stage.options.program, database, vec![spec], routes).await?;
+        let fleet = program.start(stage.options.workers, database).await?;
+        relays.push(Relay { name, fleet, database, topic, most_per_key });
     }
     if let Some(directory) = &stage.options.debezium {
+        stage.note_fixed_workers("debezium");
         logical = Database::make(&stage.servers.logical_postgres().await?).await?;
         let topic = Topic::create(bootstrap, &topics[2]).await?;
-        let process = debezium::start(directory, &logical, bootstrap, &topic.name, PATIENCE).await?;
-        relays.push(Relay { name: "debezium", process, database: &logical, topic, most_per_key: u64::MAX });
+        let fleet = debezium::start(directory, &logical, bootstrap, &topic.name, PATIENCE).await?;
+        relays.push(Relay { name: "debezium", fleet, database: &logical, topic, most_per_key: u64::MAX });
     }
     measure(&mut relays, stage.options).await
 }
@@ -118,7 +118,7 @@ impl Relay<'_> {
     /// Commits each message by itself. The memory is the most that the relay has had in any round.
     async fn steady(&mut self, load: Load) -> anyhow::Result<Measured> {
         let measured = self.round("steady", load.count(), load.keys, load.insert(self.database.url.clone())).await?;
-        Ok(Measured { peak_memory_bytes: self.process.peak_memory_bytes(), ..measured })
+        Ok(Measured { peak_memory_bytes: self.fleet.peak_memory_bytes(), ..measured })
     }
 
     async fn round<T>(
@@ -129,10 +129,10 @@ impl Relay<'_> {
         insert: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<Measured> {
         let from = self.topic.ends()?;
-        let spent = Spent { before: self.database.cost().await?, own: self.process.cpu() };
+        let spent = Spent::begin_with(&self.fleet, self.database).await?;
         insert.await?;
-        self.process.during(self.topic.wait_for(from.iter().sum::<i64>() + i64::try_from(count)?)).await?;
-        let (cost, own) = (self.database.cost().await?, self.process.cpu());
+        self.fleet.during(self.topic.wait_for(from.iter().sum::<i64>() + i64::try_from(count)?)).await?;
+        let (cost, own) = (self.database.cost().await?, self.fleet.cpu());
         let measured = Measured::new(format!("{}-{name}", self.name), count, self.topic.read(&from, count, keys)?);
         // Otherwise autovacuum would do this in the round of another relay.
         self.database.connect().await?.execute("VACUUM ANALYZE outbox").await?;

@@ -19,15 +19,19 @@ mod workloads;
 
 use std::{str::FromStr, time::Duration};
 
+use anyhow::ensure;
+use queuebox_sql_client::Kind;
+
 use crate::{
     Options, OtherRelay,
     database::{Cost, Database},
+    process::Fleet,
     report::Measured,
     servers::Servers,
 };
 
 /// How long a suite waits for its next message before it is given up.
-const PATIENCE: Duration = Duration::from_secs(120);
+pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// One way of measuring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,7 +130,7 @@ pub enum Suite {
     EndpointsTable,
     /// To a Kafka that is 1 ms away, with many keys, ten and one, without and with `batch`.
     KafkaKeys,
-    /// Latencies at 2, 20 and 200 messages a second.
+    /// Latencies at several rates, by default 2, 20 and 200 messages a second.
     Rates,
     /// The longest wait during a rolling update, scaling and a kill, next to a request that hangs.
     Rollout,
@@ -189,6 +193,12 @@ impl Suite {
     /// What runs when nothing else is asked for: those up to `latency`.
     pub fn usual() -> &'static [Self] {
         Self::ALL.split_at(16).0
+    }
+
+    /// Whether `--workers` says how many workers it has.
+    fn takes_workers(self) -> bool {
+        let is_baseline = matches!(self, Self::Naive | Self::ClaimBatch | Self::BareUpdates);
+        !is_baseline && !matches!(self, Self::Workers2 | Self::Workers4 | Self::Pull | Self::PullHot)
     }
 
     /// Its name on the command line and in reports.
@@ -275,6 +285,9 @@ impl<'a> Stage<'a> {
     }
 
     pub async fn run(&mut self, suite: Suite) -> anyhow::Result<Vec<Measured>> {
+        if !suite.takes_workers() {
+            self.note_fixed_workers(suite.name());
+        }
         let database = self.database().await?;
         let measured = match suite {
             Suite::Naive => baseline::naive(self, &database).await.map(one),
@@ -328,6 +341,7 @@ impl<'a> Stage<'a> {
     }
 
     pub async fn other(&mut self, other: &OtherRelay) -> anyhow::Result<Measured> {
+        self.note_fixed_workers(&format!("the backlog of {}", other.name));
         let database = self.database().await?;
         let measured = baseline::other(self, other, &database).await;
         database.drop().await;
@@ -336,13 +350,28 @@ impl<'a> Stage<'a> {
 
     async fn database(&mut self) -> anyhow::Result<Database> {
         let url = self.servers.postgres().await?;
+        let has_one_lane = Kind::of(&url) == Some(Kind::Sqlite);
+        ensure!(
+            self.options.workers == 1 || !has_one_lane,
+            "only one worker delivers from a SQLite file: remove --workers"
+        );
         let database = Database::make(&url).await?;
         for doubt in database.doubts().await? {
-            if !self.notes.contains(&doubt) {
-                self.notes.push(doubt);
-            }
+            self.note(doubt);
         }
         Ok(database)
+    }
+
+    fn note(&mut self, note: String) {
+        if !self.notes.contains(&note) {
+            self.notes.push(note);
+        }
+    }
+
+    fn note_fixed_workers(&mut self, subject: &str) {
+        if self.options.workers > 1 {
+            self.note(format!("--workers does not apply to {subject}"));
+        }
     }
 }
 
@@ -383,7 +412,14 @@ struct Spent {
 
 impl Spent {
     async fn begin(database: &Database) -> anyhow::Result<Self> {
-        Ok(Self { before: database.cost().await?, own: crate::cpu::own() })
+        let own = crate::cpu::own();
+        Ok(Self { before: database.cost().await?, own })
+    }
+
+    /// For workers that are processes of their own.
+    async fn begin_with(fleet: &Fleet, database: &Database) -> anyhow::Result<Self> {
+        let own = fleet.cpu();
+        Ok(Self { before: database.cost().await?, own })
     }
 
     async fn end(self, measured: Measured, database: &Database, aside: Duration) -> anyhow::Result<Measured> {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{PATIENCE, Spent, Stage, Suite};
 use crate::{
     database::Database,
-    relay::{HELD_TOPIC, Plan, TOPIC, Wish},
+    relay::{self, HELD_TOPIC, Plan, Running, TOPIC, Wish},
     report::Measured,
     rows::Rows,
     servers,
@@ -16,32 +16,60 @@ use crate::{
     traffic::{Aside, Receiver},
 };
 
-/// A run of a filled table through `workers` workers; counts up to `expected` messages.
+/// A run of a backlog through workers in this process. It counts up to `expected` messages.
 pub struct Drain<'a> {
     pub name: String,
     pub database: &'a Database,
     pub plan: &'a Plan,
-    pub workers: usize,
+    pub backlog: Vec<Rows<'a>>,
+    pub workers: u64,
+    /// The workers share the lanes before the backlog is committed. Otherwise they start on the filled table.
+    pub starts_first: bool,
     pub expected: u64,
     pub aside: Option<&'a Aside>,
 }
 
-impl Drain<'_> {
+impl<'a> Drain<'a> {
+    /// The backlog and the workers that the options ask for.
+    pub fn new(stage: &Stage<'_>, name: &str, database: &'a Database, plan: &'a Plan) -> Self {
+        let &crate::Options { messages, keys, workers, .. } = stage.options;
+        Self {
+            name: name.to_owned(),
+            database,
+            plan,
+            backlog: vec![Rows { table: "outbox", count: messages, keys, key_prefix: "k", topic: TOPIC }],
+            workers,
+            starts_first: workers > 1,
+            expected: messages,
+            aside: None,
+        }
+    }
+
     pub async fn run(&self) -> anyhow::Result<Measured> {
         let seen = Seen::new(self.expected, false);
-        let spent = Spent::begin(self.database).await?;
-        let aside = self.aside.map(Aside::cpu).unwrap_or_default();
         let mut running = Vec::new();
-        for _ in 0..self.workers {
-            running.push(self.plan.start(&seen).await?);
+        if self.starts_first {
+            running = self.plan.start(self.workers, &seen, self.database).await?;
+            let inserts: Vec<_> = self.backlog.iter().flat_map(|rows| self.database.inserts(*rows)).collect();
+            self.database.fill_at_once(&inserts).await?;
+        } else {
+            for rows in &self.backlog {
+                self.database.fill(*rows).await?;
+            }
+        }
+        let aside = self.aside.map(Aside::cpu).unwrap_or_default();
+        let spent = Spent::begin(self.database).await?;
+        if !self.starts_first {
+            running = self.plan.run(self.workers, &seen).await?;
         }
         seen.complete(PATIENCE).await?;
-        let (p50, p99) = running[0].processing();
-        for worker in running {
-            worker.stop().await;
-        }
-        let mut measured = Measured::new(self.name.clone(), self.expected, seen.verdict()?);
-        (measured.p50_ms, measured.p99_ms) = (p50, p99);
+        // With few keys, some workers have no messages.
+        let (p50_ms, p99_ms) =
+            running.iter().map(Running::processing).find(|(p50, _)| p50.is_some()).unwrap_or_default();
+        let workers = Some(self.database.lane_owners().await?);
+        relay::stop(running).await;
+        let measured =
+            Measured { p50_ms, p99_ms, workers, ..Measured::new(&self.name, self.expected, seen.verdict()?) };
         let aside = self.aside.map(Aside::cpu).unwrap_or_default().saturating_sub(aside);
         spent.end(measured, self.database, aside).await
     }
@@ -51,15 +79,13 @@ pub async fn null(stage: &Stage<'_>, suite: Suite, database: &Database) -> anyho
     let wish = Wish { database: database.url.clone(), deletes: suite == Suite::Delete, ..Wish::default() };
     let plan = Plan::new(&wish)?;
     plan.migrate().await?;
-    let count = stage.options.messages;
-    let keys = if suite == Suite::OneKey { 1 } else { stage.options.keys };
-    database.fill(Rows { table: "outbox", count, keys, key_prefix: "k", topic: TOPIC }).await?;
-    let workers = match suite {
-        Suite::Workers2 => 2,
-        Suite::Workers4 => 4,
-        _ => 1,
-    };
-    let drain = Drain { name: suite.name().to_owned(), database, plan: &plan, workers, expected: count, aside: None };
+    let mut drain = Drain::new(stage, suite.name(), database, &plan);
+    match suite {
+        Suite::OneKey => drain.backlog[0].keys = 1,
+        Suite::Workers2 => drain = Drain { workers: 2, starts_first: false, ..drain },
+        Suite::Workers4 => drain = Drain { workers: 4, starts_first: false, ..drain },
+        _ => {}
+    }
     let measured = drain.run().await?;
     all_settled(database).await?;
     Ok(measured)
@@ -97,10 +123,7 @@ pub async fn connector(stage: &mut Stage<'_>, suite: Suite, database: &Database)
     plan.migrate().await?;
     // The first publish would pay for the connection.
     plan.connector()?.probe().await.map_err(|fault| anyhow::anyhow!("{}", fault.detail))?;
-    let count = stage.options.messages;
-    database.fill(Rows { table: "outbox", count, keys: stage.options.keys, key_prefix: "k", topic: TOPIC }).await?;
-    let suite_name = suite.name().to_owned();
-    let drain = Drain { name: suite_name, database, plan: &plan, workers: 1, expected: count, aside: Some(&aside) };
+    let drain = Drain { aside: Some(&aside), ..Drain::new(stage, suite.name(), database, &plan) };
     let measured = drain.run().await;
     match suite {
         Suite::Nats => servers::drop_nats_stream(&stage.servers.nats().await?, &name).await,
@@ -147,11 +170,9 @@ async fn depth_of(stage: &Stage<'_>, database: &Database, waiting: u64) -> anyho
     let rounds = (stage.options.messages / waiting.max(1)).clamp(1, 5);
     let name = format!("depth-{waiting}");
     let (mut took, mut last) = (Duration::ZERO, Measured::default());
+    let mut drain = Drain { expected, ..Drain::new(stage, &name, database, &plan) };
+    drain.backlog[0].count = waiting;
     for _ in 0..rounds {
-        database
-            .fill(Rows { table: "outbox", count: waiting, keys: stage.options.keys, key_prefix: "k", topic: TOPIC })
-            .await?;
-        let drain = Drain { name: name.clone(), database, plan: &plan, workers: 1, expected, aside: None };
         last = drain.run().await?;
         #[allow(clippy::cast_precision_loss)]
         let seconds = expected as f64 / last.messages_per_second;
@@ -168,10 +189,7 @@ pub async fn held(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Meas
     // Keys of their own: a held row holds the later ones of its key, whatever their destination.
     let keys = stage.options.keys;
     let held = Rows { table: "outbox", count: stage.options.held, keys, key_prefix: "held-", topic: HELD_TOPIC };
-    database.fill(held).await?;
-    let count = stage.options.messages;
-    database.fill(Rows { table: "outbox", count, keys, key_prefix: "k", topic: TOPIC }).await?;
-    let drain =
-        Drain { name: Suite::Held.name().to_owned(), database, plan: &plan, workers: 1, expected: count, aside: None };
+    let mut drain = Drain::new(stage, Suite::Held.name(), database, &plan);
+    drain.backlog.insert(0, held);
     drain.run().await
 }

@@ -1,19 +1,24 @@
 //! How long a message takes at the rates that most applications have. Messages arrive at random, as users' requests do.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
-use anyhow::ensure;
-use tokio::time::{Instant, sleep};
+use anyhow::Context;
+use tokio::time::{sleep, timeout};
 
 use super::{
     PATIENCE, Spent, Stage, baseline,
     waiting::{Load, between},
+    with_cost,
     workloads::{end, receiver},
 };
-use crate::{OtherRelay, database::Database, process::Program, report::Measured, sink::Seen, traffic::Aside};
-
-/// Messages per second.
-const RATES: [u64; 3] = [2, 20, 200];
+use crate::{
+    OtherRelay,
+    database::Database,
+    process::{Fleet, Program},
+    report::Measured,
+    sink::Seen,
+    traffic::Aside,
+};
 
 /// Lets a relay that has just started open its connections.
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -22,7 +27,7 @@ const WARM_UP: Duration = Duration::from_secs(1);
 pub async fn run(stage: &mut Stage<'_>) -> anyhow::Result<Vec<Measured>> {
     let options = stage.options;
     let mut all = Vec::new();
-    for rate in RATES {
+    for &rate in &options.rates {
         for other in std::iter::once(None).chain(options.others.iter().map(Some)) {
             let database = stage.database().await?;
             let measured = measure(stage, &database, rate, other).await;
@@ -45,25 +50,41 @@ async fn measure(
     let (aside, seen) = (Aside::start()?, Seen::new(load.count(), true));
     let address = receiver(&aside, &seen, load.keys).await?;
     let program = Program::migrate(&options.program, database, &[address]).await?;
-    let send = async |name: String| {
-        sleep(WARM_UP).await;
-        let sent = aside.run(load.insert(database.url.clone())).await??;
-        seen.complete(PATIENCE).await?;
-        anyhow::Ok(Measured::new(name, load.count(), seen.verdict()?).latencies(between(&sent, &seen)))
+    let mut fleet = match other {
+        Some(other) => start_others(other, options.workers, database, address).await?,
+        None => program.start(options.workers, database).await?,
     };
-    if let Some(other) = other {
-        let (mut child, prepared) = baseline::start_other(other, database, address, 0)?;
-        let deadline = Instant::now() + PATIENCE;
-        while std::fs::remove_file(&prepared).is_err() {
-            let is_starting = child.try_wait()?.is_none() && Instant::now() < deadline;
-            ensure!(is_starting, "{} did not create BENCH_PREPARED_FILE", other.name);
-            sleep(Duration::from_millis(10)).await;
-        }
-        return send(format!("{}-{rate}", other.name)).await;
+    sleep(WARM_UP).await;
+    let spent = Spent::begin_with(&fleet, database).await?;
+    let sent = aside.run(load.insert(database.url.clone())).await??;
+    fleet.during(seen.complete(PATIENCE)).await?;
+    let name = format!("{}-{rate}", other.map_or("rate", |other| &other.name));
+    let measured = Measured::new(name, load.count(), seen.verdict()?).latencies(between(&sent, &seen));
+    if other.is_some() {
+        // Its own time is not known: the process may be only the shell.
+        return Ok(with_cost(measured, spent, database.cost().await?, None, Duration::ZERO));
     }
-    let mut worker = program.run().await?;
-    worker.ready(database, PATIENCE).await?;
-    let spent = Spent { before: database.cost().await?, own: worker.cpu() };
-    let measured = worker.during(send(format!("rate-{rate}"))).await?;
-    end(measured, spent, &worker, database).await
+    end(measured, spent, &fleet, database).await
+}
+
+/// Starts the processes of another relay, each when the one before it is prepared.
+async fn start_others(
+    other: &OtherRelay,
+    workers: u64,
+    database: &Database,
+    sink: SocketAddr,
+) -> anyhow::Result<Fleet> {
+    let mut fleet = Fleet::default();
+    for worker in 0..workers {
+        let (child, file) = baseline::start_other(other, database, sink, 0, worker)?;
+        fleet.adopt(child);
+        let prepared = async {
+            while std::fs::remove_file(&file).is_err() {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let waited = fleet.during(async { Ok(timeout(PATIENCE, prepared).await?) }).await;
+        waited.with_context(|| format!("{} did not create BENCH_PREPARED_FILE", other.name))?;
+    }
+    Ok(fleet)
 }

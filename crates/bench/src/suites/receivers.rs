@@ -6,15 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::ensure;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::{PATIENCE, Stage, Suite, waiting::App};
+use super::{Stage, Suite, waiting::App};
 use crate::{
     database::Database,
     model::{ACCEPTED, Model, ModelReceiver},
-    process::{Process, Program},
+    process::Program,
     report::Measured,
     rows::Rows,
     traffic::Aside,
@@ -61,7 +60,8 @@ fn situation(suite: Suite) -> (u64, Value, Model) {
 pub async fn run(stage: &Stage<'_>, suite: Suite, database: &Database) -> anyhow::Result<Measured> {
     let (aside, (count, settings, model)) = (Aside::start()?, situation(suite));
     let receiver = ModelReceiver::start(&aside, model).await?;
-    let mut workers = start_workers(stage, database, &receiver, &settings).await?;
+    let program = Program::migrate_with(&stage.options.program, database, &[receiver.address], &settings).await?;
+    let mut fleet = program.start(stage.options.workers, database).await?;
     let count = count.min(stage.options.messages);
     database.fill(Rows { table: "outbox", count, keys: count, key_prefix: "backlog-", topic: "backlog" }).await?;
     let (began, length) = (Instant::now(), Duration::from_secs(stage.options.receiver_seconds));
@@ -77,7 +77,7 @@ pub async fn run(stage: &Stage<'_>, suite: Suite, database: &Database) -> anyhow
         }
         Ok(())
     };
-    workers[0].during(watch).await?;
+    fleet.during(watch).await?;
     let count_of = async |state| database.count(&format!("SELECT count(*) FROM outbox WHERE state = '{state}'")).await;
     let delivered = count_of("sent").await?;
     let measured = Measured {
@@ -87,27 +87,6 @@ pub async fn run(stage: &Stage<'_>, suite: Suite, database: &Database) -> anyhow
         ..Measured::new(suite.name(), delivered, began.elapsed())
     };
     Ok(with_waits(measured, &inserted, &receiver))
-}
-
-async fn start_workers(
-    stage: &Stage<'_>,
-    database: &Database,
-    receiver: &ModelReceiver,
-    settings: &Value,
-) -> anyhow::Result<Vec<Process>> {
-    let (mut workers, began) = (Vec::new(), Instant::now());
-    for _ in 0..stage.options.workers.max(1) {
-        let program = Program::migrate_with(&stage.options.program, database, &[receiver.address], settings).await?;
-        let mut worker = program.run().await?;
-        worker.ready(database, PATIENCE).await?;
-        workers.push(worker);
-    }
-    let owners = "SELECT count(DISTINCT worker) FROM queuebox_lane WHERE scope = 'outbox'";
-    while database.count(owners).await? < stage.options.workers {
-        ensure!(began.elapsed() < PATIENCE, "not all workers got lanes: use fewer --workers");
-        sleep(PAUSE).await;
-    }
-    Ok(workers)
 }
 
 /// Adds how long the first message of the other tenant waited, and those that were inserted after it had arrived. A

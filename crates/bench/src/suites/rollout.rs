@@ -14,7 +14,7 @@ use super::{PATIENCE, Stage, waiting::App};
 use crate::{
     database::Database,
     model::{ACCEPTED, ModelReceiver},
-    process::{Process, Program},
+    process::{Fleet, Process, Program},
     relay::TOPIC,
     report::Measured,
     rows::Rows,
@@ -36,46 +36,33 @@ enum Event {
     Kill,
 }
 
-struct Fleet<'a> {
-    stage: &'a Stage<'a>,
-    database: &'a Database,
-    healthy: &'a ModelReceiver,
-    slow: &'a ModelReceiver,
-    /// The oldest first.
-    running: Vec<Process>,
+struct Deployment<'a> {
+    program: Program<'a>,
+    running: Fleet,
     stopping: Vec<Process>,
 }
 
-impl Fleet<'_> {
+impl Deployment<'_> {
     /// Starts workers and waits until they are ready, or asks the oldest ones to stop.
     async fn scale_to(&mut self, count: usize) -> anyhow::Result<()> {
-        while self.running.len() > count {
-            let worker = self.running.remove(0);
+        while self.running.size() > count {
+            let worker = self.running.remove_oldest();
             worker.terminate().await?;
             self.stopping.push(worker);
         }
-        let destinations = [self.healthy, self.slow].map(|receiver| (receiver.address, json!({})));
-        let routes = json!([
-            { "topics": [TOPIC], "destinations": ["sink-0"] },
-            { "topics": [SLOW_TOPIC], "destinations": ["sink-1"] },
-        ]);
-        while self.running.len() < count {
-            let path = &self.stage.options.program;
-            let mut worker =
-                Program::migrate_routes(path, self.database, &destinations, routes.clone()).await?.run().await?;
-            worker.ready(self.database, PATIENCE).await?;
-            self.running.push(worker);
+        while self.running.size() < count {
+            self.program.add_worker(&mut self.running).await?;
         }
         Ok(())
     }
 
     async fn apply(&mut self, event: Event) -> anyhow::Result<()> {
-        let count = self.running.len();
+        let count = self.running.size();
         let steps = match event {
             Event::Update => [count + 1, count].repeat(count),
             Event::Scaling => vec![4, 1],
             Event::Kill => {
-                drop(self.running.remove(0));
+                drop(self.running.remove_oldest());
                 self.scale_to(count).await?;
                 sleep(OutboxSettings::default().lease).await;
                 vec![count]
@@ -90,6 +77,7 @@ impl Fleet<'_> {
 }
 
 pub async fn run(stage: &mut Stage<'_>) -> anyhow::Result<Vec<Measured>> {
+    stage.note_fixed_workers("rollout-scaling");
     let mut all = Vec::new();
     for (name, event) in [("update", Event::Update), ("scaling", Event::Scaling), ("kill", Event::Kill)] {
         let database = stage.database().await?;
@@ -106,16 +94,21 @@ async fn measure(stage: &Stage<'_>, database: &Database, name: String, event: Ev
     let hangs = HANGS_MAX.min(Duration::from_secs(options.receiver_seconds));
     let healthy = ModelReceiver::start(&aside, Box::new(|_| (ACCEPTED, Duration::ZERO))).await?;
     let slow = ModelReceiver::start(&aside, Box::new(move |_| (ACCEPTED, hangs))).await?;
-    let mut fleet =
-        Fleet { stage, database, healthy: &healthy, slow: &slow, running: Vec::new(), stopping: Vec::new() };
-    fleet.scale_to(if event == Event::Scaling { 1 } else { options.workers as usize }).await?;
+    let destinations = [&healthy, &slow].map(|receiver| (receiver.address, json!({})));
+    let routes = json!([
+        { "topics": [TOPIC], "destinations": ["sink-0"] },
+        { "topics": [SLOW_TOPIC], "destinations": ["sink-1"] },
+    ]);
+    let program = Program::migrate_routes(&options.program, database, &destinations, routes).await?;
+    let running = program.start(if event == Event::Scaling { 1 } else { options.workers }, database).await?;
+    let mut deployment = Deployment { program, running, stopping: Vec::new() };
     sleep(OVERLAP).await;
     let left_out = keys_in_slow_lane(database, options.keys).await?;
 
     database.fill(Rows { table: "outbox", count: 1, keys: 1, key_prefix: "slow-", topic: SLOW_TOPIC }).await?;
     until("the slow request did not begin", || !slow.requests().is_empty()).await?;
     let (mut app, mut inserted, began) = (App::connect(database).await?, BTreeMap::new(), Instant::now());
-    let mut applying = Box::pin(fleet.apply(event));
+    let mut applying = Box::pin(deployment.apply(event));
     for number in (1..).filter(|number| !left_out.contains(&(number % options.keys))) {
         inserted.insert(number, Instant::now());
         let (insert, applied) =

@@ -1,13 +1,10 @@
 //! One route for each tenant, chosen by the topic or by a condition on the payload.
 
-use std::time::Duration;
-
 use serde_json::json;
-use sqlx::{AssertSqlSafe, Executor};
 
 use super::{
-    PATIENCE, Spent, Stage, Suite,
-    workloads::{end, receiver},
+    PATIENCE, Stage, Suite,
+    workloads::{end, receiver, start_with_backlog},
 };
 use crate::{database::Database, process::Program, report::Measured, sink::Seen, traffic::Aside};
 
@@ -34,13 +31,9 @@ async fn backlog(stage: &Stage<'_>, database: &Database, has_conditions: bool) -
          SELECT 't' || tenant, 'k' || n % {keys}, jsonb_build_object('n', n, 'tenant', tenant, 'fill', repeat(md5(n::text), 14))
            FROM generate_series(1, {messages}) n, mod(n % {keys}, {groups}) tenant ORDER BY n"
     );
-    let mut app = database.connect().await?;
-    app.execute(AssertSqlSafe(fill)).await?;
-    app.execute("VACUUM ANALYZE outbox").await?;
-    let spent = Spent { before: database.cost().await?, own: Some(Duration::ZERO) };
-    let mut worker = program.run().await?;
-    worker.during(seen.complete(PATIENCE)).await?;
+    let (mut fleet, spent) = start_with_backlog(stage, &program, database, &[fill]).await?;
+    fleet.during(seen.complete(PATIENCE)).await?;
     let name = if has_conditions { Suite::Conditions.name() } else { "conditions-off" };
-    let measured = Measured { threads: worker.threads(), ..Measured::new(name, messages, seen.verdict()?) };
-    end(measured, spent, &worker, database).await
+    let measured = Measured { threads: fleet.threads(), ..Measured::new(name, messages, seen.verdict()?) };
+    end(measured, spent, &fleet, database).await
 }

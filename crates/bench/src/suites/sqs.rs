@@ -20,9 +20,8 @@ use super::{
 };
 use crate::{
     database::Database,
-    relay::{Plan, TOPIC, Wish},
+    relay::{Plan, Wish},
     report::Measured,
-    rows::Rows,
     sink::number,
     traffic::Aside,
 };
@@ -73,10 +72,7 @@ pub async fn run(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Measu
     let mut plan = Plan::new(&Wish { database: database.url.clone(), destination: Some(manifest), ..Wish::default() })?;
     plan.replacement = Some(Arc::new(destination));
     plan.migrate().await?;
-    let count = stage.options.messages;
-    database.fill(Rows { table: "outbox", count, keys: stage.options.keys, key_prefix: "k", topic: TOPIC }).await?;
-    let drain =
-        Drain { name: "sqs".to_owned(), database, plan: &plan, workers: 1, expected: count, aside: Some(&aside) };
+    let drain = Drain { aside: Some(&aside), ..Drain::new(stage, "sqs", database, &plan) };
     let measured = drain.run().await?;
     all_settled(database).await?;
     match queue.lock().disorder.take() {

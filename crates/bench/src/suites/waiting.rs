@@ -14,7 +14,7 @@ use serde_json::json;
 use super::{PATIENCE, Spent, Stage, Suite};
 use crate::{
     database::Database,
-    relay::{Plan, TOPIC, Wish},
+    relay::{self, Plan, TOPIC, Wish},
     report::Measured,
     sink::Seen,
     traffic::{Aside, Receiver},
@@ -36,7 +36,7 @@ pub async fn latency(stage: &Stage<'_>, database: &Database) -> anyhow::Result<M
     plan.migrate().await?;
     let count = stage.options.messages_few.min(LONE_MAX);
     let seen = Seen::new(count, true);
-    let running = plan.start(&seen).await?;
+    let running = plan.start(stage.options.workers, &seen, database).await?;
     let mut app = App::connect(database).await?;
     let spent = Spent::begin(database).await?;
     let mut sent = HashMap::new();
@@ -46,7 +46,7 @@ pub async fn latency(stage: &Stage<'_>, database: &Database) -> anyhow::Result<M
         app.insert(number, stage.options.keys).await?;
     }
     seen.complete(PATIENCE).await?;
-    running.stop().await;
+    relay::stop(running).await;
     let measured = Measured::new(Suite::Latency.name(), count, seen.verdict()?).latencies(between(&sent, &seen));
     spent.end(measured, database, aside.cpu()).await
 }
@@ -124,13 +124,13 @@ async fn steady(stage: &Stage<'_>, database: &Database, held: bool) -> anyhow::R
     let load = Load::new(options.snapshot_rate, options.snapshot_rate * options.snapshot_seconds, options.keys);
     let count = load.count();
     let seen = Seen::new(count, true);
-    let running = plan.start(&seen).await?;
+    let running = plan.start(stage.options.workers, &seen, database).await?;
     let aside = Aside::start()?;
     let spent = Spent::begin(database).await?;
     let sent = aside.run(load.insert(database.url.clone())).await??;
     seen.complete(PATIENCE).await?;
-    let (p50_ms, p99_ms) = running.polls();
-    running.stop().await;
+    let (p50_ms, p99_ms) = running[0].polls();
+    relay::stop(running).await;
     let name = if held { "snapshot-held" } else { "snapshot-free" };
     let measured = Measured::new(name, count, seen.verdict()?).latencies(between(&sent, &seen));
     let measured = spent.end(measured, database, aside.cpu()).await?;

@@ -1,4 +1,4 @@
-//! What users have, instead of one ideal backlog. The worker is a [process of its own](crate::process), and delivers by HTTP.
+//! What users have, instead of one ideal backlog. Each worker is a [process of its own](crate::process), and delivers by HTTP.
 
 use std::{
     net::SocketAddr,
@@ -7,13 +7,14 @@ use std::{
 };
 
 use anyhow::{Context, ensure};
+use queuebox_sql_client::Kind;
 use serde_json::{Value, json};
 use sqlx::Executor;
 
 use super::{PATIENCE, Spent, Stage, Suite, inbox::CONNECTIONS, waiting, with_cost};
 use crate::{
-    database::Database,
-    process::{Process, Program},
+    database::{Database, postgres_inserts},
+    process::{Fleet, Program},
     relay::TOPIC,
     report::Measured,
     rows::Rows,
@@ -30,11 +31,31 @@ pub async fn receiver(aside: &Aside, seen: &Arc<Seen>, keys: u64) -> anyhow::Res
     Ok(Receiver::start_with(aside, move |body| seen.take_body(body, keys)).await?.address)
 }
 
+/// Returns the workers at the beginning of the backlog that `inserts` make, and the clocks at that time.
+///
+/// One worker starts on the filled table. Several share the lanes first, or the first one would have much of the backlog to itself.
+pub(super) async fn start_with_backlog(
+    stage: &Stage<'_>,
+    program: &Program<'_>,
+    database: &Database,
+    inserts: &[String],
+) -> anyhow::Result<(Fleet, Spent)> {
+    if stage.options.workers == 1 {
+        database.fill_with("outbox", inserts).await?;
+        let spent = Spent { before: database.cost().await?, own: Some(Duration::ZERO) };
+        return Ok((program.run(1).await?, spent));
+    }
+    let fleet = program.start(stage.options.workers, database).await?;
+    database.fill_at_once(inserts).await?;
+    let spent = Spent::begin_with(&fleet, database).await?;
+    Ok((fleet, spent))
+}
+
 /// Waits until the outbox is empty, and adds the costs.
 pub(super) async fn end(
     measured: Measured,
     spent: Spent,
-    worker: &Process,
+    fleet: &Fleet,
     database: &Database,
 ) -> anyhow::Result<Measured> {
     let began = Instant::now();
@@ -42,7 +63,8 @@ pub(super) async fn end(
         ensure!(began.elapsed() < PATIENCE, "messages were delivered but not marked as sent");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    Ok(with_cost(measured, spent, database.cost().await?, worker.cpu(), Duration::ZERO))
+    let measured = with_cost(measured, spent, database.cost().await?, fleet.cpu(), Duration::ZERO);
+    Ok(Measured { workers: Some(database.lane_owners().await?), ..measured })
 }
 
 /// `backlog` and its variants. `fan-out` counts deliveries, and has as many as the others.
@@ -62,16 +84,15 @@ pub async fn backlog(stage: &Stage<'_>, suite: Suite, database: &Database) -> an
         all.push(seen);
     }
     let program = Program::migrate(&stage.options.program, database, &addresses).await?;
-    database.fill(Rows { table: "outbox", count, keys, key_prefix: "k", topic: TOPIC }).await?;
-    let spent = Spent { before: database.cost().await?, own: Some(Duration::ZERO) };
-    let mut worker = program.run().await?;
+    let inserts = database.inserts(Rows { table: "outbox", count, keys, key_prefix: "k", topic: TOPIC });
+    let (mut fleet, spent) = start_with_backlog(stage, &program, database, &inserts).await?;
     let mut spans = Vec::new();
     for seen in &all {
-        worker.during(seen.complete(PATIENCE)).await?;
+        fleet.during(seen.complete(PATIENCE)).await?;
         spans.push(seen.span()?);
     }
     let (first, last) = spans.into_iter().reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))).context("no destination")?;
-    end(Measured::new(suite.name(), count * destinations, last - first), spent, &worker, database).await
+    end(Measured::new(suite.name(), count * destinations, last - first), spent, &fleet, database).await
 }
 
 /// The same backlog twice: what `groupBy` on a header costs healthy traffic.
@@ -96,13 +117,12 @@ async fn backlog_of_tenants(
     let program = Program::migrate_with(&stage.options.program, database, &[address], &settings).await?;
     let headers = format!("jsonb_build_object('x-tenant', 'tenant-' || n % {keys} % {groups})");
     let rows = Rows { table: "outbox", count: messages, keys, key_prefix: "k", topic: TOPIC };
-    database.fill_postgres(rows, Some(&headers)).await?;
-    let spent = Spent { before: database.cost().await?, own: Some(Duration::ZERO) };
-    let mut worker = program.run().await?;
-    worker.during(seen.complete(PATIENCE)).await?;
+    let inserts = postgres_inserts(rows, Some(&headers));
+    let (mut fleet, spent) = start_with_backlog(stage, &program, database, &inserts).await?;
+    fleet.during(seen.complete(PATIENCE)).await?;
     let measured =
-        Measured { peak_memory_bytes: worker.peak_memory_bytes(), ..Measured::new(name, messages, seen.verdict()?) };
-    end(measured, spent, &worker, database).await
+        Measured { peak_memory_bytes: fleet.peak_memory_bytes(), ..Measured::new(name, messages, seen.verdict()?) };
+    end(measured, spent, &fleet, database).await
 }
 
 /// Webhooks through inbox and outbox, from the first request to the last delivery.
@@ -110,14 +130,13 @@ pub async fn forward(stage: &Stage<'_>, database: &Database) -> anyhow::Result<M
     let (aside, count) = (Aside::start()?, stage.options.messages);
     let seen = Seen::new(count, false);
     let program = Program::migrate(&stage.options.program, database, &[receiver(&aside, &seen, 0).await?]).await?;
-    let mut worker = program.run().await?;
-    worker.ready(database, PATIENCE).await?;
-    let spent = Spent { before: database.cost().await?, own: worker.cpu() };
+    let mut fleet = program.start(stage.options.workers, database).await?;
+    let spent = Spent::begin_with(&fleet, database).await?;
     let started = Instant::now();
-    let took = aside.run(traffic::send(worker.data_port, "/inbox/bench", count, CONNECTIONS)).await??;
-    worker.during(seen.complete(PATIENCE)).await?;
+    let took = aside.run(traffic::send(fleet.data_ports(), "/inbox/bench", count, CONNECTIONS)).await??;
+    fleet.during(seen.complete(PATIENCE)).await?;
     let measured = Measured::new(Suite::Forward.name(), count, seen.span()?.1 - started).latencies(took);
-    end(measured, spent, &worker, database).await
+    end(measured, spent, &fleet, database).await
 }
 
 /// One message per transaction at a fixed rate: first into a table without QueueBox, then through the outbox.
@@ -133,14 +152,13 @@ pub async fn steady(stage: &mut Stage<'_>, database: &Database) -> anyhow::Resul
     let seen = Seen::new(load.count(), true);
     let address = receiver(&aside, &seen, load.keys).await?;
     let program = Program::migrate(&stage.options.program, database, &[address]).await?;
-    let mut worker = program.run().await?;
-    worker.ready(database, PATIENCE).await?;
-    let spent = Spent { before: database.cost().await?, own: worker.cpu() };
+    let mut fleet = program.start(stage.options.workers, database).await?;
+    let spent = Spent::begin_with(&fleet, database).await?;
     let sent = aside.run(load.insert(database.url.clone())).await??;
-    worker.during(seen.complete(PATIENCE)).await?;
+    fleet.during(seen.complete(PATIENCE)).await?;
     let measured = Measured::new(Suite::Steady.name(), load.count(), seen.verdict()?);
     let measured = measured.latencies(waiting::between(&sent, &seen));
-    Ok(vec![without_worker, end(measured, spent, &worker, database).await?])
+    Ok(vec![without_worker, end(measured, spent, &fleet, database).await?])
 }
 
 async fn steady_bare(load: waiting::Load, aside: &Aside, database: &Database) -> anyhow::Result<Measured> {
@@ -152,13 +170,15 @@ async fn steady_bare(load: waiting::Load, aside: &Aside, database: &Database) ->
     spent.end(Measured::new("steady-bare", load.count(), started.elapsed()), database, Duration::ZERO).await
 }
 
-/// A worker without messages. It has as long to come to rest as it is watched afterwards.
-pub async fn idle(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Measured> {
-    database.require_postgres()?;
+/// Workers without messages. They have as long to come to rest as they are watched afterwards.
+pub async fn idle(stage: &mut Stage<'_>, database: &Database) -> anyhow::Result<Measured> {
+    database.require_postgres_or_mysql()?;
+    if database.kind == Kind::Mysql {
+        stage.note("on MySQL, idle counts the statements of the whole server as transactions".to_owned());
+    }
     let aside = Aside::start()?;
     let program = Program::migrate(&stage.options.program, database, &[Receiver::start(&aside).await?.address]).await?;
-    let mut worker = program.run().await?;
-    worker.ready(database, PATIENCE).await?;
+    let mut fleet = program.start(stage.options.workers, database).await?;
     let length = Duration::from_secs(stage.options.idle_seconds);
     let watch = async {
         tokio::time::sleep(length).await;
@@ -167,11 +187,12 @@ pub async fn idle(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Meas
         let (after, connections) = database.activity().await?;
         Ok((after.saturating_sub(before), connections))
     };
-    let (transactions, connections) = worker.during(watch).await?;
+    let (transactions, connections) = fleet.during(watch).await?;
     Ok(Measured {
         transactions_per_second: Some(f64::from(u32::try_from(transactions)?) / length.as_secs_f64()),
+        workers: Some(database.lane_owners().await?),
         connections: Some(connections),
-        memory_bytes: worker.memory_bytes(),
+        memory_bytes: fleet.memory_bytes(),
         ..Measured::new(Suite::Idle.name(), 0, length)
     })
 }
