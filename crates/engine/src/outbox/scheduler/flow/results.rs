@@ -158,8 +158,9 @@ impl Flow {
             return extends_pause;
         }
         let cohort = group.cohort(permit.cohort.kind);
-        let is_surprise = cohort.failures_in_a_row == 0 && (cohort.has_succeeded || permit.cohort.kind != Kind::Retry);
-        let request = FailedRequest { signal: fault.signal, took, is_surprise, pause, own_share };
+        let is_hopeless = permit.cohort.kind == Kind::Retry && !cohort.has_succeeded;
+        let is_surprise = cohort.failures_in_a_row == 0 && !is_hopeless;
+        let request = FailedRequest { signal: fault.signal, took, is_surprise, is_hopeless, pause, own_share };
         let is_refusal = is_refusal(fault.signal);
         let is_paced_in_group = is_refusal && group.scope.limiter.rate().is_some();
         group.scope.limiter.failed(permit.in_group, request);

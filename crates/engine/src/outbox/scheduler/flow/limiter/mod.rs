@@ -34,6 +34,8 @@ pub struct FailedRequest {
     pub took: Duration,
     /// Nothing suggested that messages of its cohort fail.
     pub is_surprise: bool,
+    /// It is a retry, and no retry of its group has succeeded. Such messages may be refused at any rate.
+    pub is_hopeless: bool,
     /// The time for which `Retry-After` stops all requests.
     pub pause: Duration,
     /// This worker's share of the lanes, up to 1.

@@ -30,6 +30,8 @@ struct Period {
     started: u32,
     succeeded: u32,
     refused: u32,
+    /// Of these, the [hopeless](FailedRequest::is_hopeless) ones.
+    hopeless: u32,
     /// Set by a refusal that was a surprise. Messages that are always refused do not set it.
     reason: Option<Slowdown>,
 }
@@ -96,6 +98,7 @@ impl Pace {
 
     pub fn refused(&mut self, reason: Slowdown, request: FailedRequest) {
         self.period.refused += 1;
+        self.period.hopeless += u32::from(request.is_hopeless);
         self.period.reason = self.period.reason.or(request.is_surprise.then_some(reason));
         (self.pause, self.own_share) = (request.pause, request.own_share);
     }
@@ -108,7 +111,9 @@ impl Pace {
 
     /// One period is not enough to begin. It may show the start of an outage, or a burst that the receiver allows once.
     fn begin(&mut self, period: &Period, seconds: f64, now: Instant) -> Option<Rate> {
-        if period.refused * 2 <= period.started || (period.succeeded > 0 && period.reason.is_none()) {
+        let is_mostly_refused = period.refused * 2 > period.started;
+        let has_other_cause = period.reason.is_none() || period.refused * 2 <= period.started + period.hopeless;
+        if !is_mostly_refused || (period.succeeded > 0 && has_other_cause) {
             self.limited_since = None;
             return None;
         }
@@ -148,5 +153,41 @@ impl Pace {
         let has_helped = now > rate.since + MEMORY * 2;
         self.hesitation = if has_helped { Duration::ZERO } else { (self.hesitation * 2).clamp(PERIOD, MEMORY) };
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use queuebox_core::Signal;
+
+    use super::*;
+
+    /// In each second, five new messages succeed, one is refused, and so are ten retries.
+    fn is_paced(are_retries_hopeless: bool) -> bool {
+        let (mut pace, began) = (Pace::default(), Instant::now());
+        (0..5 * 16).any(|number| {
+            pace.started(began + PERIOD * number / 16);
+            let (is_accepted, is_new) = (number % 16 < 5, number % 16 < 6);
+            let request = FailedRequest {
+                signal: Signal::RateLimited,
+                took: Duration::ZERO,
+                is_surprise: is_new,
+                is_hopeless: !is_new && are_retries_hopeless,
+                pause: Duration::ZERO,
+                own_share: 1.0,
+            };
+            if is_accepted {
+                pace.succeeded()
+            } else {
+                pace.refused(Slowdown::RateLimited, request)
+            }
+            pace.rate().is_some()
+        })
+    }
+
+    #[test]
+    fn retries_that_are_always_refused_show_no_rate_limit() {
+        assert!(is_paced(false));
+        assert!(!is_paced(true));
     }
 }
