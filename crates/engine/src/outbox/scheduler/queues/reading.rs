@@ -117,12 +117,17 @@ impl Queues {
         };
         // Only the destinations of this read get the mark again.
         self.outlets.iter_mut().for_each(|outlet| outlet.has_unread_keys &= is_for_turns);
+        // A store spends the bytes of a read on key queues first. While bytes are short, a single row goes first, and keys wait.
+        if self.last_read.lacked_bytes
+            && let Some(single) = self.wanted_list().iter().position(|queue| matches!(queue, QueueId::Single(_)))
+        {
+            self.wanted_list().make_contiguous()[..=single].rotate_right(1);
+        }
         let mut later = Vec::new();
         while read.queues.len() + read.rows.len() < bounds.queues
             && !is_full(read)
             && let Some(queue) = self.wanted_list().pop_front()
         {
-            // A store spends the bytes of a read on key queues first. While bytes are short, later keys wait.
             if self.last_read.lacked_bytes && !read.rows.is_empty() && matches!(queue, QueueId::Key(_)) {
                 later.push(queue);
                 break;
