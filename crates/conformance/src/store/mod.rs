@@ -261,6 +261,7 @@ macro_rules! store_tests {
         $crate::store_tests!(@module scans, $harness;
             a_found_row_says_what_it_is
             a_scan_goes_on_behind_a_position
+            scans_pass_the_rows_of_other_lanes
             rows_of_one_sequence_are_ordered_by_id
             written_rows_are_not_scanned
             rows_come_due_by_time

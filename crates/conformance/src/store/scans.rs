@@ -63,6 +63,29 @@ pub async fn a_scan_goes_on_behind_a_position<H: StoreHarness>() {
     assert_eq!(found, all);
 }
 
+/// Scans say how far they have got in the rows of other workers, so that later ones need not pass those again.
+pub async fn scans_pass_the_rows_of_other_lanes<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let due = Insert::key("k").with("created_at", w.h.now_plus(-9 * MINUTE_US));
+    let due = due.with("scheduled_at", w.h.now_plus(-MINUTE_US));
+    w.insert_all([due, Insert::key("k").with("scheduled_at", w.h.now_plus(5 * MINUTE_US))]).await;
+    let rows = w.pending(&fence).await;
+    let lanes = w.all_lanes().minus(LaneSet::from_iter([rows[0].lane]));
+    let read = Read { lanes, due: Some(DueScan { after: None, limit: 9 }), ..scan(lanes, FIRST, 9) };
+    let polled = w.store.poll(&fence, &[], Some(&read)).await.unwrap();
+    assert!(polled.scanned.is_empty() && polled.due.is_empty() && polled.scan_ended);
+    // A store with one lane has no second worker.
+    if !lanes.is_empty() {
+        assert_eq!(polled.last_pending, Some(rows[1].position.sequence));
+        let until = polled.due_until.unwrap().scheduled_at;
+        assert!((rows[0].version.scheduled_at + 1..rows[1].version.scheduled_at).contains(&until));
+        assert!((4 * MINUTE_US..=5 * MINUTE_US).contains(&polled.next_due_in_us.unwrap()));
+    }
+    let full = Read { due: Some(DueScan { after: None, limit: 1 }), ..everything() };
+    assert_eq!(w.store.poll(&fence, &[], Some(&full)).await.unwrap().due_until, None);
+}
+
 /// Children share their parent's sequence; the id decides, also where a scan stops between them.
 pub async fn rows_of_one_sequence_are_ordered_by_id<H: StoreHarness>() {
     let w = World::<H>::start().await;

@@ -113,6 +113,13 @@ pub struct DueScan {
     pub limit: u32,
 }
 
+impl DueScan {
+    /// The value of [`Polled::due_until`] after it has `found` this many rows. `now` is in the ticks of `scheduled_at`.
+    pub fn passed_until(&self, found: usize, now: i64) -> Option<DuePlace> {
+        (found < self.limit as usize).then_some(DuePlace { scheduled_at: now, id: Uuid::nil() })
+    }
+}
+
 /// A place in the order of [`DueScan`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DuePlace {
@@ -217,12 +224,14 @@ pub struct Polled {
     pub scanned: Vec<FoundRow>,
     /// The scan reached the end of the pending rows.
     pub scan_ended: bool,
+    /// The `sequence` of the last pending row of any lane, from no later than the scan. A scan that has ended has passed
+    /// it, so the next one need not read the rows of other workers again. A scan of all lanes needs none.
+    pub last_pending: Option<i64>,
     /// What the due scan found, in order.
     pub due: Vec<FoundRow>,
-    /// The due scan found all rows up to this place. A store whose index also has rows that were never scheduled sets it, so
-    /// that later scans need not pass those again.
+    /// The due scan found all rows up to this place, so later ones need not pass the rows of other lanes again.
     pub due_until: Option<DuePlace>,
-    /// Microseconds until the next row of [`Read::lanes`] comes due by time, if there is one. Only with [`Read::due`].
+    /// Microseconds until the next row of any lane comes due by time, if there is one. Only with [`Read::due`].
     pub next_due_in_us: Option<i64>,
     /// The [first dead letters](super::MessageHistory::first_dead_letters) of the keys of the queues. Stores leave it empty: the engine adds them.
     pub dead_letters: Vec<DeadOfKey>,

@@ -99,6 +99,8 @@ pub struct Tables {
     pub overtaking: BTreeSet<Uuid>,
     /// Rows that scans have returned.
     pub scanned: usize,
+    /// Pending rows that scans have passed, those of other lanes included.
+    pub scanned_or_skipped: usize,
     /// Sent rows that reads of queues have passed.
     pub passed: usize,
     /// How much later a poll responds for each of them.
@@ -345,17 +347,13 @@ impl Database {
             rows.truncate(room);
             room -= rows.len();
         }
-        self.scan(tables, read, is_free, now, polled);
+        self.scan(tables, read, settled, now, polled);
     }
 
-    fn scan(
-        &self,
-        tables: &mut Tables,
-        read: &Read,
-        is_free: impl Fn(&&Row) -> bool + Copy,
-        now: i64,
-        polled: &mut Polled,
-    ) {
+    fn scan(&self, tables: &mut Tables, read: &Read, settled: &[Uuid], now: i64, polled: &mut Polled) {
+        let is_in = |lanes: LaneSet, row: &Row| lanes.contains(self.lane(row)) && !settled.contains(&row.id);
+        let is_pending = |row: &&Row| row.state == State::Pending;
+        let mut passed = 0;
         if let Some(scan) = &read.due
             && self.sabotage != Sabotage::OnlyNewRows
             && (self.sabotage != Sabotage::DueRowsHiddenFromReads || read.queues.is_empty())
@@ -363,12 +361,14 @@ impl Database {
             let after = |place: Option<DuePlace>| {
                 let index =
                     tables.by_due_time.range((place.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-                index.filter_map(|(_, position)| tables.rows.get(position)).filter(is_free)
+                index.filter_map(|(_, position)| tables.rows.get(position)).filter(is_pending)
             };
             let present = DuePlace { scheduled_at: now, id: Uuid::max() };
             polled.next_due_in_us = after(Some(present)).next().map(|row| row.scheduled_at - now);
-            let due = after(scan.after).take_while(|row| row.scheduled_at <= now);
+            let due = after(scan.after).take_while(|row| row.scheduled_at <= now).inspect(|_| passed += 1);
+            let due = due.filter(|row| is_in(read.lanes, row));
             polled.due = due.take(scan.limit as usize).map(|row| self.found(row, now)).collect();
+            polled.due_until = scan.passed_until(polled.due.len(), now);
         }
         if let Some(scan) = &read.scan {
             let after = match self.sabotage {
@@ -376,9 +376,13 @@ impl Database {
                 Sabotage::OnlyNewRows => tables.seen.get("").map_or(scan.after, |seen| scan.after.max(*seen)),
                 _ => scan.after,
             };
-            let rows = tables.rows.range(after..).map(|(_, row)| row).filter(is_free);
-            let rows = rows.filter(|row| scan.lanes.contains(self.lane(row)) && row.position() > after);
-            let rows = rows.take_while(|row| read.scan_until.is_none_or(|until| row.sequence <= until));
+            let pending = tables.rows.range((Bound::Excluded(after), Bound::Unbounded)).map(|(_, row)| row);
+            let pending = pending.filter(is_pending);
+            if scan.lanes != LaneSet::first(self.lane_count) {
+                polled.last_pending = pending.clone().next_back().map(|row| row.sequence);
+            }
+            let rows = pending.take_while(|row| read.scan_until.is_none_or(|until| row.sequence <= until));
+            let rows = rows.inspect(|_| passed += 1).filter(|row| is_in(scan.lanes, row));
             polled.scanned = rows.take(scan.limit as usize).map(|row| self.found(row, now)).collect();
             tables.scanned += polled.scanned.len();
             polled.scan_ended = polled.scanned.len() < scan.limit as usize;
@@ -386,6 +390,7 @@ impl Database {
                 tables.seen.insert(String::new(), last.position);
             }
         }
+        tables.scanned_or_skipped += passed;
     }
 
     fn found(&self, row: &Row, now: i64) -> FoundRow {

@@ -61,7 +61,7 @@ use self::{
     flow::Flow,
     lanes::Lanes,
     message::{QueueId, size},
-    position::{after_sequence, before},
+    position::{after_sequence, before, last_passed},
     queues::{Effect, Outlet, Queues, stored_group},
     router::{Postponed, Router},
     search::Search,
@@ -495,6 +495,10 @@ impl Scheduler {
         self.apply_effects(now);
         if scope != PollScope::Known && !read.lanes.is_empty() {
             read.scan = self.next_scan(now);
+            // A rescan sleeps after each step, so the rows of other workers must count for the length of a step too.
+            if let Some(scan) = read.scan.as_mut().filter(|_| self.search.is_rescanning()) {
+                scan.lanes = LaneSet::first(self.lanes.count());
+            }
             read.scan_until = read.scan.and_then(|_| self.search.step_end());
             // Retries have their own capacity, so they are looked for even if no new rows are.
             if read.scan.is_some() || self.destinations().any(|to| self.queues.may_read(to, now)) {
@@ -541,13 +545,15 @@ impl Scheduler {
         // A step that ends early has passed everything up to its end, but has not seen the end of the table.
         let step_end = read.scan_until.filter(|_| polled.scan_ended).map(after_sequence);
         polled.scan_ended &= step_end.is_none();
-        self.queues.check_routed_rows(read.scan, &polled, |row| self.router.is_outdated(row));
+        let last = step_end.or(last_passed(&polled));
+        read.scan = read.scan.map(|scan| Scan { lanes: scan.lanes.intersect(read.lanes), ..scan });
+        polled.scanned.retain(|row| read.lanes.contains(row.lane));
+        self.queues.check_routed_rows(read.scan, &polled, last, |row| self.router.is_outdated(row));
         self.queues.recheck_released_keys(&survey);
         let highest_floor = self.search.highest_floor(now);
         let mut has_more = self.queues.take_rows(&mut read, &mut polled, highest_floor, now);
         self.apply_effects(now);
         has_more |= self.search.polled(&read, &polled, survey.writers, now);
-        let last = step_end.or(polled.scanned.last().map(|row| row.position));
         for rows in [&mut polled.scanned, &mut polled.due] {
             rows.retain(|row| self.queues.is_still_pending(row));
         }

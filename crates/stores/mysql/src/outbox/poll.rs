@@ -16,15 +16,17 @@ use queuebox_core::{
 use super::settle::writes;
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 
-/// Whether either scan could find a row in any lane, and when the next row of our lanes comes due.
-const HAS_ROWS: &str = "
-SELECT EXISTS (SELECT 1 FROM {outbox} o
-                      FORCE INDEX (idx_outbox_pending) --if indexes
-                WHERE o.{o.state} = 'pending' AND o.{o.sequence} >= ? AND (o.{o.sequence} > ? OR o.{o.id} > ?))
-    OR EXISTS (SELECT 1 FROM {outbox} o
+/// For all lanes: the last row that the scan could find, whether the due scan could find one, when the next row comes due,
+/// and the time.
+const OUTLOOK: &str = "
+SELECT (SELECT o.{o.sequence} FROM {outbox} o
+               FORCE INDEX (idx_outbox_pending) --if indexes
+         WHERE o.{o.state} = 'pending' AND o.{o.sequence} >= ? AND (o.{o.sequence} > ? OR o.{o.id} > ?)
+         ORDER BY o.{o.sequence} DESC LIMIT 1),
+       EXISTS (SELECT 1 FROM {outbox} o
                       FORCE INDEX (idx_outbox_later) --if indexes
                 WHERE o.later_at <= UTC_TIMESTAMP(6) AND o.later_at >= {time ?}),
-       ({next_due}), {fence}";
+       ({next_due}), {us UTC_TIMESTAMP(6)}, {fence}";
 
 impl MysqlStore {
     /// Settles, then reads.
@@ -40,8 +42,8 @@ impl MysqlStore {
         let mut hidden: HashSet<Uuid> =
             written.iter().filter(|settle| !settle.is_sent()).map(|settle| settle.position.id).collect();
         if written.is_empty() {
-            if let Some(nothing) = self.check_fence_and_rows(fence, read).await? {
-                return Ok(nothing);
+            if !self.check_fence_and_rows(fence, read, &mut polled).await? {
+                return Ok(polled);
             }
         } else {
             polled.lost = self.settle(fence, written).await?;
@@ -57,19 +59,28 @@ impl MysqlStore {
         Ok(polled)
     }
 
-    /// Checks the fence. For the poll of an idle worker that finds nothing, the same statement gives the whole result.
-    async fn check_fence_and_rows(&self, fence: &Fence, read: Option<&Read>) -> Result<Option<Polled>, Error> {
-        let only_scans = read.filter(|read| read.queues.is_empty() && read.rows.is_empty());
-        let Some(Read { scan: Some(scan), due: Some(due), lanes, .. }) = only_scans else {
-            return self.check_fence(fence).await.map(|()| None);
+    /// Checks the fence, and notes how far the scans will get. Returns whether there may be rows to read. If not, this one
+    /// statement has given the whole result.
+    async fn check_fence_and_rows(
+        &self,
+        fence: &Fence,
+        read: Option<&Read>,
+        polled: &mut Polled,
+    ) -> Result<bool, Error> {
+        let Some(Read { scan: Some(scan), due, queues, rows, .. }) = read else {
+            return self.check_fence(fence).await.map(|()| true);
         };
         let args = Args::new().bind(scan.after.sequence).bind(scan.after.sequence).uuid(scan.after.id);
-        let args = args.bind(due.after.map_or(0, |after| after.scheduled_at)).bind(lanes.bits());
-        let row = self.fenced_row(fence, HAS_ROWS, args).await?;
+        let due_from = due.map(|due| due.after.map_or(0, |after| after.scheduled_at));
+        let row = self.fenced_row(fence, OUTLOOK, args.bind(due_from)).await?;
         let mut cells = RowReader::of(&row);
-        if cells.next::<i64>()? != 0 {
-            return Ok(None);
+        polled.last_pending = cells.next()?;
+        let has_due_rows = cells.next::<i64>()? != 0;
+        if let Some(due) = due {
+            polled.next_due_in_us = cells.next()?;
+            polled.due_until = due.passed_until(0, cells.next()?);
         }
-        Ok(Some(Polled { scan_ended: true, next_due_in_us: cells.next()?, ..Polled::default() }))
+        polled.scan_ended = polled.last_pending.is_none();
+        Ok(!polled.scan_ended || has_due_rows || !queues.is_empty() || !rows.is_empty())
     }
 }

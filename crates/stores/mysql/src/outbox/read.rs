@@ -57,12 +57,12 @@ pub(crate) const DUE: &str = "SELECT {found}
    AND (CAST(? AS UNSIGNED) >> {o.lane}) & 1 = 1
  ORDER BY o.later_at, o.{o.id} LIMIT ?";
 
-/// When the next row comes due by time.
+/// When the next row of any lane comes due by time.
 pub(crate) const NEXT_DUE: &str = "
 SELECT TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), o.later_at)
   FROM {outbox} o
        FORCE INDEX (idx_outbox_later) --if indexes
- WHERE o.later_at > UTC_TIMESTAMP(6) AND (CAST(? AS UNSIGNED) >> {o.lane}) & 1 = 1
+ WHERE o.later_at > UTC_TIMESTAMP(6)
  ORDER BY o.later_at LIMIT 1";
 
 /// Unfinished rows of a key. One that is merely scheduled for later is not in its queue yet. MySQL sorts the whole queue unless the order
@@ -131,8 +131,10 @@ impl MysqlStore {
             polled.scan_ended = found.len() < scan.limit as usize;
         }
         if let Some(due) = &read.due {
-            polled.due = found_rows(&self.scan_due(read, due).await?, broken)?;
-            let next = self.db.rows(&self.sql(NEXT_DUE), Args::new().bind(read.lanes.bits())).await?;
+            let found = self.scan_due(read, due).await?;
+            polled.due = found_rows(&found, broken)?;
+            polled.due_until.take_if(|_| found.len() >= due.limit as usize);
+            let next = self.db.rows(&self.sql(NEXT_DUE), Args::new()).await?;
             polled.next_due_in_us = next.first().map(|row| RowReader::of(row).next()).transpose()?;
         }
         polled.scanned.retain(|row| !hidden.contains(&row.position.id));

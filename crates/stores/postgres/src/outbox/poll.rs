@@ -48,10 +48,10 @@ WITH fence AS MATERIALIZED (
        FOR KEY SHARE OF w --if locks
 ), clock AS MATERIALIZED (SELECT clock_timestamp() AS now)";
 
-/// The head row: what was lost, what time it is, whether the server is read-only, when the next
-/// row comes due. It is missing when the fence does not hold. Columns are those of the rows behind it.
+/// The head row: what was lost, what time it is, whether the server is read-only, where the pending rows end, and when
+/// the next one comes due. It is missing when the fence does not hold. Columns are those of the rows behind it.
 const HEAD: &str = "
-SELECT 0 AS part, 0::bigint AS ord, NULL::uuid AS id, NULL::bigint AS sequence, NULL::integer AS lane, NULL::text AS topic,
+SELECT 0 AS part, 0::bigint AS ord, NULL::uuid AS id, {last_pending} AS sequence, NULL::integer AS lane, NULL::text AS topic,
        NULL::text AS key, NULL::text AS destination, NULL::uuid AS parent_id,
        (current_setting('transaction_read_only') = 'on')::integer AS attempt, NULL::integer AS crashes,
        {next_due} AS scheduled_at, NULL::boolean AS is_scheduled, NULL::integer AS max_attempts, clock.now AS created_at, {attributes NULL::text AS *},
@@ -85,8 +85,8 @@ impl Shape {
     }
 
     fn bits(self) -> u32 {
-        let Parts { queues, endpoints, rows, scan, due } = self.read;
-        [self.sent, self.failed, queues, endpoints, rows, scan, due]
+        let Parts { queues, endpoints, rows, scan, skips_lanes, due } = self.read;
+        [self.sent, self.failed, queues, endpoints, rows, scan, skips_lanes, due]
             .iter()
             .fold(1, |bits, part| bits << 1 | u32::from(*part))
     }
@@ -117,7 +117,8 @@ impl Shape {
             writes.iter().map(|(_, part, _, ids)| fill(LOST, &[("ids", ids), ("part", part)])).collect();
         sql.push_str(if as_bytes { AS_BYTES } else { "" });
         let lost = if lost.is_empty() { "NULL::uuid[]".to_owned() } else { lost.join(" || ") };
-        sql.push_str(&fill(HEAD, &[("next_due", self.read.next_due()), ("lost", &lost)]));
+        let (last_pending, next_due) = (self.read.last_pending(), self.read.next_due());
+        sql.push_str(&fill(HEAD, &[("last_pending", last_pending), ("next_due", next_due), ("lost", &lost)]));
         sql.push_str(&self.read.rows());
         sql.push_str(if as_bytes { ") answer" } else { "" });
         sql
@@ -176,6 +177,7 @@ const HEADER_COLUMNS: usize = LOST_IDS + 1;
 const QUEUE: i32 = 1;
 const SINGLE: i32 = 2;
 const SCANNED: i32 = 3;
+const DUE: i32 = 4;
 
 fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polled, Error> {
     let (head, rows) = rows.split_first().ok_or(Error::Fenced)?;
@@ -187,14 +189,16 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
     let mut polled = Polled {
         lost: RowReader::at(head, LOST_IDS).next::<Option<_>>()?.unwrap_or_default(),
         queues: vec![Vec::new(); read.queues.len()],
+        last_pending: RowReader::at(head, 3).next()?,
         next_due_in_us: next_due.map(|next| next.since(now).max(0)),
         ..Polled::default()
     };
-    let mut scanned = 0;
+    let (mut scanned, mut due) = (0, 0);
     for row in rows {
         let mut cells = RowReader::of(row);
         let (part, ord): (i32, i64) = (cells.next()?, cells.next()?);
         scanned += usize::from(part == SCANNED);
+        due += usize::from(part == DUE);
         let (found, flaw) = match found_cells(&mut cells, now)?.decode() {
             Ok(found) => found,
             Err(row) => {
@@ -220,6 +224,7 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
         }
     }
     polled.scan_ended = read.scan.is_some_and(|scan| scanned < scan.limit as usize);
+    polled.due_until = read.due.and_then(|scan| scan.passed_until(due, now.0));
     // All parts come in order already, but for rows that share a sequence; nothing in SQL promises it.
     for queue in &mut polled.queues {
         queue.sort_by_key(OutboxRow::position);

@@ -1,7 +1,7 @@
 //! The reading half of a poll: key queues and single rows with their payloads, scans without.
 
 use queuebox_core::{
-    Uuid,
+    LaneSet, Uuid,
     message::Position,
     ports::outbox::{DuePlace, Read},
 };
@@ -148,6 +148,12 @@ UNION ALL
     AND o.{o.sequence} >= $23 AND (o.{o.sequence} > $23 OR o.{o.id} > $24) AND o.{o.sequence} <= $31
   ORDER BY o.{o.sequence}, o.{o.id} LIMIT $25)";
 
+/// Where [`SCAN`] ends at the latest.
+const LAST_PENDING: &str = "(SELECT o.{o.sequence}::bigint
+          FROM {outbox} o
+         WHERE o.{o.state} = 'pending' AND o.{o.sequence} >= $23 AND o.{o.sequence} <= $31
+         ORDER BY o.{o.sequence} DESC LIMIT 1)";
+
 /// Through `idx_outbox_later`, whose predicate stands here word for word.
 const DUE: &str = "
 UNION ALL
@@ -159,10 +165,10 @@ UNION ALL
     AND o.{o.scheduled_at} >= $26 AND (o.{o.scheduled_at} > $26 OR o.{o.id} > $27)
   ORDER BY o.{o.scheduled_at}, o.{o.id} LIMIT $28)";
 
-/// When the next row comes due by time.
+/// When the next row comes due by time. A search for one of our lanes would pass all scheduled rows of other workers.
 const NEXT_DUE: &str = "(SELECT o.{o.scheduled_at}
           FROM {outbox} o
-         WHERE {pending $3}
+         WHERE {pending (-1)}
            AND o.{o.scheduled_at} > o.{o.created_at}{in_zone} AND o.{o.scheduled_at} > (SELECT now FROM clock)
          ORDER BY o.{o.scheduled_at} LIMIT 1)";
 
@@ -174,6 +180,8 @@ pub(super) struct Parts {
     pub endpoints: bool,
     pub rows: bool,
     pub scan: bool,
+    /// The scan leaves lanes out.
+    pub skips_lanes: bool,
     pub due: bool,
 }
 
@@ -184,6 +192,7 @@ impl Parts {
             endpoints: read.queues.iter().any(|queue| queue.destination_of_endpoint().is_some()),
             rows: !read.rows.is_empty(),
             scan: read.scan.is_some(),
+            skips_lanes: read.scan.is_some_and(|scan| scan.lanes != LaneSet::first(64)),
             due: read.due.is_some(),
         }
     }
@@ -206,6 +215,10 @@ impl Parts {
             sql.push_str(DUE);
         }
         sql
+    }
+
+    pub fn last_pending(self) -> &'static str {
+        if self.skips_lanes { LAST_PENDING } else { "NULL::bigint" }
     }
 
     pub fn next_due(self) -> &'static str {

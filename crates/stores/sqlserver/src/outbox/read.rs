@@ -15,11 +15,11 @@ use std::{
 
 use bytes::Bytes;
 use queuebox_core::{
-    Uuid,
+    LaneSet, Uuid,
     message::Payload,
     ports::{
         Fence,
-        outbox::{DuePlace, FoundRow, Polled, Read, Scan},
+        outbox::{FoundRow, Polled, Read, Scan},
     },
 };
 use queuebox_sql::{
@@ -67,6 +67,13 @@ const SCAN: &str = "{scan o.{o.sequence}}";
 /// Sorts all of them, so it is only for the case that more rows share a `sequence` than are wanted.
 const SCAN_TIES: &str = "{scan o.{o.sequence}, CONVERT(NVARCHAR(36), o.{o.id})}";
 
+/// The last pending row of any lane, from the `sequence` `?1` on.
+const LAST_PENDING: &str = "
+SELECT TOP (1) CONVERT(BIGINT, o.{o.sequence})
+  FROM {outbox} o {read idx_outbox_pending}
+ WHERE o.{o.state} = N'pending' AND o.{o.sequence} >= ?1
+ ORDER BY o.{o.sequence} DESC{planned}";
+
 /// `?1` and `?2` are a place, `?3` the lanes, `?4` the number of rows.
 const DUE: &str = "
 SELECT TOP (?4) {found}
@@ -76,12 +83,11 @@ SELECT TOP (?4) {found}
    AND (?3 = N'' OR SUBSTRING(?3, {o.lane} + 1, 1) = N'1')
  ORDER BY o.{o.scheduled_at}, o.{o.id}{planned}";
 
-/// When the next row comes due by time; `?1` are the lanes.
+/// When the next row of any lane comes due by time.
 const NEXT_DUE: &str = "
 SELECT TOP (1) o.{o.scheduled_at}
   FROM {outbox} o {read idx_outbox_later}
  WHERE o.{o.state} = N'pending' AND o.{o.scheduled_at} > @now AND o.{o.scheduled_at} > o.{o.created_at}
-   AND (?1 = N'' OR SUBSTRING(?1, {o.lane} + 1, 1) = N'1')
  ORDER BY o.{o.scheduled_at}{planned}";
 
 /// The first `?3` rows of each of the queues `?2`: its unfinished rows, without those that are merely scheduled for later.
@@ -150,13 +156,17 @@ impl SqlServerStore {
             parts.push(part);
             args.extend(more);
         };
+        let partial_scan = read.scan.filter(|scan| scan.lanes != LaneSet::first(64));
+        if let Some(scan) = partial_scan {
+            add(LAST_PENDING, Args::new().number(scan.after.sequence));
+        }
         if let Some(scan) = &read.scan {
             add(SCAN, scan_args(scan));
         }
         if let Some(due) = &read.due {
             let (scheduled_at, id) = due.after.map_or((i64::MIN, Uuid::nil()), |after| (after.scheduled_at, after.id));
             add(DUE, Args::new().time(scheduled_at).uuid(id).lanes(read.lanes).number(due.limit));
-            add(NEXT_DUE, Args::new().lanes(read.lanes));
+            add(NEXT_DUE, Args::new());
         }
         let rows_max = read.queues.len() as u64 * u64::from(read.queue_limit) + read.rows.len() as u64;
         let features = self.templates.features();
@@ -179,6 +189,9 @@ impl SqlServerStore {
         let mut begin = next()?.into_iter().next().map(RowReader::of).ok_or(Error::Fenced)?;
         let Ticks(now) = begin.next()?;
         self.judge_fence(begin.next()?, begin.next()?)?;
+        if partial_scan.is_some() {
+            polled.last_pending = next()?.into_iter().next().map(|row| RowReader::of(row).next()).transpose()?;
+        }
         if let Some(scan) = &read.scan {
             let found = found_rows(next()?, now, broken)?;
             (polled.scanned, polled.scan_ended) = self.whole_sequences(scan, found, now).await?;
@@ -186,8 +199,7 @@ impl SqlServerStore {
         }
         if let Some(scan) = &read.due {
             let rows = next()?;
-            polled.due_until =
-                (rows.len() < scan.limit as usize).then_some(DuePlace { scheduled_at: now, id: Uuid::nil() });
+            polled.due_until = scan.passed_until(rows.len(), now);
             polled.due = found_rows(rows, now, broken)?;
             let due = next()?.into_iter().next().map(|row| RowReader::of(row).next()).transpose()?;
             polled.next_due_in_us = due.map(|Ticks(due)| us(due - now));

@@ -48,6 +48,7 @@ impl Queues {
         &mut self,
         scan: Option<Scan>,
         polled: &Polled,
+        last: Option<Position>,
         mut is_outdated: impl FnMut(&FoundRow) -> bool,
     ) {
         let Some(scan) = scan else { return };
@@ -59,7 +60,6 @@ impl Queues {
                 self.checked.0[usize::from(row.lane)] = Some(before(row.position));
             }
         }
-        let last = polled.scanned.last().map(|row| row.position);
         for lane in lanes.iter() {
             let until = &mut self.checked.0[usize::from(lane)];
             *until = last.max(*until).filter(|_| !polled.scan_ended);

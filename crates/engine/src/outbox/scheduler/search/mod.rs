@@ -2,8 +2,8 @@
 //!
 //! > A scan only finds rows. What it misses or finds twice costs time, never order.
 //!
-//! The *cursor* is the last row that any scan has passed. A *reader* is a destination or the router. Each reader
-//! remembers one position instead of the rows that it has skipped, so a million waiting messages cost no memory.
+//! The *cursor* is the last row that any scan has passed, in any lane. A *reader* is a destination or the router. Each
+//! reader remembers one position instead of the rows that it has skipped, so a million waiting messages cost no memory.
 //!
 //! | Scan | Finds | Begins at |
 //! |---|---|---|
