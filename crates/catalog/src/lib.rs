@@ -19,7 +19,10 @@ mod store;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use queuebox_api::{SecretResolver, checked};
-use queuebox_core::ports::{Inbox, Scope, outbox::PruneRule};
+use queuebox_core::{
+    message::Consumption,
+    ports::{Inbox, Scope, outbox::PruneRule},
+};
 use queuebox_engine::{
     condition::Condition,
     config::{RelayConfig, Route},
@@ -45,6 +48,9 @@ pub use self::{
     creation::{creation_statements, endpoints_script, script},
     store::servers::connection_string_problem,
 };
+
+/// Without a push Source, only a replay or the new workers of a rollout can store messages that are to be forwarded.
+const POLL_WITHOUT_SOURCE: Duration = Duration::from_secs(1);
 
 /// A checked value that cannot be opened after all.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -151,8 +157,10 @@ impl<'a> Catalog<'a> {
     fn forward(&self, inbox: &checked::Forwarding) -> forward::RelayConfig {
         let topics: HashMap<_, _> =
             self.relay.sources.iter().filter_map(|source| Some((source.name.clone(), source.topic.clone()?))).collect();
+        let has_push_source = self.relay.sources.iter().any(|it| it.settings.consumption == Consumption::Push);
+        let polls_quickly = has_push_source || inbox.has_poll_interval;
         forward::RelayConfig {
-            poll_interval: inbox.poll_interval,
+            poll_interval: if polls_quickly { inbox.poll_interval } else { POLL_WITHOUT_SOURCE },
             may_rest: !inbox.has_poll_interval
                 && self.relay.sources.iter().all(|it| it.settings.initial_delay.is_zero()),
             batch_size: inbox.batch_size,

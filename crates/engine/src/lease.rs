@@ -9,7 +9,7 @@ use std::{
 use queuebox_core::{Fault, ports::Fence};
 use tokio::time::Instant;
 
-/// The pause between two surveys while the only worker rests. A worker that registers notifies it, and so does a pause.
+/// The pause between two surveys while a worker rests. Pauses and the changes of other workers end it with a notification.
 pub const SURVEY_AT_REST: Duration = Duration::from_secs(10);
 
 /// How long the present lease holds by the local clock.

@@ -181,7 +181,9 @@ pub trait Lanes: Send + Sync + 'static {
     /// outbox scope, which keep our name so that their next owner takes them over in recovery as well, and removes the worker's row.
     async fn retire(&self, fence: &Fence, in_recovery: LaneSet) -> Result<(), Fault>;
 
-    /// Writes whether the worker waits to be woken (contract 5.5). Does nothing where the database cannot wake.
+    /// Writes whether the worker waits to be woken (contract 5.5). Does nothing where the database cannot wake. Besides
+    /// inserts, these calls of other workers wake it: `register`, `give_named`, `retire`, and the `admit` of a push row
+    /// that is due.
     async fn set_idle(&self, _fence: &Fence, _idle: bool) -> Result<(), Fault> {
         Ok(())
     }

@@ -76,7 +76,7 @@ pub struct InboxAssignment {
 pub struct RelayConfig {
     /// Longest idle wait.
     pub poll_interval: Duration,
-    /// It may wait longer while the only worker rests.
+    /// It may wait longer while the worker rests.
     pub may_rest: bool,
     /// Rows of one transaction.
     pub batch_size: u32,
@@ -138,7 +138,7 @@ pub struct RelayHealth {
 /// First wait after activity; doubles up to the poll interval.
 const QUICK: Duration = Duration::from_millis(5);
 
-/// Longest wait while the only worker rests. Each renewal of its lease ends it too.
+/// Longest wait while the worker rests. Each renewal of its lease ends it too.
 const REST: Duration = Duration::from_secs(10);
 
 /// Longest wait while the database fails.
@@ -165,9 +165,7 @@ pub struct Relay {
     last_read: Option<(Uuid, Uuid)>,
     /// It has waited for late webhooks, and does so again only when it has caught up. So a slow database cannot stop it.
     has_waited: bool,
-    /// While that holds, only this worker stores push rows, and it says so.
-    rests_alone: watch::Receiver<bool>,
-    /// Tells whether the worker has passed its rollout check.
+    /// Tells whether the worker has passed its rollout check, and whether it rests.
     lease: watch::Receiver<LeaseState>,
 }
 
@@ -202,18 +200,12 @@ impl Relay {
             unknown_sources: HashMap::new(),
             last_read: None,
             has_waited: false,
-            rests_alone: watch::channel(false).1,
             lease: watch::channel(LeaseState::default()).1,
         }
     }
 
-    /// Lets it rest whenever the outbox of the only worker does.
-    pub(crate) fn rest_with(self, rests_alone: watch::Receiver<bool>) -> Self {
-        if self.config.may_rest { Self { rests_alone, ..self } } else { self }
-    }
-
-    /// Keeps it from making dead letters until the worker has passed its rollout check.
-    pub(crate) fn on_trial_by(self, lease: watch::Receiver<LeaseState>) -> Self {
+    /// Keeps it from making dead letters until the worker has passed its rollout check, and lets it rest with the worker.
+    pub(crate) fn with_lease(self, lease: watch::Receiver<LeaseState>) -> Self {
         Self { lease, ..self }
     }
 
@@ -260,7 +252,7 @@ impl Relay {
                     tokio::time::sleep_until(began + GATHER.min(self.config.poll_interval)).await;
                     continue;
                 }
-                Ok(Pass::Idle) if *self.rests_alone.borrow_and_update() && self.parked.rows.is_empty() => REST,
+                Ok(Pass::Idle) if self.rests() => REST,
                 Ok(Pass::Idle) => self.until_due(idle.pause_without_jitter()).await,
                 // Until something changes; the timer is for leases that end unseen.
                 Ok(Pass::Nothing) => self.config.poll_interval.max(Duration::from_secs(1)),
@@ -273,6 +265,11 @@ impl Relay {
             failing.reset();
             self.wait(wait, &stop, true).await;
         }
+    }
+
+    /// Other workers end the rest when they store push rows.
+    fn rests(&self) -> bool {
+        self.config.may_rest && self.lease.borrow().is_resting && self.parked.rows.is_empty()
     }
 
     fn failed(&self, fault: &Fault) {
@@ -291,9 +288,10 @@ impl Relay {
     /// Waits with jitter, shorter when there is work or what we own changes.
     async fn wait(&mut self, wait: Duration, stop: &CancellationToken, wakes: bool) {
         let wait = wait.mul_f64(0.75 + self.parts.ids.jitter() / 4.0);
+        let rests = self.rests();
         let holding = &mut self.parts.holding;
         let rest_ends = async {
-            self.rests_alone.changed().await.ok()?;
+            self.lease.wait_for(|state| !state.is_resting).await.ok()?;
             // The message that ended the rest has the connection first.
             tokio::time::sleep(self.config.poll_interval / 2).await;
             Some(())
@@ -302,7 +300,7 @@ impl Relay {
             () = stop.cancelled() => {}
             () = tokio::time::sleep(wait) => {}
             () = self.parts.stored.notified(), if wakes => {}
-            Some(()) = rest_ends, if wakes => {}
+            Some(()) = rest_ends, if wakes && rests => {}
             // Without a sender nothing changes any more.
             Ok(()) = holding.changed() => {}
         }

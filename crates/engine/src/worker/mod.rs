@@ -171,7 +171,6 @@ impl Worker {
         let inbox: Arc<dyn queuebox_core::ports::Inbox> = store.clone();
 
         let (holding, held) = watch::channel(None);
-        let rests_alone = watch::Sender::new(false);
         let outages = forward::Outages::default();
         let parts = forward::RelayParts {
             outages: outages.clone(),
@@ -186,8 +185,7 @@ impl Worker {
         };
         let direct = config.forward.is_some().then(|| forward::DirectForward::new(parts.clone()));
         let admissions = Admissions::start(inbox, config.admissions, stored.clone(), direct);
-        let relay =
-            config.forward.map(|forward| forward::Relay::new(forward, parts).rest_with(rests_alone.subscribe()));
+        let relay = config.forward.map(|forward| forward::Relay::new(forward, parts));
         let inbox_in_use =
             relay.as_ref().map_or_else(|| watch::channel(Default::default()).1, forward::Relay::lanes_in_use);
         let forward = relay.as_ref().map(forward::Relay::health);
@@ -195,6 +193,7 @@ impl Worker {
         let (commands, commands_in) = mpsc::unbounded_channel();
         let (reports_out, reports) = mpsc::unbounded_channel();
         let (dispatcher_out, dispatcher) = watch::channel(DispatcherState::default());
+        let (is_quiet_out, is_quiet) = watch::channel(false);
         let (stop_at, stop) = watch::channel(None);
         let (tail, local_lease) = (Tail::default(), watch::Sender::new(None));
         let directories = Arc::new(Directories::new(&config.relay, &store, &metrics));
@@ -216,7 +215,7 @@ impl Worker {
             lease: local_lease.subscribe(),
             wake: wake.clone(),
             state: dispatcher_out,
-            rests_alone: rests_alone.clone(),
+            is_quiet: is_quiet_out,
             attempts: health.attempts(),
             time_at_cpu_limit,
             seed: seed.wrapping_add(1),
@@ -228,7 +227,7 @@ impl Worker {
             commands: commands.clone(),
             reports,
             lease: local_lease,
-            rests_alone: rests_alone.subscribe(),
+            is_quiet,
             holding,
             inbox_in_use,
             state: state.clone(),
@@ -291,7 +290,7 @@ impl Worker {
             spawn_watcher("startable messages", &stop_tasks, startable_counter.run()),
         ]);
         tasks.extend(forward_watchdog.map(|watchdog| spawn_watcher("forward watchdog", &stop_tasks, watchdog.run())));
-        let relay = relay.map(|relay| relay.on_trial_by(lease.clone()));
+        let relay = relay.map(|relay| relay.with_lease(lease.clone()));
         tasks.extend(relay.map(|relay| spawn_until("forward", &stop_tasks, relay.run())));
         for directory in directories.all() {
             let task = track_endpoints(directory.clone(), lease.clone(), ids.clone());

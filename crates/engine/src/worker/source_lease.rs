@@ -24,9 +24,12 @@ use queuebox_core::{
     redact::redact,
 };
 use sha2::{Digest as _, Sha256};
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
-use crate::lease::LeaseState;
+use crate::lease::{LeaseState, SURVEY_AT_REST};
 
 /// How often a waiting worker asks for the lease.
 const ASK_EVERY: Duration = Duration::from_millis(400);
@@ -74,6 +77,8 @@ impl LeasedSource {
                 }
             }
             sleep(ASK_EVERY).await;
+            // The reader wakes resting workers when it gives the lease back.
+            let _ = timeout(SURVEY_AT_REST, lease.wait_for(|state| !state.is_resting)).await;
         }
     }
 

@@ -60,6 +60,8 @@ struct Worker {
     relay_uid: String,
     config: String,
     lease: i64,
+    /// It has asked for notifications.
+    is_idle: bool,
 }
 
 /// The owner and the term of each lane.
@@ -121,6 +123,8 @@ pub struct Database {
     pub payload: std::sync::OnceLock<Bytes>,
     /// From when to when users pause a destination.
     pub pauses: Mutex<BTreeMap<&'static str, (Instant, Instant)>>,
+    /// What the workers listen to.
+    pub listeners: Mutex<Vec<Arc<tokio::sync::Notify>>>,
     /// How often it was polled.
     pub polls: std::sync::atomic::AtomicU64,
     pub queue_reads: std::sync::atomic::AtomicUsize,
@@ -162,6 +166,7 @@ impl Database {
             lane_count,
             payload: Default::default(),
             pauses: Mutex::default(),
+            listeners: Mutex::default(),
             polls: 0.into(),
             queue_reads: 0.into(),
         })
@@ -204,10 +209,10 @@ impl Database {
     }
 
     pub fn commit(&self, rows: Vec<Row>) {
-        let mut tables = self.lock();
         for row in rows {
-            tables.add(row);
+            self.lock().add(row);
         }
+        self.wake_workers(None);
     }
 
     pub fn lane(&self, row: &Row) -> u8 {

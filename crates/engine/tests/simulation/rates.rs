@@ -5,10 +5,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -19,10 +16,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{config::OutboxSettings, worker::Worker};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep, sleep_until},
-};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{
     database::Database,
@@ -55,8 +49,6 @@ impl Destination for Receiver {
 
 struct Listener {
     worker: Worker,
-    is_idle: Arc<AtomicBool>,
-    notifications: Arc<Notify>,
     calls: Arc<Mutex<u32>>,
 }
 
@@ -86,17 +78,16 @@ impl Relay {
         let database = database();
         let receiver = Arc::new(Receiver { arrivals: Mutex::default(), response_time });
         let start = |number| {
-            let notifications = Arc::new(Notify::new());
             let mut line = line(&database, Weather { lists_writers: true, ..Weather::CALM });
-            line.notifications = Some(notifications.clone());
+            line.listen();
             line.delay_max_us = 1_000;
-            let (is_idle, calls) = (line.is_idle.clone(), line.calls.clone());
+            let calls = line.calls.clone();
             let worker = start_with(line, Some(receiver.clone()), |relay| {
                 relay.worker_name = format!("worker-{number}");
                 relay.outbox = OutboxSettings { may_rest: true, ..OutboxSettings::default() };
                 relay.destinations.values_mut().for_each(|destination| destination.settings.max_in_flight = 64);
             });
-            Listener { worker, is_idle, notifications, calls }
+            Listener { worker, calls }
         };
         let listeners = (0..workers).map(start).collect();
         sleep(Duration::from_secs(20)).await;
@@ -115,12 +106,8 @@ impl Relay {
             at += Duration::from_secs_f64(-(1.0 - self.rng.random::<f64>()).ln() / f64::from(rate));
             sleep_until(at).await;
             let row = row(&self.database, "a.x".to_owned(), Some(self.rng.random::<u32>().to_string()));
-            let notifies = self.listeners.iter().any(|listener| listener.is_idle.load(Ordering::SeqCst));
-            commits.push((row.id, Instant::now(), notifies));
+            commits.push((row.id, Instant::now(), self.database.notifies(None)));
             self.database.commit(vec![row]);
-            if notifies {
-                self.listeners.iter().for_each(|listener| listener.notifications.notify_one());
-            }
         }
         commits
     }

@@ -1,4 +1,4 @@
-//! An idle worker that the database notifies. The clock is paused, so all times are exact.
+//! Idle workers that the database notifies. The clock is paused, so all times are exact.
 
 use std::{sync::Arc, time::Duration};
 
@@ -125,7 +125,7 @@ async fn resting_worker_shares_its_lanes_with_one_that_joins() {
     sleep(Duration::from_millis(900)).await;
     assert!(idle.worker.state().lease.lanes.0 < 64);
     sleep(QUIET).await;
-    assert!(!idle.rests(), "it must notice when the other one ends");
+    assert!(!idle.rests(), "a worker of an earlier release does not wake it");
     idle.worker.abort();
 }
 

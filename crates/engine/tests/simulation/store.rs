@@ -62,8 +62,6 @@ pub struct Line {
     pub stuck: Arc<Mutex<HashSet<&'static str>>>,
     /// What the worker listens to, if anything.
     pub notifications: Option<Arc<tokio::sync::Notify>>,
-    /// Whether the worker has asked for notifications.
-    pub is_idle: Arc<AtomicBool>,
     /// Calls so far.
     pub calls: Arc<Mutex<u32>>,
     /// Rows that the watchdog has scanned so far.
@@ -102,7 +100,6 @@ impl Line {
             dead,
             stuck: Arc::default(),
             notifications: None,
-            is_idle: Arc::default(),
             calls: Arc::default(),
             watched: Arc::default(),
             watching_takes: Duration::ZERO,
@@ -117,6 +114,20 @@ impl Line {
         let us = u64::try_from(round_trip.as_micros()).unwrap();
         self.delay_min_us = us * 45 / 100;
         self.delay_max_us = us * 55 / 100;
+    }
+
+    /// Lets the database notify this worker.
+    pub fn listen(&mut self) {
+        self.database.listeners.lock().unwrap().push(self.notifications.insert(Arc::default()).clone());
+    }
+
+    /// A call that wakes the workers which are idle, if there are any besides the one that is `changing` something.
+    async fn announced<T>(
+        &self,
+        changing: Option<&Fence>,
+        work: impl Fn(&Database) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        self.call(|database| work(database).inspect(|_| database.wake_workers(changing))).await
     }
 
     async fn answers(&self, call: &str) {
@@ -346,7 +357,7 @@ impl Lanes for Line {
 
     async fn register(&self, new: &Registration) -> Result<(), Fault> {
         self.answers("register").await;
-        self.call(|database| {
+        self.announced(None, |database| {
             database.register(new);
             Ok(())
         })
@@ -378,15 +389,15 @@ impl Lanes for Line {
     }
 
     async fn give_named(&self, fence: &Fence, scope: &str, lanes: LaneSet, to: Option<&str>) -> Result<LaneSet, Fault> {
-        self.call(|database| database.give(fence, scope, lanes, to)).await
+        self.announced(Some(fence), |database| database.give(fence, scope, lanes, to)).await
     }
 
     async fn retire(&self, fence: &Fence, in_recovery: LaneSet) -> Result<(), Fault> {
-        self.call(|database| database.retire(fence, in_recovery)).await
+        self.announced(Some(fence), |database| database.retire(fence, in_recovery)).await
     }
 
-    async fn set_idle(&self, _: &Fence, idle: bool) -> Result<(), Fault> {
-        self.is_idle.store(idle, Ordering::SeqCst);
+    async fn set_idle(&self, fence: &Fence, idle: bool) -> Result<(), Fault> {
+        self.database.set_idle(fence, idle && self.is_listening());
         Ok(())
     }
 }
@@ -423,7 +434,7 @@ impl Inbox for Line {
     }
 
     async fn admit(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
-        self.call(|database| Ok(database.admit(batch, &[]).answers)).await
+        self.announced(None, |database| Ok(database.admit(batch, &[]).answers)).await
     }
 
     fn forwards_directly(&self) -> bool {
@@ -435,7 +446,7 @@ impl Inbox for Line {
         batch: &[NewInboxRow],
         forwards: &[Forward],
     ) -> Result<Option<AdmittedAndForwarded>, Fault> {
-        self.call(|database| Ok(Some(database.admit(batch, forwards)))).await
+        self.announced(None, |database| Ok(Some(database.admit(batch, forwards)))).await
     }
 
     async fn stored_message(&self, _: &str, _: &str) -> Result<Option<StoredMessage>, Fault> {
@@ -458,7 +469,7 @@ impl Inbox for Line {
     }
 
     async fn forward(&self, fence: &Fence, batch: &[Forward]) -> Result<Forwarded, Fault> {
-        self.call(|database| database.forward(fence, batch)).await
+        self.announced(None, |database| database.forward(fence, batch)).await
     }
 
     async fn set_aside(&self, _: &Fence, _: Uuid, _: Option<&str>) -> Result<bool, Fault> {

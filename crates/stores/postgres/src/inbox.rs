@@ -213,6 +213,9 @@ impl PostgresStore {
         for row in &self.insert_surviving(&self.sql(ADMIT), args).await? {
             stored.insert(RowReader::of(row).next::<Uuid>()?);
         }
+        if !stored.is_empty() {
+            self.wake_forwarding(rows).await;
+        }
         self.answers(rows, &stored).await
     }
 

@@ -141,7 +141,7 @@ WITH fence AS MATERIALIZED (
        AND ($5::text IS NULL OR $5 = $6 OR EXISTS (SELECT FROM receiver))
     RETURNING l.lane
 )
-SELECT NULL::integer FROM fence UNION ALL SELECT lane FROM given";
+SELECT NULL::integer, {wake_others} FROM fence UNION ALL SELECT lane, NULL FROM given";
 
 const RELEASE_LANES: &str = "
 UPDATE {lane} SET worker = NULL, term = term + 1
@@ -153,7 +153,7 @@ UPDATE {outbox} o
        {o.updated_at} = clock_timestamp()
  WHERE o.{o.state} = 'processing' AND o.{o.claim_token} = $1 AND o.{o.lease_expires_at} > clock_timestamp()";
 
-const REMOVE: &str = "DELETE FROM {worker} WHERE worker = $1 AND token = $2";
+const REMOVE: &str = "DELETE FROM {worker} WHERE worker = $1 AND token = $2 RETURNING {wake_others}";
 
 const IDLE: &str = "
 WITH fence AS MATERIALIZED (

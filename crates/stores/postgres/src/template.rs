@@ -23,6 +23,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("store", inbox::STORE),
     ("stored_size", read::STORED_SIZE),
     ("text_size", read::TEXT_SIZE),
+    ("wake_others", crate::wake::WAKE_OTHERS),
     ("whole", read::WHOLE),
     ("with_attempt", queuebox_sql::history::WITH_ATTEMPT),
     ("o.lane", OUTBOX_LANE),

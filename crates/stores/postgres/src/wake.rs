@@ -37,6 +37,12 @@ const WAKE_WORKERS: &str = "
 SELECT pg_notify($1, n.nspname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
  WHERE c.oid = to_regclass('{outbox}') AND EXISTS (SELECT FROM {worker} w WHERE w.idle AND w.lease_expires_at > clock_timestamp())";
 
+/// The same as a part of a statement of the worker `$1`, which need not wake itself. A hand-over has no round trip to spare.
+pub(crate) const WAKE_OTHERS: &str = "
+(SELECT count(pg_notify('queuebox_outbox', n.nspname)) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+  WHERE c.oid = to_regclass('{outbox}')
+    AND EXISTS (SELECT FROM {worker} i WHERE i.worker <> $1 AND i.idle AND i.lease_expires_at > clock_timestamp()))";
+
 /// Pull workers listen on this channel, for the name of their Source.
 const WAKE_HANDLERS: &str = "SELECT pg_notify('queuebox_inbox', source) FROM unnest($1::text[]) AS source";
 
@@ -52,6 +58,13 @@ impl PostgresStore {
         }
         if let Err(error) = Box::pin(self.db.rows(&self.sql(WAKE_HANDLERS), Args::new().bind(sources))).await {
             tracing::debug!("cannot notify pull workers: {error}");
+        }
+    }
+
+    /// Tells idle workers of stored messages that are to be forwarded, which may be in their lanes.
+    pub(crate) async fn wake_forwarding(&self, rows: &[NewInboxRow]) {
+        if rows.iter().any(|row| row.consumption == Consumption::Push && row.dead.is_none() && row.delay_us == 0) {
+            self.wake_workers().await;
         }
     }
 

@@ -89,8 +89,8 @@ pub struct InboxSpec {
 pub struct ForwardingSpec {
     /// Whether messages are forwarded. Default true.
     pub enabled: Option<bool>,
-    /// Longest pause between two reads of an idle worker. Default 100ms, and up to 10s while the outbox is read every 2s,
-    /// if the Relay has one worker and no Source has an initialDelay.
+    /// Longest pause between two reads of an idle worker. Default 100ms, or 1s without a push Source. It grows to 10s
+    /// while the outbox is read every 2s, if no Source has an initialDelay.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub poll_interval: Option<DurationText>,
     /// Messages per read. Default 500.

@@ -35,9 +35,10 @@ impl Arrivals {
         Self { cursor: i64::MIN, moved_at: now, rate: 0.0, is_stream: false }
     }
 
-    pub fn scanned_up_to(&mut self, cursor: i64, now: Instant) {
+    /// Returns whether rows have arrived.
+    pub fn scanned_up_to(&mut self, cursor: i64, now: Instant) -> bool {
         if cursor == self.cursor {
-            return;
+            return false;
         }
         // The first row that a worker sees, and the first after a restore, count as one.
         let rows = u32::try_from(cursor.saturating_sub(self.cursor)).unwrap_or(1);
@@ -49,6 +50,7 @@ impl Arrivals {
         self.is_stream = self.rate >= if self.is_stream { STREAM_ENDS } else { STREAM_BEGINS };
         self.cursor = cursor;
         self.moved_at = now;
+        true
     }
 
     /// The time between two scans, if messages arrive as a stream.

@@ -70,8 +70,6 @@ pub(crate) enum Command {
     Trial(Option<Terms>),
     /// This worker's share of the limits of each destination.
     Shares(Vec<Share>),
-    /// Whether no other worker is alive, of any Relay.
-    Alone(bool),
     /// What users paused. Comes before the first lanes, so that nothing of it is sent after a restart.
     Pauses(Vec<Pause>),
     /// These rows have expired or lost their endpoint, as their errors say.
@@ -104,8 +102,8 @@ pub(crate) struct Parts {
     /// Notified when rows were put into the outbox.
     pub wake: Arc<Notify>,
     pub state: watch::Sender<DispatcherState>,
-    /// Whether the dispatcher rests, and this is the only worker.
-    pub rests_alone: watch::Sender<bool>,
+    /// Whether the outbox has had no messages for a while, and the database announces the next one.
+    pub is_quiet: watch::Sender<bool>,
     pub attempts: Arc<parking_lot::Mutex<Attempts>>,
     pub time_at_cpu_limit: Option<TimeAtCpuLimit>,
     pub seed: u64,
@@ -132,7 +130,6 @@ pub(crate) struct Dispatcher {
     pace: Pace,
     /// The next scan or write waits for more messages.
     gathers_until: Option<Instant>,
-    is_alone: bool,
     late_lanes: late_lanes::LateLanes,
     processor: processor::Usage,
     stopping: Option<oneshot::Sender<()>>,
@@ -171,7 +168,6 @@ impl Dispatcher {
             parallel_called_at: now,
             pace: Pace::new(parts.config.outbox.poll_interval, now),
             gathers_until: None,
-            is_alone: false,
             late_lanes: late_lanes::LateLanes::new(&parts.config),
             processor: processor::Usage::new(parts.time_at_cpu_limit.clone(), now),
             stopping: None,
@@ -241,8 +237,8 @@ impl Dispatcher {
             self.perform(action, now);
         }
         self.scheduler.after_event(!self.evaluations.is_empty());
-        let rests = self.pace.is_quiet() && self.is_alone;
-        self.parts.rests_alone.send_if_modified(|known| std::mem::replace(known, rests) != rests);
+        let is_quiet = self.pace.is_quiet();
+        self.parts.is_quiet.send_if_modified(|known| std::mem::replace(known, is_quiet) != is_quiet);
         if now >= self.show_state_at {
             self.show_state(now);
         }
@@ -332,7 +328,6 @@ impl Dispatcher {
                 self.scheduler.set_shares(&shares, now);
                 self.show_state(now);
             }
-            Command::Alone(is_alone) => self.is_alone = is_alone,
             Command::Pauses(pauses) => self.on_pauses(&pauses, now),
             Command::Expire { rows, answer } => drop(answer.send(self.scheduler.expire(rows, now))),
             Command::Startable { rows, answer } => {

@@ -92,7 +92,10 @@ impl Pace {
     /// Takes the end of a scan, and decides whether inserts are to wake the worker. Only a worker that `keeps_up`
     /// asks for that.
     pub fn scanned_up_to(&mut self, cursor: i64, keeps_up: bool, now: Instant) {
-        self.arrivals.scanned_up_to(cursor, now);
+        // The rows of other workers count too, because they show that the workers have something to divide.
+        if self.arrivals.scanned_up_to(cursor, now) {
+            self.note_work(now);
+        }
         let is_stream = self.arrivals.scan_interval(now).is_some();
         self.idle_wanted = if is_stream { Some(false) } else { keeps_up.then_some(true) };
     }

@@ -77,7 +77,9 @@ pub struct Coordinator {
     checked: LaneSet,
     stand_by: Option<StandBy>,
     is_stopping: bool,
-    rests_alone: bool,
+    /// The worker rests while the outbox is quiet and the last survey was settled.
+    is_quiet: bool,
+    is_settled: bool,
     /// The statements that are left of this round.
     planned: VecDeque<Statement>,
     running_since: Option<Instant>,
@@ -107,7 +109,8 @@ impl Coordinator {
             checked: LaneSet::EMPTY,
             stand_by: None,
             is_stopping: false,
-            rests_alone: false,
+            is_quiet: false,
+            is_settled: false,
             planned: VecDeque::new(),
             running_since: None,
             answered_at: None,
@@ -158,10 +161,13 @@ impl Coordinator {
                 self.extend_lease(sent_at);
                 self.timers.set(Timer::Round, now);
             }
-            Ok(Response::Surveyed { outbox, inbox, checked }) => {
+            Ok(Response::Surveyed { outbox, inbox, checked, is_settled }) => {
                 self.checked = checked;
                 self.surveyed(Scope::Outbox, &outbox, now);
                 self.surveyed(Scope::Inbox, &inbox, now);
+                // No notification would say that a take has lost its race, or that a foreign claim has ended.
+                self.is_settled = is_settled && self.planned.is_empty();
+                self.schedule_round(&outbox.ownership, now);
             }
             Ok(Response::Taken(table, lanes)) => self.taken(table, lanes),
             Ok(Response::Recovered(lanes)) => self.activate(Scope::Outbox, lanes, LaneState::Taken),
@@ -218,9 +224,9 @@ impl Coordinator {
         self.drain(Scope::Inbox, LaneSet::first(self.lane_count));
     }
 
-    /// Takes note of whether this is the only worker, and has nothing to do.
-    pub fn set_resting(&mut self, rests_alone: bool, now: Instant) {
-        self.rests_alone = rests_alone;
+    /// Takes note of whether the outbox has had no messages for a while.
+    pub fn set_quiet(&mut self, is_quiet: bool, now: Instant) {
+        self.is_quiet = is_quiet;
         self.timers.bring_forward(Timer::Round, now + SURVEY_AFTER_REST);
     }
 }
@@ -257,10 +263,22 @@ impl Coordinator {
             return self.run(Statement::Survey, now);
         }
         let pause = SURVEY_MAX.min(self.config.outbox.lease / 6).mul_f64(self.rng.random_range(0.75..1.0));
-        self.timers.set(Timer::Round, now + if self.rests_alone { SURVEY_AT_REST } else { pause });
+        self.timers.set(Timer::Round, now + if self.is_resting() { SURVEY_AT_REST } else { pause });
         // Pauses are known before the first lanes, so that a paused destination gets nothing after a restart.
         self.run(Statement::ReadPauses, now);
         self.planned.push_back(Statement::Survey);
+    }
+
+    fn is_resting(&self) -> bool {
+        self.is_quiet && self.is_settled
+    }
+
+    /// No worker announces its own crash, so a rest ends with the first lease of another worker.
+    fn schedule_round(&mut self, survey: &LaneOwnership, now: Instant) {
+        let others = survey.workers.iter().filter(|it| it.live && it.worker != self.fence.worker);
+        let lease_left = others.map(|it| Duration::from_millis(it.lease_left_ms)).min().unwrap_or(SURVEY_AT_REST);
+        let pause = if self.is_resting() { lease_left + SURVEY_AFTER_REST } else { SURVEY_MAX };
+        self.timers.bring_forward(Timer::Round, now + pause);
     }
 
     /// Ends the round. The next one begins after a pause that grows with each failure.
@@ -409,7 +427,7 @@ impl Coordinator {
         state.lanes = (outbox.len(), self.inbox.in_use().len());
         state.stand_by = self.stand_by.as_ref().map(|it| it.reason.clone());
         state.other_relay = self.stand_by.as_ref().and_then(|it| it.other_relay.clone());
-        state.is_resting = self.rests_alone;
+        state.is_resting = self.is_resting();
         state.answered_at = self.answered_at;
         state.failing.clone_from(&self.failure);
         if taken.is_empty() {

@@ -46,6 +46,8 @@ pub enum Response {
         inbox: TableSurvey,
         /// The lanes of the outbox whose rows are known to fit this worker's routes.
         checked: LaneSet,
+        /// No worker waits for a decision of this one, and all others announce their changes.
+        is_settled: bool,
     },
     Taken(Scope, LaneSet),
     /// These lanes have no claimed rows any more.

@@ -131,7 +131,7 @@ impl HealthMonitor {
     pub fn new(config: Arc<RelayConfig>, options: HealthOptions, dispatcher: watch::Receiver<DispatcherState>) -> Self {
         let HealthOptions { check, template, is_candidate, remote_workers, .. } = options;
         let verdicts = template.as_ref().map(|template| Verdicts::new(&config, template));
-        let own = Health { template, is_candidate, is_aside: is_candidate, ..Health::default() };
+        let own = Health { template, is_candidate, is_aside: is_candidate, wakes_others: true, ..Health::default() };
         let destinations = vec![DestinationAttempts::default(); config.destinations.len()];
         Self {
             attempts: Arc::new(Mutex::new(Attempts { destinations, ..Attempts::default() })),
@@ -254,6 +254,12 @@ impl HealthMonitor {
         own
     }
 
+    /// Whether this worker may wait to be woken by the other live ones, if there are any.
+    pub fn is_settled(&self, survey: &LaneOwnership) -> bool {
+        let others = survey.workers.iter().filter(|it| it.live).count().saturating_sub(1);
+        self.peers.all().filter(|it| it.wakes_others && it.is_settled() && self.own.is_settled()).count() == others
+    }
+
     /// This worker's share of the limits of each Destination.
     pub fn shares(&self) -> Vec<Share> {
         self.shares.iter().map(DestinationShare::share).collect()
@@ -317,8 +323,8 @@ impl HealthMonitor {
     /// The record with the present evidence, and without a decision.
     fn gather(&mut self, attempts: &mut Attempts, lanes: LaneSet, now: Instant) -> Health {
         let (template, is_candidate) = (self.own.template.clone(), self.own.is_candidate);
-        let mut own =
-            Health { template, is_candidate, obstacles: self.obstacles.borrow().clone(), ..Health::default() };
+        let obstacles = self.obstacles.borrow().clone();
+        let mut own = Health { template, is_candidate, obstacles, wakes_others: true, ..Health::default() };
         for source in self.connections.check.sources().into_iter().map(Connector::Source) {
             let connection = self.connection(&source, false, None, now);
             own.connectors.insert(source, Evidence { connection, ..Evidence::default() });

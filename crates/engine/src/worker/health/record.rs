@@ -29,6 +29,9 @@ pub struct Health {
     /// It wants no lanes of either table. Earlier releases know only `is_aside`, which it sets too.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_stopping: bool,
+    /// It wakes resting workers when it gives lanes away or stores rows for them. Earlier releases don't.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub wakes_others: bool,
     /// What fails for it that has worked for another worker.
     pub trouble: Option<String>,
     /// Its Sources and Destinations, without those that are paused.
@@ -87,6 +90,12 @@ impl Health {
             }
         }
         text
+    }
+
+    /// Whether nothing is under way that needs further surveys: a rollout, a stop, a comparison or a division of limits.
+    pub fn is_settled(&self) -> bool {
+        let is_in_question = self.connectors.values().any(|it| it.cannot_connect() || it.refusal.is_some());
+        !self.is_candidate && !self.is_aside && self.trouble.is_none() && self.shares.is_empty() && !is_in_question
     }
 
     pub fn has_template_of(&self, other: &Self) -> bool {

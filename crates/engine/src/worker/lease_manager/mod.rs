@@ -45,7 +45,7 @@ pub(super) struct LeaseManager {
     pub reports: mpsc::UnboundedReceiver<Report>,
     /// Tells the dispatcher until when it may start messages.
     pub lease: watch::Sender<Option<LocalLease>>,
-    pub rests_alone: watch::Receiver<bool>,
+    pub is_quiet: watch::Receiver<bool>,
     /// Tells forwarding its lanes.
     pub holding: watch::Sender<Option<InboxAssignment>>,
     /// The lanes of the batch that is being forwarded.
@@ -112,7 +112,7 @@ impl LeaseManager {
                 },
                 Ok(()) = self.stop.changed() => self.stop.borrow().iter().for_each(|it| coordinator.stop(*it)),
                 Some(result) = &mut running => coordinator.responded(result, Instant::now()),
-                Ok(()) = self.rests_alone.changed() => coordinator.set_resting(*self.rests_alone.borrow(), Instant::now()),
+                Ok(()) = self.is_quiet.changed() => coordinator.set_quiet(*self.is_quiet.borrow(), Instant::now()),
                 Ok(()) = self.inbox_in_use.changed(), if !draining.is_empty() => {}
             }
         }

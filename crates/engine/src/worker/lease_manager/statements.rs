@@ -100,11 +100,10 @@ impl Statements {
         }
         // A new worker that waits without any lanes takes no part in the work.
         let waiting = self.health.without_lanes(Scope::Inbox, name);
-        let live = || outbox.workers.iter().filter(|it| it.live);
-        let working = live().filter(|it| it.relay_uid == own.relay_uid && !waiting.contains(&it.worker.as_str()));
+        let live = outbox.workers.iter().filter(|it| it.live);
+        let working = live.filter(|it| it.relay_uid == own.relay_uid && !waiting.contains(&it.worker.as_str()));
         let working = Vec::from_iter(working);
         self.tell(Command::NewestConfig(settings::has_newest_routes(&own, &working)));
-        self.tell(Command::Alone(live().count() == 1));
 
         let aside = |table| self.health.aside(table, name);
         status::update(&self.state, |state| {
@@ -114,6 +113,7 @@ impl Statements {
             state.exceeded_limits = status::exceeded_limits(&self.config, &outbox);
         });
         Ok(Response::Surveyed {
+            is_settled: self.health.is_settled(&outbox),
             outbox: TableSurvey { ownership: outbox, aside: aside(Scope::Outbox) },
             inbox: TableSurvey { ownership: inbox, aside: aside(Scope::Inbox) },
             checked: self.health.checked_lanes,

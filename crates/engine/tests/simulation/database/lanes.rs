@@ -30,6 +30,7 @@ impl Database {
             config: new.config.clone(),
             lease,
             health: new.health.clone(),
+            is_idle: false,
         };
         tables.workers.insert(new.fence.worker.clone(), worker);
     }
@@ -57,6 +58,25 @@ impl Database {
             health.clone_into(&mut worker.health);
         }
         Ok(())
+    }
+
+    pub fn set_idle(&self, fence: &Fence, is_idle: bool) {
+        if let Some(worker) = self.lock().workers.get_mut(&fence.worker) {
+            worker.is_idle = is_idle;
+        }
+    }
+
+    /// Whether a live worker has asked for notifications, other than the one that makes a change.
+    pub fn notifies(&self, changing: Option<&Fence>) -> bool {
+        let is_other = |name: &String| changing.is_none_or(|fence| fence.worker != *name);
+        self.lock().workers.iter().any(|(name, it)| it.is_idle && it.lease > self.now() && is_other(name))
+    }
+
+    /// As on PostgreSQL, a notification reaches all workers that listen.
+    pub fn wake_workers(&self, changing: Option<&Fence>) {
+        if self.notifies(changing) {
+            self.listeners.lock().unwrap().iter().for_each(|listener| listener.notify_one());
+        }
     }
 
     /// The time by which a takeover judges leases. A renewal that it has not seen makes a lease look older than it is.

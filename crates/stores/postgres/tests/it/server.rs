@@ -4,10 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use queuebox_conformance::store::{Setup, StoreHarness};
 use queuebox_core::{
-    Class, Uuid,
+    Class, LaneSet, Uuid,
     message::{Consumption, NewInboxRow},
     ports::{
-        Inbox, Lanes, Outbox,
+        Inbox, Lanes, Outbox, Scope,
         inbox::Admitted,
         pauses::Pauses,
         schema::{MigrateOptions, Schema},
@@ -19,7 +19,7 @@ use sqlx::{Executor, postgres::PgListener};
 
 use crate::{
     harness::PostgresHarness,
-    worker::{drain, owner, scan, sent},
+    worker::{drain, owner, register, scan, sent},
 };
 
 const SOON: Duration = Duration::from_secs(30);
@@ -169,6 +169,41 @@ mod capture_wakes {
         store.close().await;
         h.execute(&format!("DROP OWNED BY {role}")).await;
         h.execute(&format!("DROP ROLE {role}")).await;
+    }
+
+    #[tokio::test]
+    async fn a_worker_wakes_idle_ones_that_may_have_got_lanes_or_rows() {
+        let h = PostgresHarness::start(Setup::default()).await;
+        let store = h.open();
+        store.check().await.unwrap();
+        let (worker, other) = (owner(&store).await, register(&store).await);
+        let mut listener = PgListener::connect(&h.url()).await.unwrap();
+        listener.listen("queuebox_outbox").await.unwrap();
+        let mut signals = async || {
+            h.execute("NOTIFY queuebox_outbox, 'end'").await;
+            let mut count = 0;
+            while listener.recv().await.unwrap().payload() != "end" {
+                count += 1;
+            }
+            count
+        };
+
+        let give =
+            async |lane| store.give(&worker, Scope::Outbox, LaneSet::from_iter([lane]), Some(&other.worker)).await;
+        store.set_idle(&worker, true).await.unwrap();
+        give(0).await.unwrap();
+        assert_eq!(signals().await, 0, "it does not wake itself");
+        store.set_idle(&other, true).await.unwrap();
+        give(1).await.unwrap();
+        assert_eq!(signals().await, 1, "its lanes");
+        store.set_health(&worker, "{}").await.unwrap();
+        assert_eq!(signals().await, 0, "its record, which also changes when evidence expires");
+        store.admit(&[message("a")]).await.unwrap();
+        assert_eq!(signals().await, 1, "a push row");
+        store.admit(&[NewInboxRow { consumption: Consumption::Pull, ..message("b") }]).await.unwrap();
+        assert_eq!(signals().await, 0, "a pull row");
+        store.retire(&worker, LaneSet::EMPTY).await.unwrap();
+        assert_eq!(signals().await, 1, "its end");
     }
 
     /// The signals are sent together, and the store takes them in order. Had the foreign one woken the first waiter, the
