@@ -13,9 +13,6 @@ use queuebox_core::{
 
 use crate::{cloud_events::CloudEvents, transform::Transform};
 
-/// How long messages gather to share a statement, which costs the database as much as twenty rows.
-pub(crate) const GATHER: Duration = Duration::from_millis(8);
-
 /// One Relay: its identity, its outbox and inbox settings, its routes and destinations.
 #[derive(Clone)]
 pub struct RelayConfig {

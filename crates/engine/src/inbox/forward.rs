@@ -43,7 +43,6 @@ use self::{
     returns::Returns,
 };
 use crate::{
-    config::GATHER,
     ids::Ids,
     inbox::{
         attributes::Warnings,
@@ -134,6 +133,9 @@ pub struct RelayHealth {
     /// Sources that are not configured any more, of which rows without a stored topic stay `pending`.
     pub unknown_sources: BTreeSet<String>,
 }
+
+/// How long messages gather to share a statement, which costs the database as much as twenty rows.
+const GATHER: Duration = Duration::from_millis(8);
 
 /// First wait after activity; doubles up to the poll interval.
 const QUICK: Duration = Duration::from_millis(5);

@@ -134,7 +134,7 @@ impl Relay {
 #[tokio::test(start_paused = true)]
 async fn messages_leave_soon_at_every_rate_and_streams_do_not_notify() {
     let mut all = Vec::new();
-    for workers in [1, 3] {
+    for workers in [1, 3, 6] {
         for rate in [1, 10, 20, 30, 50, 200, 500, 1_000, 2_000] {
             let mut relay = Relay::start(workers, Duration::ZERO).await;
             relay.commit(rate, rate as usize).await;
@@ -144,10 +144,14 @@ async fn messages_leave_soon_at_every_rate_and_streams_do_not_notify() {
     for (workers, rate, figures) in all {
         let case = format!("{rate} a second, {workers} workers");
         let (median_max, p95_max) = if rate <= 200 { (7, 10) } else { (12, 20) };
-        assert!(figures.median_ms <= median_max && figures.p95_ms <= p95_max, "{case}");
+        // The workers share one budget of statements, for which each further one waits half as long again.
+        let shared = |ms: u128| if rate < 10 { ms } else { ms * u128::from(1 + workers) / 2 };
+        assert!(figures.median_ms <= shared(median_max) && figures.p95_ms <= shared(p95_max), "{case}");
         assert!(rate < 20 * workers || figures.notifying_percent <= 35, "{case}");
-        assert!(rate < 50 * workers || figures.notifying_percent <= 3, "{case}");
-        assert!(rate < 1_000 || figures.statements_per_second < f64::from(270 * workers), "{case}");
+        assert!(rate < 30 || figures.notifying_percent <= 6, "{case}");
+        assert!(rate < 50 || figures.notifying_percent <= 3, "{case}");
+        let statements_max = if workers == 1 { 270.0 } else { 600.0 };
+        assert!(rate < 1_000 || figures.statements_per_second < statements_max, "{case}");
     }
 }
 

@@ -15,11 +15,8 @@ const STREAM_ENDS: f64 = 15.0;
 const SILENCE: Duration = Duration::from_millis(125);
 /// The time constant of the moving average.
 const MEMORY: Duration = Duration::from_millis(500);
-/// Scans of a stream move apart as it gets faster, so that more messages share a statement. From this rate on, they are
-/// [`SCAN_INTERVAL_MAX`] apart.
+/// The highest rate that is told apart.
 const FAST: f64 = 750.0;
-const SCAN_INTERVAL_MAX: Duration = Duration::from_millis(12);
-const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(4);
 
 /// The moving average of new rows per second. It is taken from `sequence`, so the rows of other workers count too.
 pub struct Arrivals {
@@ -53,9 +50,12 @@ impl Arrivals {
         true
     }
 
-    /// The time between two scans, if messages arrive as a stream.
-    pub fn scan_interval(&self, now: Instant) -> Option<Duration> {
-        let interval = SCAN_INTERVAL_MAX.mul_f64(self.rate / FAST).max(SCAN_INTERVAL_MIN);
-        (self.is_stream && now < self.moved_at + SILENCE).then_some(interval)
+    pub fn is_stream(&self, now: Instant) -> bool {
+        self.is_stream && now < self.moved_at + SILENCE
+    }
+
+    /// The rate at the last arrival, from 0 to 1.
+    pub fn speed(&self) -> f64 {
+        self.rate / FAST
     }
 }

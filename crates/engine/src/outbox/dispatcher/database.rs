@@ -69,21 +69,18 @@ async fn demand_ended_claims(store: &dyn Store, settles: &[Settle], polled: Poll
 }
 
 impl Dispatcher {
-    /// What the next statement looks for, and whether it may begin. Small ones wait a moment to become one.
+    /// What the next statement looks for, and whether it writes outcomes. Scans and small writes wait for the budget.
+    ///
+    /// Reads never wait, and take no outcomes along meanwhile: each written outcome could cause another read.
     fn pace_statement(&mut self, now: Instant) -> (PollScope, bool) {
-        let scope = self.pace.scope(now);
-        self.gathers_until = None;
-        if self.call.is_some() || self.pace.failing.is_some() {
-            return (scope, true);
-        }
-        let may_wait = self.scheduler.outcomes_may_wait();
-        if let Some(at) = self.pace.stream_gathered_at(now).filter(|at| now < *at && self.scheduler.keeps_up(now)) {
-            self.gathers_until = Some(at);
-            return (PollScope::Known, !may_wait);
-        }
-        let at = self.pace.gathered_at(self.called_at);
-        self.gathers_until = (now < at && may_wait && self.scheduler.has_read_ahead(scope, now)).then_some(at);
-        (scope, self.gathers_until.is_none())
+        let keeps_up = self.scheduler.keeps_up(now);
+        // A backlog without requests has nothing left to gather.
+        let can_gather = (keeps_up || self.scheduler.has_requests()) && self.pace.failing.is_none();
+        self.gathers_until = self.pace.budget_at(now).filter(|_| can_gather);
+        let may_write = self.gathers_until.is_none() || !self.scheduler.outcomes_may_wait();
+        // In a backlog, scans go along with the statements that run anyway.
+        let may_scan = self.gathers_until.is_none() || (!keeps_up && (may_write || self.scheduler.wants_read()));
+        (if may_scan { self.pace.scope(now) } else { PollScope::Known }, may_write)
     }
 
     pub(super) fn call_database(&mut self, may_start: bool, now: Instant) {
@@ -92,14 +89,17 @@ impl Dispatcher {
         let store = &self.parts.store;
         let routes_aside = works && store.polls_in_one_statement() && store.parallel_settles().is_some();
         let Some(fence) = &self.fence else { return };
-        if self.call.is_none() && may_write && (works || scope != PollScope::Known) {
+        if self.call.is_none() && (works || scope != PollScope::Known) {
             self.called_at = now;
             if let Some(idle) = self.pace.idle_wanted.take().filter(|idle| Some(*idle) != self.pace.idle_written) {
                 let (store, fence) = (self.parts.store.clone(), fence.clone());
                 let call = async move { Response::Idle(store.set_idle(&fence, idle).await.map(|()| idle)) };
                 self.call = Some(Box::pin(call));
                 self.pace.idle_written = None;
-            } else if let Some(statement) = self.scheduler.next_statement(may_start, scope, routes_aside, now) {
+            } else if let Some(statement) =
+                self.scheduler.next_statement(may_start, may_write, scope, routes_aside, now)
+            {
+                self.pace.spend(now);
                 if scans(&statement) {
                     self.pace.scanning(now);
                 }

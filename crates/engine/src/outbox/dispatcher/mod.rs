@@ -231,6 +231,7 @@ impl Dispatcher {
     /// Does everything that needs no waiting.
     fn advance(&mut self, now: Instant) {
         let may_start = self.may_start(now);
+        self.pace.set_lanes(self.scheduler.lanes().active().len(), self.parts.store.lane_count());
         self.scheduler.advance(may_start, now);
         self.call_database(may_start, now);
         while let Some(action) = self.scheduler.next_action() {

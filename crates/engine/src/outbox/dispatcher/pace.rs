@@ -1,8 +1,10 @@
 //! When to look for rows: at once while there are more, soon after the last one, at the poll interval when
 //! idle, and with back-off while the database fails.
 //!
-//! Under a stream, [`Arrivals`] says how far apart scans are. A worker that has been quiet for long and that the database
-//! notifies *rests*: its polls are [`REST`] apart, and only find what no notification announces.
+//! > The workers of a Relay share one budget of statements. Scans and small writes wait for it, and so become fewer and larger.
+//!
+//! A stream of messages is scanned for as often as the budget allows. A worker that has been quiet for long and that the
+//! database notifies *rests*: its polls are [`REST`] apart, and only find what no notification announces.
 
 use std::time::Duration;
 
@@ -10,8 +12,12 @@ use queuebox_core::retry::Backoff;
 use tokio::time::Instant;
 
 use super::arrivals::Arrivals;
-use crate::{config::GATHER, outbox::scheduler::PollScope};
+use crate::outbox::scheduler::PollScope;
 
+/// The time between two statements of a single worker, for few arrivals and for very many. Most statements of a fast
+/// stream find rows, and so cause another one that reads them.
+const GAP_MIN: Duration = Duration::from_millis(4);
+const GAP_MAX: Duration = Duration::from_millis(12);
 /// After a poll that found nothing; doubles up to the poll interval.
 const PAUSE_FIRST: Duration = Duration::from_millis(2);
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
@@ -36,11 +42,14 @@ pub struct Pace {
     /// While the database fails: why, and the pauses between tries.
     pub failing: Option<(String, Backoff)>,
     arrivals: Arrivals,
+    /// The number of workers, as it follows from this one's share of the lanes.
+    workers: f64,
+    /// When the last statement began that the budget had room for.
+    spent_at: Option<Instant>,
     /// What to tell the database next: whether inserts are to wake this worker (contract 5.5).
     pub idle_wanted: Option<bool>,
     /// What it was told; `None` = unknown.
     pub idle_written: Option<bool>,
-    scanned_at: Instant,
     quiet_since: Instant,
     activity: Activity,
     /// Rows came without a notification while the worker rested. It does not rest again before it gets one.
@@ -57,9 +66,10 @@ impl Pace {
             pauses,
             failing: None,
             arrivals: Arrivals::new(now),
+            workers: 1.0,
+            spent_at: None,
             idle_wanted: None,
             idle_written: None,
-            scanned_at: now,
             quiet_since: now,
             activity: Activity::Busy,
             misses_notifications: false,
@@ -79,14 +89,23 @@ impl Pace {
         }
     }
 
-    /// Until when messages gather after a statement that began `at`.
-    pub fn gathered_at(&self, at: Instant) -> Instant {
-        at + GATHER.min(self.interval)
+    pub fn set_lanes(&mut self, own: u32, all: u8) {
+        self.workers = f64::from(all) / f64::from(own.max(1));
     }
 
-    /// When the next scan is worth it, if messages keep coming.
-    pub fn stream_gathered_at(&self, now: Instant) -> Option<Instant> {
-        self.arrivals.scan_interval(now).map(|interval| self.scanned_at + interval.min(self.interval))
+    /// When the budget has room for the next statement, unless it has now. Each further worker adds half of the gap, so
+    /// all of them together stay below twice the statements of one.
+    pub fn budget_at(&self, now: Instant) -> Option<Instant> {
+        let alone = GAP_MAX.mul_f64(self.arrivals.speed()).max(GAP_MIN);
+        let gap = alone.mul_f64((1.0 + self.workers) / 2.0).min(self.interval);
+        self.spent_at.map(|at| at + gap).filter(|at| now < *at)
+    }
+
+    /// A statement begins. One that could not wait for the budget does not put off those that do.
+    pub fn spend(&mut self, now: Instant) {
+        if self.budget_at(now).is_none() {
+            self.spent_at = Some(now);
+        }
     }
 
     /// Takes the end of a scan, and decides whether inserts are to wake the worker. Only a worker that `keeps_up`
@@ -96,12 +115,13 @@ impl Pace {
         if self.arrivals.scanned_up_to(cursor, now) {
             self.note_work(now);
         }
-        let is_stream = self.arrivals.scan_interval(now).is_some();
-        self.idle_wanted = if is_stream { Some(false) } else { keeps_up.then_some(true) };
+        self.idle_wanted = if self.arrivals.is_stream(now) { Some(false) } else { keeps_up.then_some(true) };
     }
 
     pub fn notified(&mut self, now: Instant) {
         self.misses_notifications = false;
+        // Lone messages are too few to be worth waiting for each other.
+        self.spent_at.take_if(|_| !self.arrivals.is_stream(now));
         self.look_now(now);
     }
 
@@ -136,7 +156,6 @@ impl Pace {
     /// A scan begins, whose result sets the next look. A wake-up meanwhile is kept: the scan may miss its row.
     pub fn scanning(&mut self, now: Instant) {
         self.look_at = now + self.interval + BACKOFF_MAX;
-        self.scanned_at = now;
     }
 
     pub fn found_rows(&mut self, now: Instant) {
@@ -159,7 +178,7 @@ impl Pace {
             Activity::Resting
         };
         let pause = if self.activity == Activity::Resting { REST } else { pause };
-        let next = self.stream_gathered_at(now).map_or(now + pause, |at| at.min(now + pause));
+        let next = if self.arrivals.is_stream(now) { self.budget_at(now).unwrap_or(now) } else { now + pause };
         self.look_at = self.look_at.min(next).min(scan_at.unwrap_or(self.look_at));
     }
 
@@ -229,18 +248,28 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_gathers_and_a_lone_message_does_not() {
+    fn a_stream_and_further_workers_stretch_the_gap() {
         let mut pace = Pace::new(INTERVAL, Instant::now());
         let now = pace.look_at;
+        let gap = |pace: &Pace| pace.budget_at(now).map(|at| (at - now).as_millis());
+        pace.spend(now);
         pace.scanned_up_to(1_000_000, true, now);
-        assert_eq!((pace.stream_gathered_at(now), pace.idle_wanted), (None, Some(true)));
+        assert_eq!((gap(&pace), pace.idle_wanted), (Some(4), Some(true)));
         pace.scanned_up_to(1_001_000, true, now);
-        assert_eq!(
-            (pace.stream_gathered_at(now), pace.idle_wanted),
-            (Some(now + Duration::from_millis(12)), Some(false))
-        );
-        let later = now + 2 * INTERVAL;
-        pace.scanned_up_to(1_001_000, true, later);
-        assert_eq!((pace.stream_gathered_at(later), pace.idle_wanted), (None, Some(true)));
+        pace.notified(now);
+        assert_eq!((gap(&pace), pace.idle_wanted), (Some(12), Some(false)));
+        pace.set_lanes(16, 64);
+        assert_eq!(gap(&pace), Some(30));
+        pace.scanned_up_to(1_001_000, true, now + 2 * INTERVAL);
+        assert_eq!(pace.idle_wanted, Some(true));
+    }
+
+    #[test]
+    fn a_lone_message_does_not_wait_for_the_budget() {
+        let mut pace = Pace::new(INTERVAL, Instant::now());
+        let now = pace.look_at;
+        pace.spend(now);
+        pace.notified(now);
+        assert_eq!(pace.budget_at(now), None);
     }
 }

@@ -77,7 +77,7 @@ pub use self::{
 use super::{routing::Way, survey::Survey};
 use crate::config::RelayConfig;
 
-/// This many outcomes are worth a statement, and this many ready messages last until it is done.
+/// This many outcomes are worth a statement, whatever the budget says.
 const WORTH_A_STATEMENT: usize = 128;
 
 /// Maps whose order is the same in each run of a seed.
@@ -385,11 +385,12 @@ impl Scheduler {
 
 /// Statements, and their responses.
 impl Scheduler {
-    /// `may_claim`: the lease is long enough to start something. `routes_aside`: routings are left to the
-    /// [parallel statement](Self::parallel_statement).
+    /// `may_claim`: the lease is long enough to start something. `may_settle`: outcomes are to be written. `routes_aside`:
+    /// routings are left to the [parallel statement](Self::parallel_statement).
     pub fn next_statement(
         &mut self,
         may_claim: bool,
+        may_settle: bool,
         scope: PollScope,
         routes_aside: bool,
         now: Instant,
@@ -408,7 +409,8 @@ impl Scheduler {
         if let Some(statement) = self.writes.claims_or_routings(self.queues.messages(), may_claim, !routes_aside) {
             return Some(statement);
         }
-        let (outcomes, mut survey) = (self.writes.take_outcomes(self.queues.messages()), Survey::default());
+        let outcomes = if may_settle { self.writes.take_outcomes(self.queues.messages()) } else { Vec::new() };
+        let mut survey = Survey::default();
         let read = self.next_read(scope, now);
         if let Some(read) = &read {
             survey.writers_after = self.search.ask_for_writers(now);
@@ -422,6 +424,8 @@ impl Scheduler {
     /// What to write next to a running statement: routings, or deliveries if there are at least `least`. Those of
     /// children are left out unless `with_children`.
     pub fn parallel_statement(&mut self, least: usize, routes_aside: bool, with_children: bool) -> Option<Statement> {
+        // A lane that moves must not wait for the running statement.
+        let least = if self.lanes.draining().is_empty() { least } else { 1 };
         let routings = self.writes.claims_or_routings(self.queues.messages(), false, routes_aside);
         routings.or_else(|| self.writes.deliveries(self.queues.messages(), least, with_children))
     }
@@ -683,20 +687,17 @@ impl Scheduler {
             && self.has_taken_all_rows(now)
     }
 
-    /// Whether nothing but a few outcomes is to be written, and no queue to be read.
-    pub fn outcomes_may_wait(&self) -> bool {
-        self.writes.has_only_outcomes(WORTH_A_STATEMENT)
-            && !self.queues.wants_read()
-            && !self.search.has_routed_rows()
-            && self.lanes.draining().is_empty()
+    pub fn wants_read(&self) -> bool {
+        self.queues.wants_read()
     }
 
-    /// Whether many messages wait in memory, and no scan is due.
-    pub fn has_read_ahead(&self, scope: PollScope, now: Instant) -> bool {
-        let queues = &self.queues;
-        let wants_scan = |to| queues.wants_scan(to, now) || queues.cohort_to_scan(to, now).is_some();
-        queues.outlets().iter().flat_map(|outlet| outlet.ready_keys(now)).nth(WORTH_A_STATEMENT - 1).is_some()
-            && (scope == PollScope::Known || !self.destinations().any(wants_scan))
+    pub fn has_requests(&self) -> bool {
+        self.queues.in_flight() > 0
+    }
+
+    /// Whether there are few outcomes to write, and no lane waits for them.
+    pub fn outcomes_may_wait(&self) -> bool {
+        self.writes.outcome_count() < WORTH_A_STATEMENT && self.lanes.draining().is_empty()
     }
 
     /// Whether all rows were looked at, and nothing is in memory.

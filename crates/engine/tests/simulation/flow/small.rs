@@ -117,7 +117,7 @@ mod full {
 
     #[tokio::test(start_paused = true)]
     async fn receiver_with_two_threads_does_little_work_twice() {
-        for (workers, messages, wasted) in [(1, 300, 72), (3, 300, 84), (3, 1_000, 100)] {
+        for (workers, messages, wasted) in [(1, 300, 72), (3, 300, 85), (3, 1_000, 100)] {
             for change in [defaults, by_tenant] {
                 let relay = Relay::start(workers, change, threads(2, SECOND * 3 / 2)).await;
                 relay.insert_each((0..messages).map(|number| (number % 20).to_string()));

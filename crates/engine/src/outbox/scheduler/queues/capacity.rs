@@ -100,7 +100,7 @@ impl Queues {
             && (is_within_share || self.in_flight() < limit)
     }
 
-    pub(super) fn in_flight(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         self.outlets.iter().map(|outlet| outlet.flow.in_flight()).sum()
     }
 

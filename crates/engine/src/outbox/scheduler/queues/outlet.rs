@@ -108,10 +108,6 @@ impl Outlet {
         (!value.is_empty()).then_some(value)
     }
 
-    pub fn ready_keys(&self, now: Instant) -> impl Iterator<Item = &QueueId> {
-        self.cohorts(now).flat_map(|id| self.ready[id].keys())
-    }
-
     pub(super) fn add_ready(&mut self, id: Cohort, queue: QueueId, goes_first: bool) {
         let keys = &mut self.ready[id].to_publish;
         if goes_first {

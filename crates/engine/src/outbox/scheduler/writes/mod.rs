@@ -120,8 +120,8 @@ impl Writes {
         self.outcomes.ended(queue);
     }
 
-    pub fn has_only_outcomes(&self, fewer_than: usize) -> bool {
-        self.outcomes.len() < fewer_than && self.claims.is_empty() && self.routings.is_empty() && self.failed.is_empty()
+    pub fn outcome_count(&self) -> usize {
+        self.outcomes.len()
     }
 
     pub fn claims_or_routings(&mut self, started: &Messages, may_claim: bool, may_route: bool) -> Option<Statement> {
