@@ -73,6 +73,8 @@ pub struct Line {
     pub delay_max_us: u64,
     /// Whether an insert into the inbox can forward its message, as on PostgreSQL.
     pub forwards_directly: bool,
+    /// This many outcomes are written next to a running statement. Few make that common in small worlds.
+    pub parallel_settles: usize,
     /// The most keys and single rows that one read has asked for.
     pub widest_read: Arc<Mutex<usize>>,
 }
@@ -105,6 +107,7 @@ impl Line {
             watching_takes: Duration::ZERO,
             delay_min_us: 100,
             delay_max_us: 4_000,
+            parallel_settles: 2,
             widest_read: Arc::default(),
         }
     }
@@ -285,7 +288,7 @@ impl Outbox for Line {
     }
 
     fn parallel_settles(&self) -> Option<usize> {
-        (self.database.lane_count > 1).then_some(2)
+        (self.database.lane_count > 1).then_some(self.parallel_settles)
     }
 
     async fn claim(&self, fence: &Fence, rows: &[(Position, RowVersion)]) -> Result<Vec<Uuid>, Fault> {

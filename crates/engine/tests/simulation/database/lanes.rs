@@ -115,6 +115,13 @@ impl Database {
         LaneOwnership { workers: workers.collect(), lanes: lanes.collect() }
     }
 
+    /// The worker that has the lease of the only Source with one reader.
+    pub fn reader_of_the_source(&self) -> String {
+        let tables = self.lock();
+        let (_, lanes) = tables.lanes.iter().find(|(scope, _)| scope.starts_with("reader ")).unwrap();
+        lanes[&0].0.clone().unwrap()
+    }
+
     pub fn take(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {
         let judged_at = self.takeover_time();
         let mut tables = self.lock();

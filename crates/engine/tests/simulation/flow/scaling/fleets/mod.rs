@@ -6,8 +6,10 @@
 //!
 //! "Longer" is measured against the longest wait in the same world before its first event.
 
+mod costs;
 mod peers;
 mod pod;
+mod rest;
 mod run;
 mod world;
 
@@ -34,6 +36,8 @@ const SEEDS: u64 = 60;
 const ROUND_TRIPS: u32 = 10;
 /// An owner that still reads older rows spends every other poll on them, and a poll has up to this many statements.
 const ROUND_TRIPS_OF_A_POLL: u32 = 5;
+/// A lane that still recovers from a kill is taken over as after a crash, instead of being given to its next owner.
+const ROUND_TRIPS_IN_RECOVERY: u32 = 10;
 /// After the lease of a killed worker has ended, its lanes have this long to recover.
 const RECOVERY: Duration = Duration::from_secs(3);
 
@@ -125,7 +129,9 @@ fn judge_history(world: &World, history: &History) -> Result<(), String> {
     }
     judge_repeats(history)?;
     let waits = waits(history)?;
-    let round_trips = ROUND_TRIPS + if world.waiting_rows > 0 { ROUND_TRIPS_OF_A_POLL } else { 0 };
+    let round_trips = ROUND_TRIPS
+        + if world.waiting_rows > 0 { ROUND_TRIPS_OF_A_POLL } else { 0 }
+        + if history.kills.is_empty() { 0 } else { ROUND_TRIPS_IN_RECOVERY };
     for is_received in [false, true] {
         let of_kind = || waits.iter().filter(|it| it.message.is_received == is_received);
         let usual = of_kind().filter(|it| it.span.end < history.first_event_at).map(Wait::length).max().unwrap();

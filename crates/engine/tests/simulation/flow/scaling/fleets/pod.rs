@@ -27,7 +27,14 @@ use super::{
     peers::{Attempt, Broker, Port},
     world::World,
 };
-use crate::{database::Database, faults::Weather, flow::SECOND, store::Line, worker::config, world::inbox::source};
+use crate::{
+    database::Database,
+    faults::Weather,
+    flow::{SECOND, scaling::pods::database_with_tenants},
+    store::Line,
+    worker::config,
+    world::inbox::source,
+};
 
 /// What the program leaves of the default `drainTimeout`.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(29_500);
@@ -39,6 +46,18 @@ pub struct Surroundings {
     pub database: Arc<Database>,
     pub broker: Arc<Broker>,
     pub attempts: Arc<Mutex<Vec<Attempt>>>,
+    /// The statements of all workers so far.
+    pub statements: Arc<Mutex<u32>>,
+}
+
+impl Surroundings {
+    /// Its database has the waiting rows of the world.
+    pub fn new(world: &World) -> Self {
+        let database = database_with_tenants();
+        database.commit((0..world.waiting_rows).map(|number| world.waiting_row(&database, number)).collect());
+        let world = Arc::new(world.clone());
+        Self { world, database, broker: Arc::default(), attempts: Arc::default(), statements: Arc::default() }
+    }
 }
 
 pub struct Pod {
@@ -50,12 +69,17 @@ pub struct Pod {
 
 impl Pod {
     pub fn start(around: &Surroundings, number: u64) -> Self {
-        let Surroundings { world, database, broker, attempts } = around.clone();
+        let Surroundings { world, database, broker, attempts, statements } = around.clone();
         let seed = world.seed * 1_000 + number * 10;
         let (weather, is_dead) = (Weather { lists_writers: true, ..Weather::CALM }, Arc::<AtomicBool>::default());
         let mut line = Line::new(database.clone(), weather, seed, Arc::default(), is_dead.clone(), Arc::default());
         line.set_round_trip(world.round_trip);
         line.forwards_directly = world.forwards_directly;
+        line.calls = statements;
+        line.parallel_settles = 256;
+        if world.notifies {
+            line.listen();
+        }
 
         let started = Instant::now();
         let port = Port { world: world.clone(), database, attempts, busy_until: Mutex::new(started) };
@@ -103,7 +127,7 @@ impl Pod {
 fn forwarding() -> forward::RelayConfig {
     forward::RelayConfig {
         poll_interval: SECOND / 10,
-        may_rest: false,
+        may_rest: true,
         batch_size: 100,
         max_crashes: 5,
         topics: HashMap::new(),

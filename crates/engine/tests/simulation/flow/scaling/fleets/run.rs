@@ -1,9 +1,6 @@
 //! Runs a fleet under steady traffic, and records what happens.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::time::Duration;
 
 use queuebox_core::{Lane, LaneSet, Uuid};
 use queuebox_engine::config::OutboxSettings;
@@ -19,7 +16,7 @@ use crate::{
     flow::{
         SECOND,
         receivers::TIMEOUT,
-        scaling::pods::{BROKEN, TENANTS, database_with_tenants},
+        scaling::pods::{BROKEN, TENANTS},
     },
     limits::row,
 };
@@ -173,15 +170,8 @@ impl Run {
 }
 
 pub async fn run(world: &World) -> History {
-    let database = database_with_tenants();
-    database.commit((0..world.waiting_rows).map(|number| world.waiting_row(&database, number)).collect());
-    let (world, attempts) = (Arc::new(world.clone()), Arc::<Mutex<Vec<Attempt>>>::default());
-    let around = Surroundings {
-        world: world.clone(),
-        database: database.clone(),
-        broker: Arc::default(),
-        attempts: attempts.clone(),
-    };
+    let around = Surroundings::new(world);
+    let (database, attempts) = (around.database.clone(), around.attempts.clone());
     let rng = StdRng::seed_from_u64(world.seed);
     let mut run = Run {
         around,

@@ -59,6 +59,8 @@ pub struct World {
     pub waiting: Waiting,
     pub waiting_rows: usize,
     pub forwards_directly: bool,
+    /// The database notifies workers, as PostgreSQL does.
+    pub notifies: bool,
     pub settings: Settings,
 }
 
@@ -88,6 +90,7 @@ impl World {
             },
             waiting_rows: pick(rng, &[0, 0, 20_000]),
             forwards_directly: rng.random_bool(0.5),
+            notifies: rng.random_bool(0.5),
             settings,
         }
     }
@@ -96,7 +99,7 @@ impl World {
     pub fn apply(&self, relay: &mut RelayConfig) {
         let plain = relay.destinations["east"].clone();
         self.settings.apply(relay);
-        relay.outbox = OutboxSettings::default();
+        relay.outbox = OutboxSettings { may_rest: true, ..OutboxSettings::default() };
         let mut slow = plain;
         slow.settings.max_in_flight = self.settings.max_in_flight;
         slow.settings.schedule = relay.destinations["east"].settings.schedule;
