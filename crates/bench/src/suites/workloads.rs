@@ -33,18 +33,13 @@ pub async fn receiver(aside: &Aside, seen: &Arc<Seen>, keys: u64) -> anyhow::Res
 
 /// Returns the workers at the beginning of the backlog that `inserts` make, and the clocks at that time.
 ///
-/// One worker starts on the filled table. Several share the lanes first, or the first one would have much of the backlog to itself.
+/// The workers share the lanes first, or the first one would have much of the backlog to itself.
 pub(super) async fn start_with_backlog(
     stage: &Stage<'_>,
     program: &Program<'_>,
     database: &Database,
     inserts: &[String],
 ) -> anyhow::Result<(Fleet, Spent)> {
-    if stage.options.workers == 1 {
-        database.fill_with("outbox", inserts).await?;
-        let spent = Spent { before: database.cost().await?, own: Some(Duration::ZERO) };
-        return Ok((program.run(1).await?, spent));
-    }
     let fleet = program.start(stage.options.workers, database).await?;
     database.fill_at_once(inserts).await?;
     let spent = Spent::begin_with(&fleet, database).await?;
