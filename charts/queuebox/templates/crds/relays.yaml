@@ -2363,8 +2363,8 @@ spec:
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       pollInterval:
                         description: |-
-                          Longest pause between two reads of an idle worker. Default 100ms, and up to 10s while the outbox is read every 2s,
-                          if the Relay has one worker and no Source has an initialDelay.
+                          Longest pause between two reads of an idle worker. Default 100ms, or 1s without a push Source. It grows to 10s
+                          while the outbox is read every 2s, if no Source has an initialDelay.
                         maxLength: 32
                         type: string
                         pattern: >-
