@@ -99,19 +99,19 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 		if isSnapshotConflict(err) && time.Since(row.claimed) >= w.options.Lease/3 {
 			return fmt.Errorf("%w (%s)", err, renewedMeanwhile)
 		}
-		return err
+		return w.conflicts.forgive(row.ID, err)
 	}
 	if mayGoOn() {
 		if err := w.takeNext(ctx, tx, row); err != nil {
 			return err
 		}
 	}
-	return tx.commit(ctx)
+	return w.conflicts.forgive(row.ID, tx.commit(ctx))
 }
 
 // isSnapshotConflict says whether PostgreSQL or MariaDB has refused a write because of a change after the transaction's snapshot.
 func isSnapshotConflict(err error) bool {
-	return sqlState(err) == "40001" || strings.Contains(err.Error(), "Error 1020")
+	return sqlState(err) == serializationFailure || strings.Contains(err.Error(), "Error 1020")
 }
 
 // runHandler calls the handler under its time limit. That also covers the check afterwards, which waits for a query that still runs.

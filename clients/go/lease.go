@@ -39,7 +39,7 @@ func (w *InboxWorker) keepRenewing(ctx context.Context, place *place) error {
 		}
 		begun = time.Now()
 		renewal, release := context.WithTimeout(ctx, interval)
-		err := w.change(renewal, w.db, "renew", row, nil)
+		err := w.changeAlone(renewal, "renew", row, nil)
 		release()
 		switch {
 		case ctx.Err() != nil || errors.Is(err, errLost):

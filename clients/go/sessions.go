@@ -28,7 +28,7 @@ type sessionName struct {
 // maxProbes bounds the attempts with which a worker finds out how it may name them. clients/sql/README.md has the rule.
 const maxProbes = 10
 
-var errRestart = errors.New("the attempt starts again, with another name for its transaction")
+var errRestart = errors.New("the attempt starts again, because the worker's own statement has failed it")
 
 // beginNamed begins the transaction of a handler, or with an empty row that of a claim.
 func (w *InboxWorker) beginNamed(ctx context.Context, level sql.IsolationLevel, row *claimedRow) (transaction, sessionName, error) {
@@ -167,11 +167,13 @@ func (w *InboxWorker) evict(ctx context.Context) error {
 
 func (w *InboxWorker) lostSessions(ctx context.Context) (sessions []string, err error) {
 	evict := w.statements["evict"][0]
-	err = w.db.query(ctx, func(row scanner) error {
+	arguments := evict.arguments(parameters{"source": w.options.Source, "lease_ms": w.options.Lease.Milliseconds()})
+	read := func(row scanner) error {
 		var session string
 		err := row.Scan(&session)
 		sessions = append(sessions, session)
 		return err
-	}, evict.text, evict.arguments(parameters{"source": w.options.Source, "lease_ms": w.options.Lease.Milliseconds()})...)
+	}
+	err = w.alone(ctx, func(on session) error { return on.query(ctx, read, evict.text, arguments...) })
 	return sessions, err
 }

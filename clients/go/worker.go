@@ -52,6 +52,8 @@ type InboxWorker struct {
 	avoidsSnapshot atomic.Bool
 	probes         atomic.Int64
 	uuids          atomic.Pointer[uuidLayout]
+	connections    connections
+	conflicts      conflicts
 }
 
 // NewInboxWorker checks the options. The driver of db is yours to choose.
@@ -199,7 +201,15 @@ func (w *InboxWorker) claim(ctx context.Context, file string, count int) ([]*cla
 		return w.claimOnSQLServer(ctx, given, claimed)
 	}
 	if len(claim) == 1 {
-		return query(ctx, w.db, claim[0], given, claimed)
+		var rows []*claimedRow
+		err := w.alone(ctx, func(on session) (err error) {
+			rows, err = query(ctx, on, claim[0], given, claimed)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		return rows, nil
 	}
 	tx, name, err := w.beginNamed(ctx, sql.LevelDefault, &claimedRow{})
 	if err != nil {
@@ -262,7 +272,7 @@ func (w *InboxWorker) settle(name string, row *claimedRow, more parameters) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), w.options.Lease)
 	defer cancel()
-	if err := w.change(ctx, w.db, name, row, more); errors.Is(err, errLost) {
+	if err := w.changeAlone(ctx, name, row, more); errors.Is(err, errLost) {
 		w.settle("forfeit", row, nil)
 	} else if err != nil {
 		w.options.Logger.Error("cannot write the state of a message, it is free again when its lease ends",

@@ -46,7 +46,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
     /// <summary>The call of the handler, which may outlast an aborted attempt.</summary>
     public Task Handler { get; private set; } = Task.CompletedTask;
 
-    /// <summary>Whether it was cancelled because the name of its transaction stood in the handler's way.</summary>
+    /// <summary>Whether it was cancelled because the worker's own statement was in the handler's way, or has met a conflict.</summary>
     public bool StartsAgain { get; private set; }
 
     /// <summary>Whether the message was running in so many crashes that it may end this process too.</summary>
@@ -141,6 +141,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
         var message = row.Message();
         var session = await table.OpenAsync(cancel).ConfigureAwait(false);
         var isAborted = false;
+        var isCompleting = false;
         try
         {
             await session.BeginAsync(cancel, options.Isolation).ConfigureAwait(false);
@@ -175,12 +176,23 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
             }
             // From here on the transaction itself holds the row.
             await renewing.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            isCompleting = true;
             if (!await CompleteAsync(session, cancel).ConfigureAwait(false))
             {
                 return (Outcome.Lost, null);
             }
             await transaction.CommitAsync(CancellationToken.None).ConfigureAwait(false);
             return (Outcome.Processed, null);
+        }
+        catch (DbException error) when (isCompleting)
+        {
+            // A conflict with the renewal would come back in each attempt.
+            StartsAgain = table.Dialect == Dialect.PostgreSql && advice == "" && table.Conflicts.Forgive(row, error);
+            if (!StartsAgain)
+            {
+                throw;
+            }
+            return (Outcome.Cancelled, null);
         }
         finally
         {
@@ -197,7 +209,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
         catch (DbException error) when (Stopwatch.GetElapsedTime(row.ClaimedAt) >= options.Lease / 3)
         {
             var isConflict = table.Dialect == Dialect.PostgreSql
-                ? error.SqlState == "40001"
+                ? error.SqlState == Conflicts.SerializationFailure
                 : error.Message.Contains("Record has changed", StringComparison.Ordinal);
             advice = isConflict ? $" ({RenewedMeanwhile})" : "";
             throw;

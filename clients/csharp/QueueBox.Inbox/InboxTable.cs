@@ -24,6 +24,8 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
 
     public Statements Statements => statements;
 
+    public Conflicts Conflicts { get; } = new();
+
     public Sessions Sessions => field ??= new(createConnection, this, options, new InboxLog(options));
 
     // DATEADD of SQL Server takes no larger type.

@@ -28,6 +28,10 @@ pub(crate) struct Place {
 }
 
 impl Place {
+    pub(crate) fn was_renewed(&self) -> bool {
+        *lock(&self.renewed_at) > self.claimed_at
+    }
+
     /// Counts the handler of this attempt until `ending` has finished.
     pub(crate) fn abandon(&self, ending: JoinHandle<()>) {
         self.activity.abandoned().push((self.row.id.clone(), ending));

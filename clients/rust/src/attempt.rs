@@ -15,7 +15,7 @@ use tokio::{
 use tracing::{Instrument, Span};
 
 use crate::{
-    BoxError, DeadLetter, HandlerResult, InboxWorker, Message, Tx,
+    BoxError, DeadLetter, Dialect, HandlerResult, InboxWorker, Message, Tx,
     activity::{Place, lock},
     database::{ClaimedMessage, InboxDatabase},
     redact::{describe_error, redact, redact_error},
@@ -44,6 +44,8 @@ enum Failure {
     Cancelled,
     /// The handler needs a transaction that no query has named.
     SetsTransaction,
+    /// The completion or the commit has met a serialization failure that costs no attempt.
+    Conflict,
     /// The handler has reached this time limit.
     TimedOut(Duration),
     Error(BoxError),
@@ -110,6 +112,10 @@ impl<D: InboxDatabase> InboxWorker<D> {
             }
             Failure::SetsTransaction => {
                 self.namings.learn(&self.source, true);
+                self.settle(row, Change::Release).await;
+                return Ok(());
+            }
+            Failure::Conflict => {
                 self.settle(row, Change::Release).await;
                 return Ok(());
             }
@@ -212,10 +218,19 @@ impl<D: InboxDatabase> InboxWorker<D> {
         match completed {
             Ok(true) => {}
             Ok(false) => return Err(Failure::Lost),
+            // A conflict with the renewal would come back in each attempt.
+            Err(error) if !place.was_renewed() && self.is_own_conflict(place, &error) => return Err(Failure::Conflict),
             Err(error) => return Err(Failure::of(with_advice(error, place), session, &mut tx).await),
         }
         drop(tx);
-        Ok(self.in_time(session.commit()).await?)
+        match self.in_time(session.commit()).await {
+            Err(error) if self.is_own_conflict(place, &error) => Err(Failure::Conflict),
+            outcome => Ok(outcome?),
+        }
+    }
+
+    fn is_own_conflict(&self, place: &Place, error: &BoxError) -> bool {
+        D::DIALECT == Dialect::PostgreSql && self.conflicts.forgive(&place.row.id, error)
     }
 
     /// Also right when the response to a commit was lost: the statements change nothing once the message is processed.
@@ -279,11 +294,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
 fn with_advice(error: BoxError, place: &Place) -> BoxError {
     let text = describe_error(&*error);
     let is_conflict = text.contains("due to concurrent update") || text.contains("Record has changed");
-    if is_conflict && *lock(&place.renewed_at) > place.claimed_at {
-        format!("{text} ({RENEWED})").into()
-    } else {
-        error
-    }
+    if is_conflict && place.was_renewed() { format!("{text} ({RENEWED})").into() } else { error }
 }
 
 struct AbortOnDrop(AbortHandle);

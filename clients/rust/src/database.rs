@@ -51,6 +51,12 @@ pub trait InboxDatabase: Send + Sync + 'static {
     /// Runs a statement in a transaction of its own and returns the number of changed rows.
     fn execute(&self, statement: Statement) -> impl Future<Output = Result<u64, BoxError>> + Send;
 
+    /// Says whether connections to PostgreSQL have a default above READ COMMITTED. The worker then lowers the level in the text of
+    /// its statements, so you must run those without values unprepared. With the default, they run at the connection's level.
+    fn has_strict_default(&self) -> impl Future<Output = Result<bool, BoxError>> + Send {
+        async { Ok(false) }
+    }
+
     /// Begins a transaction. On SQLite it must be `IMMEDIATE`.
     fn begin(&self) -> impl Future<Output = Result<Self::Transaction, BoxError>> + Send;
 

@@ -4,6 +4,8 @@
 mod activity;
 mod admission;
 mod attempt;
+mod conflicts;
+mod connections;
 mod database;
 mod error;
 mod health;

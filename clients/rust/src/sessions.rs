@@ -150,6 +150,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
     /// Ends the sessions of lost workers.
     pub(crate) async fn evict(&self) -> Result<(), BoxError> {
         let Some(evict) = D::DIALECT.evict(&self.inbox, &self.source, self.lease) else { return Ok(()) };
+        let evict = self.connections.alone(evict);
         for session in self.database.lost_sessions(evict.clone()).await? {
             if D::DIALECT == Dialect::MySql {
                 // Here the statement only lists them, and a session may have woken while it ran.

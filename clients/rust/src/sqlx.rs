@@ -1,24 +1,27 @@
 //! The databases of `sqlx`.
 
-use sqlx::{AssertSqlSafe, Row};
+use sqlx::{AssertSqlSafe, Execute, Executor, Row};
 
 use crate::{
     BoxError, Dialect, TestDatabase, Tx,
     database::{ClaimedMessage, InboxDatabase, Isolation, OutboxConnection, Statement, Value},
+    naming::IS_STRICT,
     redact::describe_error,
 };
 
+/// Makes what an executor takes. PostgreSQL gets a statement without values unprepared.
 macro_rules! query {
     ($database:ty, $statement:expr) => {{
         let Statement { sql, values } = $statement;
-        let mut query = sqlx::query::<$database>(AssertSqlSafe(sql));
+        let is_text = values.is_empty() && <sqlx::Pool<$database>>::DIALECT == Dialect::PostgreSql;
+        let mut query = sqlx::query::<$database>("");
         for value in values {
             query = match value {
                 Value::Text(text) => query.bind(text),
                 Value::Integer(number) => query.bind(number),
             };
         }
-        query
+        (AssertSqlSafe(sql), query.take_arguments()?.filter(|_| !is_text))
     }};
 }
 
@@ -113,7 +116,7 @@ async fn listen(pool: &sqlx::PgPool, source: &str, wake: &(dyn Fn() + Sync)) -> 
     // sends a harmless setting at the start. A pooler refuses it, drops it, or sets it later.
     let options = (*pool.connect_options()).clone().options([("cursor_tuple_fraction", "0.1")]);
     let own = PgPoolOptions::new().max_connections(1).connect_lazy_with(options);
-    let is_direct = match sqlx::Executor::fetch_optional(&own, IS_DIRECT).await {
+    let is_direct = match Executor::fetch_optional(&own, IS_DIRECT).await {
         Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(PROTOCOL_VIOLATION) => false,
         found => found?.is_some(),
     };
@@ -156,12 +159,12 @@ macro_rules! database {
                 if statements.len() > 1 {
                     let mut tx = self.begin_with(AssertSqlSafe(begin($dialect, None))).await?;
                     for statement in statements {
-                        rows = query!(sqlx::$database, statement).fetch_all(&mut *tx).await?;
+                        rows = tx.fetch_all(query!(sqlx::$database, statement)).await?;
                     }
                     tx.commit().await?;
                 } else {
                     for statement in statements {
-                        rows = query!(sqlx::$database, statement).fetch_all(self).await?;
+                        rows = self.fetch_all(query!(sqlx::$database, statement)).await?;
                     }
                 }
                 messages!(rows)
@@ -176,14 +179,14 @@ macro_rules! database {
                 let mut held = HeldConnection { connection: self.acquire().await?, is_clean: false };
                 let connection = &mut *held.connection;
                 // Galera has no named locks, which the first handler logs.
-                let is_named = sqlx::Executor::execute(&mut *connection, AssertSqlSafe(name)).await.is_ok();
-                sqlx::Executor::execute(&mut *connection, AssertSqlSafe(begin($dialect, None))).await?;
+                let is_named = Executor::execute(&mut *connection, AssertSqlSafe(name)).await.is_ok();
+                Executor::execute(&mut *connection, AssertSqlSafe(begin($dialect, None))).await?;
                 let mut rows = Vec::new();
                 for statement in statements {
-                    rows = query!(sqlx::$database, statement).fetch_all(&mut *connection).await?;
+                    rows = connection.fetch_all(query!(sqlx::$database, statement)).await?;
                 }
                 let end = if is_named { format!("COMMIT; {unname}") } else { "COMMIT".to_owned() };
-                sqlx::Executor::execute(connection, AssertSqlSafe(end)).await?;
+                Executor::execute(connection, AssertSqlSafe(end)).await?;
                 held.keep();
                 messages!(rows)
             }
@@ -193,23 +196,27 @@ macro_rules! database {
             }
 
             async fn run_script(&self, tx: &mut Self::Transaction, script: String) -> Result<bool, BoxError> {
-                sqlx::Executor::execute(&mut **tx, AssertSqlSafe(script)).await?;
+                Executor::execute(&mut **tx, AssertSqlSafe(script)).await?;
                 Ok(true)
             }
 
             async fn kill(&self, statement: Statement) -> Result<(), BoxError> {
                 let sql = AssertSqlSafe(statement.sql);
                 if let Ok(pooled) = tokio::time::timeout(POOL_PATIENCE, self.acquire()).await {
-                    sqlx::Executor::execute(&mut *pooled?, sql).await?;
+                    Executor::execute(&mut *pooled?, sql).await?;
                     return Ok(());
                 }
                 let mut own = sqlx::ConnectOptions::connect(&*self.connect_options()).await?;
-                sqlx::Executor::execute(&mut own, sql).await?;
+                Executor::execute(&mut own, sql).await?;
                 Ok(sqlx::Connection::close(own).await?)
             }
 
             async fn execute(&self, statement: Statement) -> Result<u64, BoxError> {
-                Ok(query!(sqlx::$database, statement).execute(self).await?.rows_affected())
+                Ok(Executor::execute(self, query!(sqlx::$database, statement)).await?.rows_affected())
+            }
+
+            async fn has_strict_default(&self) -> Result<bool, BoxError> {
+                Ok(Self::DIALECT == Dialect::PostgreSql && !self.fetch_all(IS_STRICT).await?.is_empty())
             }
 
             async fn begin(&self) -> Result<Self::Transaction, BoxError> {
@@ -227,21 +234,21 @@ macro_rules! database {
             ) -> Result<bool, BoxError> {
                 if Self::DIALECT == Dialect::PostgreSql {
                     let check = "SELECT 1 WHERE current_setting('queuebox.handler', true) = 'on'";
-                    return Ok(sqlx::Executor::fetch_optional(&mut **tx, check).await?.is_none());
+                    return Ok(Executor::fetch_optional(&mut **tx, check).await?.is_none());
                 }
                 if let (Dialect::MySql, Some(failure)) = (Self::DIALECT, failure) {
                     // The server knows the error of the last statement, also if the handler has replaced it by its own.
-                    let errors = sqlx::Executor::fetch_all(&mut **tx, "SHOW ERRORS").await.unwrap_or_default();
+                    let errors = Executor::fetch_all(&mut **tx, "SHOW ERRORS").await.unwrap_or_default();
                     let mut codes = errors.iter().filter_map(|row| row.try_get_unchecked::<i64, _>(1).ok());
                     if is_mysql_conflict(failure) || codes.any(|code| MYSQL_CONFLICTS.contains(&code)) {
                         return Ok(false);
                     }
                 }
-                match sqlx::Executor::execute(&mut **tx, "RELEASE SAVEPOINT queuebox_handler").await {
+                match Executor::execute(&mut **tx, "RELEASE SAVEPOINT queuebox_handler").await {
                     Ok(_) => Ok(false),
                     Err(sqlx::Error::Database(error)) if error.message().contains("queuebox_handler") => {
                         // sqlx still counts the transaction as open. Its rollback must find one, or the connection is useless.
-                        sqlx::Executor::execute(&mut **tx, "SAVEPOINT queuebox_handler").await?;
+                        Executor::execute(&mut **tx, "SAVEPOINT queuebox_handler").await?;
                         Ok(true)
                     }
                     Err(error) => Err(error.into()),
@@ -249,7 +256,7 @@ macro_rules! database {
             }
 
             async fn execute_in(&self, tx: &mut Self::Transaction, statement: Statement) -> Result<u64, BoxError> {
-                Ok(query!(sqlx::$database, statement).execute(&mut **tx).await?.rows_affected())
+                Ok(Executor::execute(&mut **tx, query!(sqlx::$database, statement)).await?.rows_affected())
             }
 
             $(async fn listen(&self, source: &str, wake: &(dyn Fn() + Sync)) -> Result<(), BoxError> {
@@ -261,11 +268,11 @@ macro_rules! database {
                     Dialect::PostgreSql => {
                         // After a query for the process id, a handler could not choose its isolation level.
                         let named = format!("application_name = 'queuebox handler {}'", uuid::Uuid::now_v7());
-                        sqlx::Executor::execute(&mut **tx, AssertSqlSafe(format!("SET LOCAL {named}"))).await?;
+                        Executor::execute(&mut **tx, AssertSqlSafe(format!("SET LOCAL {named}"))).await?;
                         format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {named}")
                     }
                     Dialect::MySql => {
-                        let row = sqlx::Executor::fetch_one(&mut **tx, "SELECT CAST(CONNECTION_ID() AS SIGNED)").await?;
+                        let row = Executor::fetch_one(&mut **tx, "SELECT CAST(CONNECTION_ID() AS SIGNED)").await?;
                         format!("KILL {}", row.try_get::<i64, _>(0)?)
                     }
                     Dialect::Sqlite => return Ok(None),
@@ -285,7 +292,7 @@ macro_rules! database {
         #[cfg(feature = $feature)]
         impl TestDatabase for sqlx::Pool<sqlx::$database> {
             async fn query_texts(&self, statement: Statement) -> Result<Vec<String>, BoxError> {
-                let rows = query!(sqlx::$database, statement).fetch_all(self).await?;
+                let rows = self.fetch_all(query!(sqlx::$database, statement)).await?;
                 rows.iter().map(|row| Ok(row.try_get(0)?)).collect()
             }
         }
@@ -295,7 +302,7 @@ macro_rules! database {
             const DIALECT: Dialect = $dialect;
 
             async fn execute(&mut self, statement: Statement) -> Result<(), BoxError> {
-                query!(sqlx::$database, statement).execute(self).await?;
+                Executor::execute(self, query!(sqlx::$database, statement)).await?;
                 Ok(())
             }
         }

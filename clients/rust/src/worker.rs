@@ -19,6 +19,8 @@ use crate::{
     BoxError, Dialect, HandlerResult, Health, InvalidOption, Message, Tx,
     activity::{Activity, lock},
     admission::QuietPeriod,
+    conflicts::Conflicts,
+    connections::Connections,
     database::{ClaimedMessage, InboxDatabase, Isolation, Statement},
     naming::Namings,
     pace::EmptyClaim,
@@ -67,6 +69,8 @@ pub struct InboxWorker<D> {
     pub(crate) handler_timeout: Option<Duration>,
     pub(crate) isolation: Option<Isolation>,
     pub(crate) namings: Arc<Namings>,
+    pub(crate) connections: Arc<Connections>,
+    pub(crate) conflicts: Arc<Conflicts>,
     pub(crate) span: fn(&Message) -> Span,
     health: Health,
 }
@@ -119,6 +123,8 @@ impl<D: InboxDatabase> InboxWorker<D> {
             handler_timeout: None,
             isolation: None,
             namings: Arc::default(),
+            connections: Arc::default(),
+            conflicts: Arc::default(),
             span: |_| Span::none(),
             health: Health::new(),
         }
@@ -406,7 +412,11 @@ impl<D: InboxDatabase> InboxWorker<D> {
             let [name, unname] = mysql_naming(&self.inbox, &self.source, "");
             return self.in_time(self.database.claim_named(statements, name, unname)).await;
         }
-        self.in_time(self.database.claim(statements)).await
+        let claiming = async {
+            self.connections.inspect(&self.database).await?;
+            self.database.claim(statements.into_iter().map(|it| self.connections.alone(it)).collect()).await
+        };
+        self.in_time(claiming).await.inspect_err(|_| self.connections.ask_again())
     }
 
     /// Changes a message, in this transaction or in one of its own. Says whether the message was still the worker's.
@@ -428,7 +438,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
     async fn update(&self, transaction: Option<&mut D::Transaction>, statement: Statement) -> Result<bool, BoxError> {
         let changed = match transaction {
             Some(transaction) => self.in_time(self.database.execute_in(transaction, statement)).await?,
-            None => self.in_time(self.database.execute(statement)).await?,
+            None => self.in_time(self.database.execute(self.connections.alone(statement))).await?,
         };
         Ok(changed > 0)
     }

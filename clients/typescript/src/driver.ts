@@ -3,7 +3,7 @@ import { untilEnded } from "./cancel.js";
 import type { Claim, InboxDatabase, Parameters } from "./database.js";
 import type { Gate } from "./gate.js";
 import { guard } from "./guard.js";
-import type { IsolationLevel } from "./isolation.js";
+import { type IsolationLevel, limitIdleTime, OwnLevel } from "./isolation.js";
 import type { Listen } from "./listen.js";
 import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
 import { QueryCanceller } from "./queries.js";
@@ -41,6 +41,25 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
   const execute = (session: Session, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change((name, given) => session.execute(...bind(statements[name], given)), statement, parameters, timeoutMs);
 
+  const ownLevel = new OwnLevel();
+  /** Runs statements of the worker outside of a handler's transaction. */
+  const alone = <Result>(timeoutMs: number, work: (session: Session) => Promise<Result>): Promise<Result> => {
+    if (dialect !== "postgresql") return work(driver.pool);
+    return ownLevel.run(driver.pool, async (isStrict) => {
+      if (!isStrict) return work(driver.pool);
+      let result: Result | undefined;
+      const inside = async (tx: Tx): Promise<void> => {
+        const session = driver.session(tx);
+        await session.execute(limitIdleTime(timeoutMs), []);
+        result = await work(session);
+      };
+      await driver.transaction(inside, timeoutMs, "read committed");
+      return result as Result;
+    });
+  };
+  const executeAlone = (statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
+    alone(timeoutMs, (session) => execute(session, statement, parameters, timeoutMs));
+
   const namedTransaction = (owner: Owner | undefined, work: (tx: Tx) => Promise<void>, timeoutMs: number, level: IsolationLevel | undefined = usualLevel) => {
     if (dialect !== "mysql" || !owner || !driver.reserve) return driver.transaction(work, timeoutMs, level);
     return driver.reserve(async (session, transaction) => {
@@ -64,7 +83,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
     const read = (session: Session): Promise<Row[]> => session.query(...bind(last, { ...parameters, own }));
     let rows: Row[] = [];
     if (steps.length === 0) {
-      rows = await read(driver.pool).catch((error: unknown) => (mentions(error, TOOK_OWN) ? [] : Promise.reject(error)));
+      rows = await alone(timeoutMs, read).catch((error: unknown) => (mentions(error, TOOK_OWN) ? [] : Promise.reject(error)));
     } else {
       const inSteps = async (tx: Tx): Promise<void> => {
         const session = driver.session(tx);
@@ -87,15 +106,15 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
     claim(parameters, timeoutMs, hasBacklog?: boolean) {
       const claiming = claim(parameters, timeoutMs, hasBacklog);
       const release = ({ id, claim_token }: Row): Promise<number> =>
-        execute(driver.pool, "release", { id: String(id), token: String(claim_token) }, timeoutMs);
+        executeAlone("release", { id: String(id), token: String(claim_token) }, timeoutMs);
       return inTime(claiming, timeoutMs).catch((error: unknown) => {
         // A claim that still waits for the pool cannot be withdrawn, and its messages would count as crashed.
         claiming.then((rows) => Promise.all(rows.map(release))).catch(() => {});
         throw error;
       });
     },
-    execute: (statement, parameters, timeoutMs) => inTime(execute(driver.pool, statement, parameters, timeoutMs), timeoutMs),
-    evict: (parameters, timeoutMs) => inTime(evict(driver.pool, statements, parameters), timeoutMs),
+    execute: (statement, parameters, timeoutMs) => inTime(executeAlone(statement, parameters, timeoutMs), timeoutMs),
+    evict: (parameters, timeoutMs) => inTime(alone(timeoutMs, (session) => evict(session, statements, parameters)), timeoutMs),
 
     transaction(work, cancelled, timeoutMs, claimed) {
       const ending = new AbortController();

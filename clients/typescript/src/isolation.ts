@@ -1,6 +1,6 @@
 import type { Claim } from "./database.js";
 import { describeError } from "./redact.js";
-import { causes, mentions, property } from "./session.js";
+import { causes, mentions, property, type Session } from "./session.js";
 
 export const ISOLATION_LEVELS = ["read committed", "repeatable read", "serializable"] as const;
 export type IsolationLevel = (typeof ISOLATION_LEVELS)[number];
@@ -49,5 +49,44 @@ export class Naming {
     if (!choosesLevel || this.#avoidsSnapshot) return;
     this.#avoidsSnapshot = true;
     this.#log("a handler or its connection may choose the isolation level, so each attempt gets its own application_name; set the option isolation instead");
+  }
+}
+
+/** Knows whether the worker's own statements on PostgreSQL need a transaction to run at READ COMMITTED, which costs round trips. */
+export class OwnLevel {
+  #isStrict: boolean | undefined;
+
+  /** Tells `work` whether the connections have a higher default. It asks the server at first, and after a failure. */
+  async run<Result>(session: Session, work: (isStrict: boolean) => Promise<Result>): Promise<Result> {
+    try {
+      this.#isStrict ??= (await session.query("SELECT 1 WHERE current_setting('transaction_isolation') <> 'read committed'", [])).length > 0;
+      return await work(this.#isStrict);
+    } catch (error) {
+      if (!this.#isStrict) this.#isStrict = undefined;
+      throw error;
+    }
+  }
+}
+
+/** The worker's own transactions lock messages too. With this setting, PostgreSQL ends those of a lost node. */
+export function limitIdleTime(timeoutMs: number): string {
+  return `SET LOCAL idle_in_transaction_session_timeout = ${Math.ceil(timeoutMs)}`;
+}
+
+const FREE_CONFLICTS = 10;
+const REMEMBERED_MESSAGES = 1000;
+
+/** Counts each message's serialization failures after its handler. clients/sql/README.md has the rule. */
+export class Conflicts {
+  readonly #counts = new Map<string, number>();
+
+  /** Says whether this failure of the completion or the commit costs no attempt. */
+  forgive(id: string, failure: unknown): boolean {
+    // Prisma has a code and a name of its own for it.
+    if (!mentions(failure, /\b(40001|P2034|TransactionWriteConflict)\b/)) return false;
+    if (this.#counts.size >= REMEMBERED_MESSAGES) this.#counts.clear();
+    const count = (this.#counts.get(id) ?? 0) + 1;
+    this.#counts.set(id, count);
+    return count <= FREE_CONFLICTS;
   }
 }

@@ -2,7 +2,7 @@ import { endInServer, untilEnded } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
 import { gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
-import type { IsolationLevel } from "./isolation.js";
+import { type IsolationLevel, limitIdleTime, OwnLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
 import { queryPrepared } from "./prepared.js";
 import { numberParameters, type Row, rawSession, type Value } from "./session.js";
@@ -40,25 +40,40 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
   const execute = (on: Pick<PgPool, "query">, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change(async (name, given) => (await on.query(query(statements[name], given, timeoutMs))).rowCount, statement, parameters, timeoutMs);
 
-  let emptyClaims = IDLE_CLAIMS;
-  const claim = async (parameters: Parameters, timeoutMs: number, hasBacklog?: boolean): Promise<Row[]> => {
-    const checkTime = deadline(timeoutMs);
+  const level = new OwnLevel();
+  /** Runs statements of the worker outside of a handler's transaction. */
+  const alone = async <Result>(timeoutMs: number, work: (client: Pick<PgPool, "query">) => Promise<Result>): Promise<Result> => {
     const client = await pool.connect();
     client.on("error", ignore);
+    const atReadCommitted = async (isStrict: boolean): Promise<Result> => {
+      if (!isStrict) return work(client);
+      await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED; ${limitIdleTime(timeoutMs)}`);
+      const result = await work(client);
+      await client.query("COMMIT");
+      return result;
+    };
     try {
-      checkTime();
-      const asked = query(hasBacklog ? statements.take : statements.claim, parameters, NO_TIMEOUT_MS);
-      const claiming = emptyClaims < IDLE_CLAIMS ? queryPrepared(client, asked, checkTime) : client.query(asked);
-      const { rows } = await inTime<{ rows: Row[] }>(claiming, timeoutMs);
-      emptyClaims = rows.length === 0 ? emptyClaims + 1 : 0;
+      const result = await inTime(level.run(rawSession("postgresql", (sql) => client.query(sql)), atReadCommitted), timeoutMs);
       client.release();
-      return rows;
+      return result;
     } catch (error) {
       client.release(true);
       throw error;
     } finally {
       client.off("error", ignore);
     }
+  };
+
+  let emptyClaims = IDLE_CLAIMS;
+  const claim = (parameters: Parameters, timeoutMs: number, hasBacklog?: boolean): Promise<Row[]> => {
+    const checkTime = deadline(timeoutMs);
+    return alone(timeoutMs, async (client) => {
+      checkTime();
+      const asked = query(hasBacklog ? statements.take : statements.claim, parameters, NO_TIMEOUT_MS);
+      const { rows } = await (emptyClaims < IDLE_CLAIMS ? queryPrepared(client, asked, checkTime) : client.query(asked));
+      emptyClaims = rows.length === 0 ? emptyClaims + 1 : 0;
+      return rows;
+    });
   };
 
   const transaction: InboxDatabase<Tx>["transaction"] = async (work, signal, timeoutMs, claimed) => {
@@ -98,9 +113,9 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
     withIsolation: (level) => inbox(pool, schema, level),
     listen: listenBeside(pool),
     claim,
-    execute: (statement, parameters, timeoutMs) => execute(pool, statement, parameters, timeoutMs),
+    execute: (statement, parameters, timeoutMs) => alone(timeoutMs, (client) => execute(client, statement, parameters, timeoutMs)),
     evict: async (parameters, timeoutMs) =>
-      (await pool.query(query(statements.evict, parameters, timeoutMs))).rows.map((row: Row) => Number(row.session)),
+      (await alone(timeoutMs, (client) => client.query(query(statements.evict, parameters, timeoutMs)))).rows.map((row: Row) => Number(row.session)),
     transaction: (work, signal, timeoutMs, claimed) => untilEnded(transaction(work, signal, timeoutMs, claimed), signal),
   };
 }

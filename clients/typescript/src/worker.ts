@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Claim, InboxDatabase, Parameters, Statement } from "./database.js";
 import { TransactionEndedError } from "./guard.js";
-import { EarlySnapshotError, ISOLATION_LEVELS, type IsolationLevel, Naming, RENEWAL_ADVICE, SERIALIZATION_FAILURE } from "./isolation.js";
+import { Conflicts, EarlySnapshotError, ISOLATION_LEVELS, type IsolationLevel, Naming, RENEWAL_ADVICE, SERIALIZATION_FAILURE } from "./isolation.js";
 import { Lease } from "./lease.js";
 import { keepListening } from "./listen.js";
 import { untraced } from "./opentelemetry.js";
@@ -118,6 +118,7 @@ export class InboxWorker<Tx> {
   /** The health check of each call that is running. */
   readonly #checks = new Set<() => string | undefined>();
   readonly #naming = new Naming((line) => this.#log(line));
+  readonly #conflicts = new Conflicts();
 
   constructor(database: InboxDatabase<Tx>, options: InboxOptions) {
     const { schema, isolation } = options;
@@ -306,6 +307,7 @@ export class InboxWorker<Tx> {
     const warn: Claim["warn"] = (text, error) => this.#log(`message ${row.id}: ${text}: ${describeError(error)}`);
     const claim = { source, id: row.id, token: row.claim_token, warn, ...this.#naming.next(isolation) };
     let advice = "";
+    let isCompleting = false;
     let timer: NodeJS.Timeout | undefined;
     const timeOut = (limitMs: number): void => {
       // An application's own `InboxDatabase` may wait for the handler. Then the end of the lease frees the message.
@@ -328,6 +330,7 @@ export class InboxWorker<Tx> {
         signal.throwIfAborted();
         // From here on the transaction itself holds the row.
         lease.stopRenewing();
+        isCompleting = true;
         try {
           if ((await complete({ id: row.id, token: row.claim_token })) === 0) cancel.abort(LOST);
         } catch (error) {
@@ -347,6 +350,8 @@ export class InboxWorker<Tx> {
         this.#naming.learn(true);
         return this.#settle("release", row);
       }
+      // A conflict with the renewal would come back in each attempt.
+      if (isCompleting && !advice && this.#conflicts.forgive(row.id, error)) return this.#settle("release", row);
       due?.errors.push(error);
       if (signal.reason === LOST) {
         this.#log(`message ${row.id}: ${LOST.message}; nothing of this attempt was saved`);

@@ -34,8 +34,8 @@ export interface Options {
   /** It connects through a pooler, and so prepares no statements. */
   pooled?: boolean;
   isolation?: "read committed" | "repeatable read" | "serializable";
-  /** Only in Java and Python: the handler runs in a transaction of this framework. */
-  framework?: "spring" | "django" | "sqlalchemy";
+  /** Only in Go, Java and Python: the handler runs in a transaction of this framework or driver. */
+  framework?: "pgx" | "spring" | "django" | "sqlalchemy" | "async-sqlalchemy" | "psycopg";
 }
 
 export interface Step {
@@ -262,7 +262,7 @@ export function testEach(
 /** Declares a test on PostgreSQL for each of these frameworks. */
 export function testFrameworks(name: string, frameworks: Required<Options>["framework"][], body: Parameters<typeof testEach>[2]): void {
   for (const framework of env.QUEUEBOX_TEST_ONCE ? [] : frameworks) {
-    const language = framework === "spring" ? "java" : "python";
+    const language = framework === "spring" ? "java" : framework === "pgx" ? "go" : "python";
     test(`${name} (${language}, postgresql, ${framework})`, (t) =>
       run(t, "postgresql", ({ database, processes }) =>
         body({ database, processes, language, start: (options) => processes.start(language, database, { ...options, framework }) }),

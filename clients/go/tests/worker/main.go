@@ -37,7 +37,7 @@ func main() {
 	var given struct {
 		queuebox.Options
 		PollIntervalMs, LeaseMs, ShutdownGraceMs, HandlerTimeoutMs int64
-		Isolation                                                  string
+		Isolation, Framework                                       string
 		HandleDue, Trace, Pooled                                   bool
 	}
 	if err := json.Unmarshal([]byte(os.Args[3]), &given); err != nil {
@@ -66,16 +66,18 @@ func main() {
 	case "mysql":
 		driver, name = "mysql", "root@unix("+os.Getenv("QUEUEBOX_TEST_MYSQL_SOCKET")+")/"+address
 	}
-	db, err := sql.Open(driver, name)
-	if err != nil {
-		log.Fatal(err)
+	h := handler{options, make(chan struct{})}
+	var worker consumer
+	var err error
+	if given.Framework == "pgx" {
+		worker, err = onPgx(name, h)
+	} else {
+		worker, err = onSQL(driver, name, h)
 	}
-	worker, err := queuebox.NewInboxWorker(db, options)
 	if err != nil {
 		log.Fatal(err)
 	}
 
-	h := handler{options, make(chan struct{})}
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		defer stop()
@@ -84,24 +86,24 @@ func main() {
 			case "go":
 				close(h.goOn)
 			case "health":
-				log.Print("health: ", cmp.Or(worker.Problem(), errors.New("ok")))
+				log.Print("health: ", cmp.Or(worker.problem(), errors.New("ok")))
 			default:
 				stop()
 			}
 		}
 	}()
 	if given.HandleDue {
-		if processed, err := worker.HandleDue(ctx, h.handle); err != nil {
+		if processed, err := worker.handleDue(ctx); err != nil {
 			log.Print("due failed: ", err)
 		} else {
 			log.Print("due processed: ", processed)
 		}
-	} else if err := worker.Run(ctx, h.handle); err != nil {
+	} else if err := worker.run(ctx); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func (h handler) handle(ctx context.Context, message queuebox.Message, tx *sql.Tx) error {
+func (h handler) handle(ctx context.Context, message queuebox.Message, tx queuebox.Execer) error {
 	report("begin", message)
 	if parent := ctx.Value(tracer{}); parent != nil {
 		log.Print("in trace ", parent)
@@ -128,7 +130,7 @@ func (h handler) handle(ctx context.Context, message queuebox.Message, tx *sql.T
 	return nil
 }
 
-func (h handler) take(ctx context.Context, s step, message queuebox.Message, tx *sql.Tx) (err error) {
+func (h handler) take(ctx context.Context, s step, message queuebox.Message, tx queuebox.Execer) (err error) {
 	switch s.Do {
 	case "ignore":
 		_, _ = tx.ExecContext(ctx, s.Text)
@@ -164,7 +166,7 @@ func (h handler) take(ctx context.Context, s step, message queuebox.Message, tx 
 	return err
 }
 
-func (h handler) callLate(text string, message queuebox.Message, tx *sql.Tx) {
+func (h handler) callLate(text string, message queuebox.Message, tx queuebox.Execer) {
 	<-h.goOn
 	failed := 0
 	for _, s := range []step{{Do: "sql", Text: text}, {Do: "publish", Text: "late"}} {

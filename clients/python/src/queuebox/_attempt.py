@@ -12,6 +12,7 @@ from typing import Any
 from ._database import Row, Transaction, result_of
 from ._errors import AttemptError, DeadLetterError, LostError, RestartError, StoppedError, causes
 from ._inbox import Inbox, claim_of
+from ._isolation import SERIALIZATION_FAILURE
 from ._lease import Lease
 from ._mark import (
     EndedError,
@@ -56,6 +57,7 @@ class Attempt:
         self._mysql_session = 0
         self._time_limit: asyncio.TimerHandle | None = None
         self._is_in_handler = False
+        self._is_completing = False
         self._hint = ""
         # The lock decides whether the attempt is cancelled or ends by itself.
         self._lock = threading.Lock()
@@ -94,9 +96,17 @@ class Attempt:
         elif isinstance(failure, RestartError):
             self._learn(chooses_level=True)
             await self._inbox.settle("release", self.row)
+        elif self._is_own_conflict(failure):
+            failure = RestartError("the completion has met a serialization failure")
+            await self._inbox.settle("release", self.row)
         elif failure is not None:
             await self._fail(failure)
         return failure
+
+    def _is_own_conflict(self, failure: BaseException | None) -> bool:
+        # A conflict with the renewal would come back in each attempt.
+        may_be_free = self._is_completing and not self._hint and self._inbox.dialect == "postgresql"
+        return may_be_free and self._inbox.conflicts.forgive(str(self.row["id"]), failure)
 
     @property
     def committed_at(self) -> float | None:
@@ -161,10 +171,11 @@ class Attempt:
         tx.committed_at = time.monotonic()
 
     async def _complete(self, tx: Transaction[Any]) -> None:
+        self._is_completing = True
         try:
             await self._inbox.change(tx, "complete", self.row)
         except Exception as error:
-            has_changed = any(mysql_code(it) == 1020 or sqlstate(it) == "40001" for it in causes(error))
+            has_changed = any(mysql_code(it) == 1020 or sqlstate(it) == SERIALIZATION_FAILURE for it in causes(error))
             if has_changed and self.lease and self.lease.was_renewed():
                 self._hint = RENEWED
             raise

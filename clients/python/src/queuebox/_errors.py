@@ -28,7 +28,7 @@ class StoppedError(AttemptError):
 
 
 class RestartError(AttemptError):
-    """The worker's own query has taken a snapshot that is in the handler's way. That counts as no attempt."""
+    """The worker's own statement was in the handler's way, or has met a conflict. That counts as no attempt."""
 
 
 def refuse_late_call(*_: object, **__: object) -> NoReturn:

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 from ._database import Adapter, Result, Row, Transaction
 from ._errors import LostError, causes, describe, log
+from ._isolation import Conflicts, OwnLevel
 from ._mark import Naming, mysql_code
 from ._options import Options
 from ._sql import LIMIT_IDLE_TIME, statements
@@ -29,6 +30,8 @@ class Inbox:
         self.adapter, self.options, self.threads = adapter, options, threads
         self.naming = naming
         self.dialect = adapter.dialect
+        self.conflicts = Conflicts()
+        self._level = OwnLevel(lambda text: self.report(WARNING, text, None))
         # Claims and renewals take turns, so they need only one connection.
         self._spare_connection = asyncio.Lock()
         self._has_warned_of_name = False
@@ -66,7 +69,7 @@ class Inbox:
 
         async def run() -> T:
             async with self.adapter.begin() as tx:
-                await self.prepare(tx)
+                await (self._level.apply(tx) if self.dialect == "postgresql" else self.prepare(tx))
                 result = await work(tx)
                 if time.monotonic() > deadline:
                     raise TimeoutError(late)
@@ -82,6 +85,9 @@ class Inbox:
             if not running.done():
                 raise TimeoutError(late)
             return running.result()
+        except Exception:
+            self._level.ask_again()
+            raise
         finally:
             running.cancel()
 

@@ -40,6 +40,7 @@ final class Attempt {
     private final AtomicBoolean isHookReported = new AtomicBoolean();
     private Runnable removeName = () -> { };
     private Throwable rollbackCause;
+    private boolean isCompleting;
     private volatile String hint = "";
     private volatile boolean isGraceOver;
 
@@ -121,7 +122,7 @@ final class Attempt {
             failure = error.getCause();
             isCommitted = true;
         } catch (Exception | Error error) {
-            failure = error;
+            failure = isOwnConflict(error) ? new AttemptException(Kind.RESTARTED, "the completion has met a conflict", error) : error;
         }
         boolean writesOutcome = !hasOutcome.getAndSet(true);
         endCancellation();
@@ -140,6 +141,11 @@ final class Attempt {
                 ended.complete(failure);
             }
         }
+    }
+
+    private boolean isOwnConflict(Throwable failure) {
+        // A conflict with the renewal would come back in each attempt.
+        return isCompleting && hint.isEmpty() && inbox.dialect == Dialect.POSTGRESQL && inbox.conflicts.forgive(row, failure);
     }
 
     private void endSpan(Consumer<String> end, Throwable failure) {
@@ -217,13 +223,15 @@ final class Attempt {
     }
 
     private void complete(Connection tx) throws SQLException {
+        isCompleting = true;
         try {
             if (!inbox.change(tx, "complete", row, Map.of())) {
                 throw Lease.takenOver();
             }
         } catch (SQLException error) {
             long millis = TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - row.claimedNanos());
-            boolean hasChanged = inbox.dialect == Dialect.POSTGRESQL ? "40001".equals(error.getSQLState()) : error.getErrorCode() == 1020;
+            boolean hasChanged = inbox.dialect == Dialect.POSTGRESQL
+                    ? Conflicts.SERIALIZATION_FAILURE.equals(error.getSQLState()) : error.getErrorCode() == 1020;
             if (hasChanged && millis >= row.leaseMillis() / 3) {
                 hint = RENEWED;
                 lengthenLease(millis);

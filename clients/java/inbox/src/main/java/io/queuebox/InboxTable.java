@@ -23,6 +23,7 @@ final class InboxTable {
     final Options options;
     final Failures failures;
     final Sessions sessions = new Sessions(this);
+    final Conflicts conflicts = new Conflicts();
     /** The lease of new claims. */
     final AtomicInteger leaseMillis;
     /** It is known from the first connection on, since a worker may start while its database is down. */
@@ -125,14 +126,14 @@ final class InboxTable {
         var values = values(Map.of("lease_ms", lease, "batch", count, "cand_limit", Math.min(Math.max(3 * count, 50), 500)));
         var claimed = new ArrayList<ClaimedRow>();
         for (var parts = statements(file).iterator(); parts.hasNext();) {
-            var sql = parts.next();
+            var sql = parts.next().on(dialect, connection);
             try (var statement = connection.prepareStatement(sql.text())) {
                 sql.bind(statement, values);
                 if (parts.hasNext()) {
                     statement.execute();
                     continue;
                 }
-                for (var rows = statement.executeQuery(); rows.next();) {
+                for (var rows = sql.query(statement); rows.next();) {
                     claimed.add(ClaimedRow.read(dialect, rows, begun, lease));
                 }
                 if (dialect == Dialect.SQLSERVER) {
@@ -158,11 +159,11 @@ final class InboxTable {
 
     /** Runs a statement, and says whether it has changed a row. */
     boolean update(Connection connection, String name, Map<String, Object> more) throws SQLException {
-        var sql = statements(name).get(0);
+        var sql = statements(name).get(0).on(dialect, connection);
         try (var statement = connection.prepareStatement(sql.text())) {
             sql.bind(statement, values(more));
             if (dialect != Dialect.SQLSERVER) {
-                return statement.executeUpdate() > 0;
+                return sql.update(statement) > 0;
             }
             var count = statement.executeQuery();
             return count.next() && count.getInt(1) > 0;
@@ -172,10 +173,10 @@ final class InboxTable {
     /** Runs a statement, and returns its first column. */
     List<String> query(Connection connection, String name, Map<String, Object> more) throws SQLException {
         var column = new ArrayList<String>();
-        var sql = statements(name).get(0);
+        var sql = statements(name).get(0).on(dialect, connection);
         try (var statement = connection.prepareStatement(sql.text())) {
             sql.bind(statement, values(more));
-            for (var rows = statement.executeQuery(); rows.next();) {
+            for (var rows = sql.query(statement); rows.next();) {
                 column.add(rows.getString(1));
             }
         }

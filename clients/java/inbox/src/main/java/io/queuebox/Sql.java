@@ -5,6 +5,7 @@ import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Types;
 import java.util.Arrays;
@@ -18,6 +19,8 @@ import java.util.stream.Collectors;
 /** One of the statements that all client libraries share, with the names of its parameters in their order. */
 record Sql(String text, List<String> names) {
     private static final Pattern PARAMETER = Pattern.compile("(?<!:):([a-z_]+)");
+    /** It shares a round trip and a transaction with the next statement. SET TRANSACTION would cause a warning there. */
+    private static final String READ_COMMITTED = "SET transaction_isolation = 'read committed';\n";
 
     /** Returns the statements of a file. On MySQL a claim has several. */
     static List<Sql> read(Dialect dialect, String schema, String name) {
@@ -62,6 +65,25 @@ record Sql(String text, List<String> names) {
             var rows = statement.execute() ? statement.getResultSet() : null;
             return rows != null && rows.next() ? rows.getString(1) : null;
         }
+    }
+
+    /** Adds the level READ COMMITTED if the statement is a transaction of its own on PostgreSQL. */
+    Sql on(Dialect dialect, Connection connection) throws SQLException {
+        return dialect == Dialect.POSTGRESQL && connection.getAutoCommit() ? new Sql(READ_COMMITTED + text, names) : this;
+    }
+
+    ResultSet query(PreparedStatement statement) throws SQLException {
+        return text.startsWith(READ_COMMITTED) ? executePastLevel(statement).getResultSet() : statement.executeQuery();
+    }
+
+    int update(PreparedStatement statement) throws SQLException {
+        return text.startsWith(READ_COMMITTED) ? executePastLevel(statement).getUpdateCount() : statement.executeUpdate();
+    }
+
+    private static PreparedStatement executePastLevel(PreparedStatement statement) throws SQLException {
+        statement.execute();
+        statement.getMoreResults();
+        return statement;
     }
 
     void bind(PreparedStatement statement, Map<String, Object> values) throws SQLException {
