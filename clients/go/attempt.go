@@ -37,6 +37,7 @@ func (w *InboxWorker) handle(ctx context.Context, place *place, handler anyHandl
 		w.settle("release", row, nil)
 	default:
 		w.fail(row, err)
+		w.adviseOnPooler(err)
 	}
 	return err
 }
@@ -88,21 +89,21 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 	}
 	if name.isProbe {
 		var level string
-		if err := tx.query(ctx, func(row scanner) error { return row.Scan(&level) }, "SELECT current_setting('transaction_isolation')"); err != nil {
+		if err := w.own(tx).query(ctx, func(row scanner) error { return row.Scan(&level) }, "SELECT current_setting('transaction_isolation')"); err != nil {
 			return err
 		}
 		w.learn(level != "read committed")
 	}
 	// From here on the transaction itself holds the row.
 	a.stopRenewing()
-	if err := w.change(ctx, tx, "complete", row, nil); err != nil {
+	if err := w.change(ctx, w.own(tx), "complete", row, nil); err != nil {
 		if isSnapshotConflict(err) && time.Since(row.claimed) >= w.options.Lease/3 {
 			return fmt.Errorf("%w (%s)", err, renewedMeanwhile)
 		}
 		return w.conflicts.forgive(row.ID, err)
 	}
 	if mayGoOn() {
-		if err := w.takeNext(ctx, tx, row); err != nil {
+		if err := w.takeNext(ctx, w.own(tx), row); err != nil {
 			return err
 		}
 	}
@@ -127,7 +128,7 @@ func (a attempt) runHandler(ctx context.Context, handler anyHandler, message Mes
 		defer timer.Stop()
 	}
 	mayRestart := name.hasSnapshot && options.Isolation == sql.LevelDefault
-	return guard(ctx, options.Dialect, tx, mayRestart, func() error {
+	return guard(ctx, options.Dialect, a.worker.own(tx), mayRestart, func() error {
 		return recovering(func() error { return handler(ctx, message, tx) })
 	})
 }

@@ -45,6 +45,8 @@ type transaction interface {
 	session
 	// execAll runs statements of PostgreSQL that have no parameters, in one round trip if the driver can.
 	execAll(ctx context.Context, texts ...string) error
+	// withDriver shows the driver's connection of database/sql, or the pgx.Tx.
+	withDriver(look func(driver any))
 	commit(ctx context.Context) error
 	// close rolls back unless there was a commit. The connection returns to the pool only if the statement last is empty or succeeds.
 	close(ctx context.Context, last string)
@@ -133,13 +135,19 @@ type sqlTransaction struct {
 	cancel  context.CancelFunc
 }
 
-func (t sqlTransaction) execAll(ctx context.Context, texts ...string) error {
+func (t sqlTransaction) withDriver(look func(any)) {
 	_ = t.conn.Raw(func(conn any) error {
+		look(conn)
+		return nil
+	})
+}
+
+func (t sqlTransaction) execAll(ctx context.Context, texts ...string) error {
+	t.withDriver(func(conn any) {
 		// Other drivers prepare every text, which must then be one statement.
 		if _, ok := conn.(driver.ExecerContext); ok {
 			texts = []string{strings.Join(texts, "; ")}
 		}
-		return nil
 	})
 	for _, text := range texts {
 		if _, err := t.tx.ExecContext(ctx, text); err != nil {

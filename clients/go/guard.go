@@ -22,7 +22,7 @@ var (
 
 // guard runs work. If the transaction has ended by then, the error is a dead letter that says so. With mayRestart, it is
 // errRestart if work hides the error of a statement, which may have been SET TRANSACTION.
-func guard(ctx context.Context, dialect Dialect, tx transaction, mayRestart bool, work func() error) error {
+func guard(ctx context.Context, dialect Dialect, tx session, mayRestart bool, work func() error) error {
 	isOpen, err := mark(ctx, dialect, tx)
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func guard(ctx context.Context, dialect Dialect, tx transaction, mayRestart bool
 	return DeadLetter(errEnded)
 }
 
-func mark(ctx context.Context, dialect Dialect, tx transaction) (isOpen func() (bool, error), err error) {
+func mark(ctx context.Context, dialect Dialect, tx session) (isOpen func() (bool, error), err error) {
 	value := func(query string) (string, error) {
 		var text sql.NullString
 		err := tx.query(ctx, func(row scanner) error { return row.Scan(&text) }, query)
@@ -94,7 +94,7 @@ func rollsBack(dialect Dialect, err error) bool {
 }
 
 // endsWithConflict asks MySQL for the error of the last statement, since a handler may have replaced it by one of its own.
-func endsWithConflict(ctx context.Context, tx transaction) (found bool) {
+func endsWithConflict(ctx context.Context, tx session) (found bool) {
 	err := tx.query(ctx, func(row scanner) error {
 		var level, code, text string
 		err := row.Scan(&level, &code, &text)

@@ -29,7 +29,7 @@ func (w *InboxWorker) handleInTurn(ctx context.Context, place *place, handler an
 	}
 }
 
-func (w *InboxWorker) takeNext(ctx context.Context, tx transaction, row *claimedRow) error {
+func (w *InboxWorker) takeNext(ctx context.Context, tx session, row *claimedRow) error {
 	// A claim must not decide from an old snapshot.
 	if w.options.Dialect != PostgreSQL || !row.hasAggregate || w.options.Isolation > sql.LevelReadCommitted {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 )
 
@@ -15,6 +16,9 @@ type connections struct {
 	areKnown atomic.Bool
 	// areStrict says that their default isolation level is not READ COMMITTED.
 	areStrict atomic.Bool
+	// pooledMode is the mode of unnamed, if they are those of pgx and lead to a pooler.
+	pooledMode atomic.Value
+	advice     sync.Once
 }
 
 // alone runs statements of the worker outside of a handler's transaction.
@@ -25,6 +29,7 @@ func (w *InboxWorker) alone(ctx context.Context, work func(session) error) error
 	err := w.atReadCommitted(ctx, work)
 	if err != nil && !errors.Is(err, errLost) {
 		w.connections.areKnown.Store(false)
+		w.adviseOnPooler(err)
 	}
 	return err
 }
@@ -34,7 +39,7 @@ func (w *InboxWorker) atReadCommitted(ctx context.Context, work func(session) er
 		return err
 	}
 	if !w.connections.areStrict.Load() {
-		return work(w.db)
+		return work(w.own(w.db))
 	}
 	tx, err := w.db.begin(ctx, sql.LevelDefault)
 	if err != nil {
@@ -48,7 +53,7 @@ func (w *InboxWorker) atReadCommitted(ctx context.Context, work func(session) er
 	if err := tx.execAll(ctx, startAgain, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", limitIdleTime); err != nil {
 		return err
 	}
-	if err := work(tx); err != nil {
+	if err := work(w.own(tx)); err != nil {
 		return err
 	}
 	return tx.commit(ctx)
@@ -58,12 +63,29 @@ func (w *InboxWorker) inspect(ctx context.Context) error {
 	if w.connections.areKnown.Load() {
 		return nil
 	}
-	strict, err := w.db.exec(ctx, "SELECT 1 WHERE current_setting('transaction_isolation') <> 'read committed'")
+	tx, err := w.db.begin(ctx, sql.LevelDefault)
 	if err != nil {
 		return err
 	}
-	if strict > 0 {
+	defer tx.close(ctx, "")
+	var on session = tx
+	var mode any
+	var announced, pid uint32
+	var level string
+	tx.withDriver(func(driver any) { mode, announced = describePgx(driver) })
+	if mode != nil {
+		on = unnamed{tx, mode}
+	}
+	read := func(row scanner) error { return row.Scan(&level, &pid) }
+	if err := on.query(ctx, read, "SELECT current_setting('default_transaction_isolation'), pg_backend_pid()"); err != nil {
+		return err
+	}
+	if level != "read committed" {
 		w.connections.areStrict.Store(true)
+	}
+	// A pooler makes up the process id.
+	if mode != nil && pid != announced {
+		w.connections.pooledMode.Store(mode)
 	}
 	w.connections.areKnown.Store(true)
 	return nil

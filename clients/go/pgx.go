@@ -157,6 +157,8 @@ func (t pgxTransaction[Tx, Tag, Rows]) execAll(ctx context.Context, texts ...str
 	return err
 }
 
+func (t pgxTransaction[Tx, Tag, Rows]) withDriver(look func(any)) { look(t.tx) }
+
 func (t pgxTransaction[Tx, Tag, Rows]) commit(ctx context.Context) error { return t.tx.Commit(ctx) }
 
 // When the rollback fails, as it does once ctx has ended, pgx closes the connection and the server rolls back.

@@ -64,7 +64,7 @@ func (w *InboxWorker) nameOnPostgreSQL(ctx context.Context, tx transaction, row 
 	if !name.hasSnapshot {
 		return name, tx.execAll(ctx, setMark, fmt.Sprintf("SET LOCAL application_name = 'queuebox %s %.8s'", id, token))
 	}
-	if _, err := tx.exec(ctx, locks.text, locks.arguments(given)...); err != nil {
+	if _, err := w.own(tx).exec(ctx, locks.text, locks.arguments(given)...); err != nil {
 		return name, err
 	}
 	// The query keeps its snapshot, which holds back VACUUM, until the next statement.
@@ -128,7 +128,7 @@ func (w *InboxWorker) kill(name sessionName) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), w.options.Lease)
 	defer cancel()
-	if _, err := w.db.exec(ctx, name.kill, name.killArguments...); err != nil && !hasEndedAlready(err) {
+	if _, err := w.own(w.db).exec(ctx, name.kill, name.killArguments...); err != nil && !hasEndedAlready(err) {
 		w.options.Logger.Warn("cannot cancel the query of a handler", "source", w.options.Source, "error", describe(err))
 	}
 }

@@ -282,6 +282,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
     /// <summary>Also right when the response to a commit was lost: the statements change nothing once the message is processed.</summary>
     private Task FailAsync(Exception error)
     {
+        table.PoolerAdvice.Give(error);
         var lastError = LastError($"handler: {Redaction.Describe(error)}{advice}");
         var failed = $"attempt {row.Attempt + 1} of {options.MaxAttempts} failed{advice}";
         if (Redaction.Causes(error).Any(cause => cause is DeadLetterException) || row.Attempt + 1 >= options.MaxAttempts)

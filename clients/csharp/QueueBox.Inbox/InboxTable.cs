@@ -26,6 +26,8 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
 
     public Conflicts Conflicts { get; } = new();
 
+    public PoolerAdvice PoolerAdvice { get; } = new(new InboxLog(options));
+
     public Sessions Sessions => field ??= new(createConnection, this, options, new InboxLog(options));
 
     // DATEADD of SQL Server takes no larger type.

@@ -1,6 +1,7 @@
 """Connects each driver and ORM to a database of the tests."""
 
 import os
+import uuid
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -8,6 +9,8 @@ SOCKET = os.environ.get("QUEUEBOX_TEST_MYSQL_SOCKET")
 CONNECTIONS = 20
 # Further arguments for the connections of psycopg's pools.
 PSYCOPG: dict[str, Any] = {}
+# Behind a pooler, SQLAlchemy's first queries and its pings need these. Its cache of statements stays on.
+ASYNCPG = {"statement_cache_size": 0, "prepared_statement_name_func": lambda: str(uuid.uuid4())}
 
 
 class Stack(NamedTuple):
@@ -83,5 +86,6 @@ def connect_sqlalchemy(stack: str, address: str) -> Stack:
     if stack == "sqlalchemy":
         engine = create_engine(address, pool_size=CONNECTIONS, max_overflow=0, pool_pre_ping=True)
         return Stack(ours.from_sessionmaker(sessionmaker(engine)), execute, ours.publish, engine.dispose)
-    other = create_async_engine(address, pool_size=CONNECTIONS, max_overflow=0, pool_pre_ping=True)
+    more = ASYNCPG if "asyncpg" in address else {}
+    other = create_async_engine(address, pool_size=CONNECTIONS, max_overflow=0, pool_pre_ping=True, connect_args=more)
     return Stack(ours.from_async_sessionmaker(async_sessionmaker(other)), execute, ours.publish_async, other.dispose)

@@ -123,6 +123,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
             Failure::Error(error) => error,
         };
         self.fail(row, &error).await;
+        self.connections.advise(&self.source, &error);
         Err(error)
     }
 

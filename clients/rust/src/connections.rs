@@ -2,19 +2,25 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use crate::{BoxError, InboxDatabase, Statement, Value};
+use crate::{BoxError, InboxDatabase, Statement, Value, naming::sqlstates};
+
+/// The errors for the name of a prepared statement.
+const MISSING_OR_DUPLICATE: [&str; 2] = ["26000", "42P05"];
 
 /// What a worker knows about its connections. It asks before its first claim, and after a failed one.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
     are_known: AtomicBool,
     are_strict: AtomicBool,
+    are_pooled: AtomicBool,
+    has_advised: AtomicBool,
 }
 
 impl Connections {
     pub(crate) async fn inspect(&self, database: &impl InboxDatabase) -> Result<(), BoxError> {
         if !self.are_known.load(Relaxed) {
             self.are_strict.fetch_or(database.has_strict_default().await?, Relaxed);
+            self.are_pooled.store(database.is_behind_pooler().await, Relaxed);
             self.are_known.store(true, Relaxed);
         }
         Ok(())
@@ -27,11 +33,32 @@ impl Connections {
     /// Adapts a statement that is a transaction of its own.
     pub(crate) fn alone(&self, statement: Statement) -> Statement {
         if !self.are_strict.load(Relaxed) {
-            return statement;
+            return self.unnamed(statement);
         }
         // The commands of one text share a transaction.
         let sql = format!("SET TRANSACTION ISOLATION LEVEL READ COMMITTED;\n{}", with_literals(&statement));
         Statement { sql, values: Vec::new() }
+    }
+
+    pub(crate) fn are_pooled(&self) -> bool {
+        self.are_pooled.load(Relaxed)
+    }
+
+    /// Keeps a statement from being prepared behind a pooler, where its name could belong to another statement.
+    pub(crate) fn unnamed(&self, statement: Statement) -> Statement {
+        if self.are_pooled() { Statement { sql: with_literals(&statement), values: Vec::new() } } else { statement }
+    }
+
+    /// Names the driver's setting, at the first error that it would have prevented.
+    pub(crate) fn advise(&self, source: &str, error: &BoxError) {
+        let is_about_name = sqlstates(&**error).any(|code| MISSING_OR_DUPLICATE.contains(&code.as_str()));
+        if is_about_name && !self.has_advised.swap(true, Relaxed) {
+            let advice = "set statement_cache_capacity(0) in the PgConnectOptions";
+            tracing::warn!(
+                source,
+                "a prepared statement is missing or exists already, as happens behind a pooler: {advice}"
+            );
+        }
     }
 }
 

@@ -57,6 +57,21 @@ pub trait InboxDatabase: Send + Sync + 'static {
         async { Ok(false) }
     }
 
+    /// Says whether connections to PostgreSQL may lead to a pooler. The worker then writes values into the text of its statements,
+    /// so you must run those without values unprepared.
+    fn is_behind_pooler(&self) -> impl Future<Output = bool> + Send {
+        async { false }
+    }
+
+    /// Closes the statements that the connection has prepared. Behind a pooler, the worker calls it before and after a handler,
+    /// so that no name is used in two sessions.
+    fn close_statements(
+        &self,
+        _transaction: &mut Self::Transaction,
+    ) -> impl Future<Output = Result<(), BoxError>> + Send {
+        async { Ok(()) }
+    }
+
     /// Begins a transaction. On SQLite it must be `IMMEDIATE`.
     fn begin(&self) -> impl Future<Output = Result<Self::Transaction, BoxError>> + Send;
 

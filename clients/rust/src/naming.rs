@@ -16,7 +16,12 @@ pub(crate) const ALREADY_FAILED: &str = "25P02";
 
 /// Says whether this error or one of its causes names a failed statement.
 pub(crate) fn shows_failed_statement(error: &(dyn Error + 'static)) -> bool {
-    successors(Some(error), |&error| error.source()).take(10).filter_map(sqlstate).any(|code| code != ALREADY_FAILED)
+    sqlstates(error).any(|code| code != ALREADY_FAILED)
+}
+
+/// The codes of the server in this error and its causes.
+pub(crate) fn sqlstates(error: &(dyn Error + 'static)) -> impl Iterator<Item = String> {
+    successors(Some(error), |&error| error.source()).take(10).filter_map(sqlstate)
 }
 
 #[cfg(feature = "sqlx-postgres")]

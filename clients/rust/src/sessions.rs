@@ -36,6 +36,7 @@ impl<D: InboxDatabase> Session<D> {
         let naming = (D::DIALECT == Dialect::PostgreSql).then(|| worker.namings.next(worker.isolation.is_some()));
         let mut session = Self { worker: worker.clone(), transaction, kill: None, unname: None, naming };
         let mut tx = session.borrow().await?;
+        worker.close_statements(&mut tx.0).await?;
         session.kill = match session.name(&mut tx.0, row).await? {
             Some(sql) => Some(Statement { sql, values: Vec::new() }),
             None => worker.database.prepare_kill(&mut tx.0).await?,
@@ -46,11 +47,11 @@ impl<D: InboxDatabase> Session<D> {
     /// Names the transaction if it can, and returns the statement that ends its session.
     async fn name(&mut self, tx: &mut D::Transaction, row: &ClaimedMessage) -> Result<Option<String>, BoxError> {
         static CANNOT_NAME: Once = Once::new();
-        let InboxWorker { database, inbox, source, .. } = &*self.worker;
+        let InboxWorker { database, inbox, source, connections, .. } = &*self.worker;
         let (outcome, kill) = match D::DIALECT {
             Dialect::Sqlite => return Ok(None),
             Dialect::PostgreSql if self.naming == Some(Naming::Locks) => {
-                database.execute_in(tx, postgresql_name(row)).await?;
+                database.execute_in(tx, connections.unnamed(postgresql_name(row))).await?;
                 // Unlike sqlx, an application's own driver may keep the query's snapshot until the next statement.
                 database.run_script(tx, "SET LOCAL queuebox.handler = 'on'".to_owned()).await?;
                 return Ok(Some(postgresql_kill(row)));
@@ -112,6 +113,7 @@ impl<D: InboxDatabase> Session<D> {
             let mut tx = self.borrow().await?;
             self.worker.database.run_script(&mut tx.0, format!("COMMIT; {unname}")).await?;
         }
+        self.worker.close_statements(&mut self.borrow().await?.0).await?;
         let transaction = self.transaction.take().ok_or(CLOSED)?.returned().await;
         self.worker.database.commit(transaction).await
     }
@@ -131,7 +133,8 @@ impl<D: InboxDatabase> Session<D> {
         let (worker, lent, unname) = (self.worker.clone(), self.transaction.take()?, self.unname.take());
         Some(Handle::try_current().ok()?.spawn(async move {
             let mut transaction = lent.returned().await;
-            // Both fail only on a broken connection, which the pool closes.
+            // These fail only on a broken connection, which the pool closes.
+            let _ = worker.close_statements(&mut transaction).await;
             if let Some(unname) = unname {
                 let _ = worker.database.run_script(&mut transaction, format!("ROLLBACK; {unname}")).await;
             }
@@ -162,6 +165,11 @@ impl<D: InboxDatabase> InboxWorker<D> {
             tracing::warn!(source = self.source, session, "ended the session of a lost worker");
         }
         Ok(())
+    }
+
+    /// Behind a pooler, a prepared statement must not outlive its transaction.
+    async fn close_statements(&self, tx: &mut D::Transaction) -> Result<(), BoxError> {
+        if self.connections.are_pooled() { self.in_time(self.database.close_statements(tx)).await } else { Ok(()) }
     }
 
     async fn kill(&self, statement: Statement) -> Result<(), BoxError> {

@@ -104,26 +104,36 @@ fn begin_marked(dialect: Dialect, isolation: Option<Isolation>) -> String {
     format!("{}; {mark}", begin(dialect, isolation))
 }
 
+/// sqlx hides the process id that a pooler makes up, so this opens a connection with a harmless setting. A pooler refuses it,
+/// drops it, or sets it later.
+#[cfg(feature = "sqlx-postgres")]
+async fn is_direct(pool: &sqlx::PgPool) -> Result<bool, BoxError> {
+    use sqlx::{ConnectOptions, Connection};
+
+    const PROTOCOL_VIOLATION: &str = "08P01";
+    const IS_DIRECT: &str = "SELECT 1 FROM pg_settings WHERE name = 'cursor_tuple_fraction' AND source = 'client'";
+
+    let options = (*pool.connect_options()).clone().options([("cursor_tuple_fraction", "0.1")]);
+    let mut own = match options.connect().await {
+        Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(PROTOCOL_VIOLATION) => return Ok(false),
+        connected => connected?,
+    };
+    let rows = own.fetch_all(IS_DIRECT).await?;
+    own.close().await?;
+    Ok(!rows.is_empty())
+}
+
 /// Listens on a connection of its own, since the handlers may need all of the pool.
 #[cfg(feature = "sqlx-postgres")]
 async fn listen(pool: &sqlx::PgPool, source: &str, wake: &(dyn Fn() + Sync)) -> Result<(), BoxError> {
     use sqlx::postgres::{PgListener, PgPoolOptions};
 
-    const PROTOCOL_VIOLATION: &str = "08P01";
-    const IS_DIRECT: &str = "SELECT 1 FROM pg_settings WHERE name = 'cursor_tuple_fraction' AND source = 'client'";
-
-    // Behind a pooler, the notifications would pile up in other clients. sqlx hides the process id that a pooler makes up, so this
-    // sends a harmless setting at the start. A pooler refuses it, drops it, or sets it later.
-    let options = (*pool.connect_options()).clone().options([("cursor_tuple_fraction", "0.1")]);
-    let own = PgPoolOptions::new().max_connections(1).connect_lazy_with(options);
-    let is_direct = match Executor::fetch_optional(&own, IS_DIRECT).await {
-        Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(PROTOCOL_VIOLATION) => false,
-        found => found?.is_some(),
-    };
-    if !is_direct {
+    // Behind a pooler, the notifications would pile up in other clients.
+    if !is_direct(pool).await? {
         tracing::info!(source, "cannot listen for messages behind a pooler, polling goes on");
         return Ok(());
     }
+    let own = PgPoolOptions::new().max_connections(1).connect_lazy_with((*pool.connect_options()).clone());
     let mut listener = PgListener::connect_with(&own).await?;
     listener.listen("queuebox_inbox").await?;
     wake();
@@ -261,7 +271,16 @@ macro_rules! database {
 
             $(async fn listen(&self, source: &str, wake: &(dyn Fn() + Sync)) -> Result<(), BoxError> {
                 $listen(self, source, wake).await
+            }
+
+            async fn is_behind_pooler(&self) -> bool {
+                // What works behind a pooler works everywhere.
+                !is_direct(self).await.unwrap_or(false)
             })?
+
+            async fn close_statements(&self, tx: &mut Self::Transaction) -> Result<(), BoxError> {
+                Ok(sqlx::Connection::clear_cached_statements(&mut **tx).await?)
+            }
 
             async fn prepare_kill(&self, tx: &mut Self::Transaction) -> Result<Option<Statement>, BoxError> {
                 let sql = match Self::DIALECT {

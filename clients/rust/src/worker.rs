@@ -437,7 +437,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
 
     async fn update(&self, transaction: Option<&mut D::Transaction>, statement: Statement) -> Result<bool, BoxError> {
         let changed = match transaction {
-            Some(transaction) => self.in_time(self.database.execute_in(transaction, statement)).await?,
+            Some(tx) => self.in_time(self.database.execute_in(tx, self.connections.unnamed(statement))).await?,
             None => self.in_time(self.database.execute(self.connections.alone(statement))).await?,
         };
         Ok(changed > 0)

@@ -36,11 +36,32 @@ export function fromPostgres<Tx extends PostgresSql>(sql: PostgresPool<Tx>): Inb
 export function begin<Tx extends PostgresSql>(sql: PostgresPool<Tx>, work: (tx: Tx) => Promise<void>, level?: IsolationLevel): Promise<unknown> {
   const connected = new Gate();
   // The driver commits or rolls back when this function returns.
-  const inside = (tx: Tx): Promise<void> =>
-    work(gatePostgres(tx, connected, true)).finally(() => connected.isOpen || new Promise(() => {}));
+  const inside = async (tx: Tx): Promise<void> => {
+    const gated = gatePostgres(tx, connected, true);
+    try {
+      await work(gated);
+      if (!("rollback" in tx)) await commitBehindPooler(sql, gated);
+    } finally {
+      if (!connected.isOpen) await new Promise(ignore);
+    }
+  };
   const transaction = level ? sql.begin(`isolation level ${level}`, inside) : sql.begin(inside);
   transaction.then(() => connected.close(), (error: Error) => connected.close(error));
   return transaction;
+}
+
+const isPooled = new WeakMap<object, boolean>();
+
+/**
+ * postgres.js 3, which has no `rollback`, prepares its COMMIT by name. In a session that lacks the name, it rolls back and reports a
+ * success. So behind a pooler, which makes up the process id, the driver's commit only gets an empty transaction.
+ */
+async function commitBehindPooler(pool: object, tx: PostgresSql): Promise<void> {
+  if (!isPooled.has(pool)) {
+    const result = await tx.unsafe("SELECT pg_backend_pid() AS pid", []);
+    isPooled.set(pool, Number(property(result, "0", "pid")) !== property(result, "state", "pid"));
+  }
+  if (isPooled.get(pool)) await tx.unsafe("COMMIT AND CHAIN", []);
 }
 
 /**

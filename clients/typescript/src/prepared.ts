@@ -1,7 +1,7 @@
 // `pg` lets the server plan each statement again, unless that has a name. Names fail behind a pooler, which makes up the process id.
 import { createHash } from "node:crypto";
 
-import { property, type Row } from "./session.js";
+import { mentions, property, type Row } from "./session.js";
 
 interface Client {
   query(query: { text: string; name?: string }): Promise<{ rows: Row[] }>;
@@ -27,4 +27,12 @@ export async function queryPrepared(client: Client, query: { text: string }, che
     keepsStatements.set(client, false);
     return queryPrepared(client, query, checkTime);
   }
+}
+
+export const POOLER_ADVICE =
+  "a prepared statement is missing or exists already, as happens behind a pooler: set prepare: false in postgres.js, or remove the name of a query of pg";
+
+/** Says whether the name of a prepared statement was missing on the server, or was there already. */
+export function isAboutStatementName(error: unknown): boolean {
+  return mentions(error, /^(26000|42P05) /);
 }

@@ -8,6 +8,7 @@ import { keepListening } from "./listen.js";
 import { untraced } from "./opentelemetry.js";
 import { Pace } from "./pace.js";
 import { type Attempt, Places } from "./places.js";
+import { isAboutStatementName, POOLER_ADVICE } from "./prepared.js";
 import { describeError, redact } from "./redact.js";
 import { mentions } from "./session.js";
 import type { AnyStatement } from "./statements.js";
@@ -119,6 +120,7 @@ export class InboxWorker<Tx> {
   readonly #checks = new Set<() => string | undefined>();
   readonly #naming = new Naming((line) => this.#log(line));
   readonly #conflicts = new Conflicts();
+  #hasAdvised = false;
 
   constructor(database: InboxDatabase<Tx>, options: InboxOptions) {
     const { schema, isolation } = options;
@@ -367,6 +369,10 @@ export class InboxWorker<Tx> {
   /** Also right when the answer to a commit was lost: the statements change nothing once the message is processed. */
   async #fail(row: Row, error: unknown, advice: string): Promise<void> {
     const { maxAttempts } = this.#options;
+    if (!this.#hasAdvised && isAboutStatementName(error)) {
+      this.#hasAdvised = true;
+      this.#log(POOLER_ADVICE);
+    }
     const hasEnded = error instanceof TransactionEndedError;
     const reason = redact(`handler: ${hasEnded ? describeEnd(error) : describeError(error)}${advice}`);
     const failed = `message ${row.id}: attempt ${row.attempt + 1} of ${maxAttempts} failed`;

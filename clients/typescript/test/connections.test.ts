@@ -1,9 +1,10 @@
 // The contract tests of clients/README.md about what an application's connections bring along, for all languages and frameworks.
 import assert from "node:assert/strict";
-import { suite } from "node:test";
+import { suite, test } from "node:test";
 
 import { settled } from "./databases.ts";
 import { makeSerializable, noteLevels, raiseConflicts } from "./levels.ts";
+import { addPgBouncer, canKeepStatements } from "./pgbouncer.ts";
 import { effects, exists, inbox, insert, keys, type Step, shortLeaseMs, testEach, testFrameworks } from "./processes.ts";
 
 const wait: Step = { do: "wait" };
@@ -55,5 +56,40 @@ suite("connections", { concurrency: 6 }, () => {
     await settled(database, "processed", "dead");
     assert.deepEqual(await effects(database), keys(150));
     for (const { log } of workers) assert.doesNotMatch(log, /cannot read|cannot write/);
+  });
+
+  for (const kept of [0, 200]) {
+    const name = `43 behind a pooler that keeps ${kept} prepared statements, a driver's defaults handle each message once`;
+    if (process.env.QUEUEBOX_TEST_NO_PGBOUNCER || (kept > 0 && !canKeepStatements())) {
+      test(name, { skip: "needs PgBouncer, which keeps statements from version 1.21 on" });
+      continue;
+    }
+    testAll(name, async ({ database, start, language }) => {
+      await addPgBouncer(database, kept);
+      // pgx needs a setting for a handler's statements with parameters.
+      const publishes = language !== "go" || kept > 0;
+      const steps: Step[] = [{ do: "sql", text: "SELECT 1" }, { do: publishes ? "publish" : "sql", text: "SELECT 2" }];
+      await insert(database, [...Array(100).fill({ steps }), ...Array(20).fill({ steps: [...steps, { do: "dead", text: "no" }] })]);
+      const workers = [1, 2].map(() => start({ maxAttempts: 1, handleDue: true }));
+      for (const worker of workers) assert.doesNotMatch(await worker.exited(), /prepared statement|cannot read|cannot write/);
+      assert.deepEqual(await effects(database), keys(100));
+      const counts = await database.sql(`SELECT CAST(count(*) FILTER (WHERE state = 'processed') AS integer) AS processed,
+        CAST(count(*) FILTER (WHERE state = 'dead') AS integer) AS dead, (SELECT CAST(count(*) AS integer) FROM outbox) AS published FROM inbox`);
+      assert.deepEqual(counts, [{ processed: 100, dead: 20, published: publishes ? 100 : 0 }]);
+    });
+  }
+
+  testEach("43 when a handler's prepared statement is missing, the log names the driver's setting once", ["postgresql"], async ({ database, start, language }) => {
+    await insert(database, Array(3).fill({ steps: [{ do: "sql", text: "DEALLOCATE missing" }] }));
+    const log = await start({ maxAttempts: 1, handleDue: true }).exited();
+    const settings = {
+      typescript: "prepare: false",
+      go: "default_query_exec_mode=exec",
+      rust: "statement_cache_capacity(0)",
+      csharp: "Max Auto Prepare=0",
+      python: "prepare_threshold=None",
+      java: "prepareThreshold=0",
+    };
+    assert.equal(log.split(settings[language]).length - 1, 1);
   });
 });

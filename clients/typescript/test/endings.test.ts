@@ -26,9 +26,8 @@ function now({ kind }: TestDatabase): string {
 
 // The first tests mostly wait for leases.
 suite("endings", { concurrency: 12 }, () => {
-  testEach("34 the locks of a lost worker end with its lease, and no other session does", servers, async ({ database, start, language }) => {
-    // sqlx always prepares its statements, which PgBouncer supports only from version 1.21 on.
-    const pooled = database.kind === "postgresql" && language !== "rust" && !process.env.QUEUEBOX_TEST_NO_PGBOUNCER;
+  testEach("34 the locks of a lost worker end with its lease, and no other session does", servers, async ({ database, start }) => {
+    const pooled = database.kind === "postgresql" && !process.env.QUEUEBOX_TEST_NO_PGBOUNCER;
     if (pooled) await addPgBouncer(database);
     await createStock(database);
     await insert(database, [{ steps: [wait] }]);

@@ -1,5 +1,5 @@
 // PgBouncer in transaction mode, in front of the PostgreSQL server of the tests.
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
@@ -17,8 +17,13 @@ async function freePort(): Promise<number> {
   return port;
 }
 
+/** Says whether PgBouncer has the setting `max_prepared_statements`, which came with version 1.21. */
+export function canKeepStatements(): boolean {
+  return Number(String(spawnSync("pgbouncer", ["--version"]).stdout).match(/PgBouncer 1\.(\d+)/)?.[1]) >= 21;
+}
+
 /** Lets the worker programs of a test reach its database through PgBouncer, until the test ends. */
-export async function addPgBouncer(database: TestDatabase): Promise<void> {
+export async function addPgBouncer(database: TestDatabase, maxPreparedStatements = 0): Promise<void> {
   const { PGPORT, PGUSER, PGPASSWORD } = process.env;
   const directory = mkdtempSync(join(tmpdir(), "queuebox-"));
   const port = await freePort();
@@ -31,6 +36,9 @@ export async function addPgBouncer(database: TestDatabase): Promise<void> {
     "unix_socket_dir =",
     "auth_type = any",
     "pool_mode = transaction",
+    // Each transaction of a client then tends to get another session.
+    "server_round_robin = 1",
+    canKeepStatements() ? `max_prepared_statements = ${maxPreparedStatements}` : "",
     "ignore_startup_parameters = extra_float_digits,options",
     // It refuses to run as root.
     process.getuid?.() === 0 ? "user = nobody" : "",

@@ -187,8 +187,8 @@ suite("transactions", { concurrency: 6, skip: Boolean(process.env.QUEUEBOX_TEST_
   });
 
   // A worker names its first transaction in the way in which earlier versions name all.
-  testEach("34 a lost worker's session is also found by its application_name", ["postgresql"], async ({ database, processes, start, language }) => {
-    const pooled = language !== "rust" && !process.env.QUEUEBOX_TEST_NO_PGBOUNCER;
+  testEach("34 a lost worker's session is also found by its application_name", ["postgresql"], async ({ database, processes, start }) => {
+    const pooled = !process.env.QUEUEBOX_TEST_NO_PGBOUNCER;
     if (pooled) await addPgBouncer(database);
     await createAccount(database);
     await insert(database, [{ steps: [sql(credit), wait] }]);

@@ -151,7 +151,7 @@ class Attempt:
 
     async def _transact(self, handler: Handler, message: Message) -> None:
         inbox = self._inbox
-        async with inbox.adapter.begin() as tx:
+        async with inbox.begin() as tx:
             with self._lock:
                 if self._cause:
                     raise self._cause

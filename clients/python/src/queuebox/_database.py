@@ -35,6 +35,10 @@ class Transaction(ABC, Generic[Tx]):
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
         """Runs a statement with `:name` parameters."""
 
+    def preparer(self) -> object:
+        """Returns the object that decides whether statements are prepared by name."""
+        return self.driver
+
     @abstractmethod
     def for_handler(self) -> AbstractAsyncContextManager[Tx]:
         """Gives what a handler writes with. At its end, an ORM has written everything that it has collected."""

@@ -2,7 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from contextlib import asynccontextmanager
 from logging import ERROR, WARNING
 from typing import Any, TypeVar
 
@@ -11,6 +12,7 @@ from ._errors import LostError, causes, describe, log
 from ._isolation import Conflicts, OwnLevel
 from ._mark import Naming, mysql_code
 from ._options import Options
+from ._pooler import SETTINGS, Pooler
 from ._sql import LIMIT_IDLE_TIME, statements
 from ._threads import Threads
 from ._tracing import untraced
@@ -31,6 +33,7 @@ class Inbox:
         self.naming = naming
         self.dialect = adapter.dialect
         self.conflicts = Conflicts()
+        self._pooler = Pooler()
         self._level = OwnLevel(lambda text: self.report(WARNING, text, None))
         # Claims and renewals take turns, so they need only one connection.
         self._spare_connection = asyncio.Lock()
@@ -41,6 +44,12 @@ class Inbox:
     def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
         """Starts something that uses the database, in a thread if the driver blocks."""
         return self.threads.run(work) if self.threads else asyncio.create_task(work)
+
+    @asynccontextmanager
+    async def begin(self) -> AsyncIterator[Transaction[Any]]:
+        async with self.adapter.begin() as tx:
+            with self._pooler.avoid_names(tx):
+                yield tx
 
     async def prepare(self, tx: Transaction[Any], token: str = "", isolation: str | None = None) -> None:
         """Gives a transaction its isolation level, and on MySQL the name by which other workers can end it."""
@@ -68,8 +77,12 @@ class Inbox:
         late = "the database did not respond within a lease"
 
         async def run() -> T:
-            async with self.adapter.begin() as tx:
-                await (self._level.apply(tx) if self.dialect == "postgresql" else self.prepare(tx))
+            async with self.begin() as tx:
+                if self.dialect == "postgresql":
+                    await self._level.apply(tx)
+                    await self._pooler.detect(tx)
+                else:
+                    await self.prepare(tx)
                 result = await work(tx)
                 if time.monotonic() > deadline:
                     raise TimeoutError(late)
@@ -183,3 +196,5 @@ class Inbox:
         if error is not None:
             fields += f" error={self.describe(error)}"
         log.log(level, f"{event}: %s", fields, exc_info=error)
+        if self._pooler.needs_advice(error):
+            self.report(WARNING, SETTINGS, None)

@@ -153,6 +153,11 @@ class _AsyncTransaction(_Transaction):
         result: Result = await self._connection.run_sync(_execute, sql, parameters)
         return result
 
+    def preparer(self) -> object:
+        if self._connection.dialect.driver == "asyncpg":
+            return self._connection.sync_connection.connection.dbapi_connection
+        return self.driver
+
     @asynccontextmanager
     async def for_handler(self) -> AsyncIterator[Any]:
         session = self._sessions(bind=self._connection, join_transaction_mode="create_savepoint")

@@ -196,6 +196,7 @@ final class Attempt {
     }
 
     private void callHandler(InboxHandler handler, Connection tx) throws Exception {
+        inbox.pooler.avoidNames(tx);
         options.transactions().beforeHandler(inbox.isolateHandler(tx), this::beforeHooks);
         removeName = inbox.sessions.name(tx, row.token());
         // On SQLite a write in front keeps every other writer out, so no other worker can take over the message.
@@ -331,6 +332,7 @@ final class Attempt {
     }
 
     private void fail(Throwable failure) {
+        inbox.pooler.advise(failure);
         String reason = "handler: " + failures.describe(failure) + hint;
         boolean givesUp = Failures.causes(failure).stream().anyMatch(DeadLetterException.class::isInstance);
         if (givesUp || AttemptException.is(failure, Kind.ENDED) || row.attempt() + 1 >= options.maxAttempts()) {

@@ -24,6 +24,7 @@ final class InboxTable {
     final Failures failures;
     final Sessions sessions = new Sessions(this);
     final Conflicts conflicts = new Conflicts();
+    final Pooler pooler;
     /** The lease of new claims. */
     final AtomicInteger leaseMillis;
     /** It is known from the first connection on, since a worker may start while its database is down. */
@@ -35,6 +36,7 @@ final class InboxTable {
     InboxTable(Options options, Failures failures) {
         this.options = options;
         this.failures = failures;
+        pooler = new Pooler(failures);
         leaseMillis = new AtomicInteger((int) options.lease().toMillis());
     }
 
@@ -213,6 +215,10 @@ final class InboxTable {
             connection.setNetworkTimeout(Runnable::run, (int) options.lease().toMillis());
             connection.setAutoCommit(true);
             try {
+                if (dialect == Dialect.POSTGRESQL) {
+                    pooler.detect(connection);
+                    pooler.avoidNames(connection);
+                }
                 return work.run(connection);
             } finally {
                 if (!connection.isClosed()) {
