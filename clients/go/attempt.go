@@ -61,7 +61,12 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 	}
 	ctx, end := w.trace(ctx, message)
 	defer func() { end(err) }()
-	tx, name, err := w.beginNamed(ctx, w.options.Isolation, row)
+	var tx transaction
+	var name sessionName
+	err = w.inAttempt(ctx, func(ctx context.Context) (err error) {
+		tx, name, err = w.beginNamed(ctx, w.options.Isolation, row)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -79,7 +84,13 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 		tx.abort(running.done, func() { w.kill(name) })
 		return ctx.Err()
 	}
-	defer tx.close(ctx, name.remove)
+	defer func() {
+		_ = w.inAttempt(ctx, func(ctx context.Context) error {
+			tx.close(ctx, name.remove)
+			return nil
+		})
+	}()
+	own := timed{w, tx}
 	if name.hasSnapshot && !errors.Is(err, errEnded) && (errors.Is(err, errRestart) || mentionsSetTransaction(err)) {
 		w.learn(true)
 		return errRestart
@@ -89,25 +100,25 @@ func (a attempt) transact(ctx context.Context, handler anyHandler, mayGoOn func(
 	}
 	if name.isProbe {
 		var level string
-		if err := w.own(tx).query(ctx, func(row scanner) error { return row.Scan(&level) }, "SELECT current_setting('transaction_isolation')"); err != nil {
+		if err := own.query(ctx, func(row scanner) error { return row.Scan(&level) }, "SELECT current_setting('transaction_isolation')"); err != nil {
 			return err
 		}
 		w.learn(level != "read committed")
 	}
 	// From here on the transaction itself holds the row.
 	a.stopRenewing()
-	if err := w.change(ctx, w.own(tx), "complete", row, nil); err != nil {
+	if err := w.change(ctx, own, "complete", row, nil); err != nil {
 		if isSnapshotConflict(err) && time.Since(row.claimed) >= w.options.Lease/3 {
 			return fmt.Errorf("%w (%s)", err, renewedMeanwhile)
 		}
 		return w.conflicts.forgive(row.ID, err)
 	}
 	if mayGoOn() {
-		if err := w.takeNext(ctx, w.own(tx), row); err != nil {
+		if err := w.takeNext(ctx, own, row); err != nil {
 			return err
 		}
 	}
-	return w.conflicts.forgive(row.ID, tx.commit(ctx))
+	return w.conflicts.forgive(row.ID, w.inAttempt(ctx, tx.commit))
 }
 
 // isSnapshotConflict says whether PostgreSQL or MariaDB has refused a write because of a change after the transaction's snapshot.
@@ -128,7 +139,7 @@ func (a attempt) runHandler(ctx context.Context, handler anyHandler, message Mes
 		defer timer.Stop()
 	}
 	mayRestart := name.hasSnapshot && options.Isolation == sql.LevelDefault
-	return guard(ctx, options.Dialect, a.worker.own(tx), mayRestart, func() error {
+	return guard(ctx, options.Dialect, timed{a.worker, tx}, mayRestart, func() error {
 		return recovering(func() error { return handler(ctx, message, tx) })
 	})
 }

@@ -6,7 +6,9 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"io"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -39,6 +41,8 @@ type database interface {
 	begin(ctx context.Context, level sql.IsolationLevel) (transaction, error)
 	// connect returns a *pgx.Conn that takes no place in the pool, or errCannotListen.
 	connect(ctx context.Context) (any, error)
+	// closeIdle closes the pool's idle connections, at least those that don't respond within the limit.
+	closeIdle(limit time.Duration)
 }
 
 type transaction interface {
@@ -114,7 +118,24 @@ func (d sqlDatabase) beginOnce(ctx context.Context, level sql.IsolationLevel) (t
 	// ctx only limits the begin. Later, database/sql would roll back, and a pooler could give the session away before it is killed.
 	lifetime, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	detach := context.AfterFunc(ctx, cancel)
+	var socket io.Closer
+	if d.dialect != SQLite {
+		_ = conn.Raw(func(driver any) error {
+			socket = socketOf(driver)
+			return nil
+		})
+	}
+	// Only the first of these two counts, so that the socket of a connection that has returned to the pool stays open.
+	var ending sync.Once
+	cut := func() {
+		ending.Do(func() {
+			if socket != nil {
+				_ = socket.Close()
+			}
+		})
+	}
 	release := func() {
+		ending.Do(func() {})
 		_ = conn.Close()
 		cancel()
 	}
@@ -123,7 +144,7 @@ func (d sqlDatabase) beginOnce(ctx context.Context, level sql.IsolationLevel) (t
 		release()
 		return nil, cmp.Or(err, ctx.Err())
 	}
-	return sqlTransaction{sqlSession{tx}, tx, conn, d.dialect, release, cancel}, nil
+	return sqlTransaction{sqlSession{tx}, tx, conn, d.dialect, release, cancel, cut}, nil
 }
 
 type sqlTransaction struct {
@@ -133,6 +154,8 @@ type sqlTransaction struct {
 	dialect Dialect
 	release func()
 	cancel  context.CancelFunc
+	// cut closes the socket, unless the connection was released.
+	cut func()
 }
 
 func (t sqlTransaction) withDriver(look func(any)) {
@@ -157,10 +180,19 @@ func (t sqlTransaction) execAll(ctx context.Context, texts ...string) error {
 	return nil
 }
 
-func (t sqlTransaction) commit(ctx context.Context) error { return start(t.tx.Commit).wait(ctx) }
+func (t sqlTransaction) commit(ctx context.Context) error { return t.await(ctx, t.tx.Commit) }
+
+// await runs work that takes no context, and closes the socket if ctx ends first.
+func (t sqlTransaction) await(ctx context.Context, work func() error) error {
+	err := start(work).wait(ctx)
+	if err != nil && ctx.Err() != nil {
+		t.cut()
+	}
+	return err
+}
 
 func (t sqlTransaction) close(ctx context.Context, last string) {
-	_ = start(func() error {
+	_ = t.await(ctx, func() error {
 		defer t.release()
 		_ = t.tx.Rollback()
 		if last == "" {
@@ -170,7 +202,7 @@ func (t sqlTransaction) close(ctx context.Context, last string) {
 			return t.discard()
 		}
 		return nil
-	}).wait(ctx)
+	})
 }
 
 const rollbackTime = 100 * time.Millisecond
@@ -202,6 +234,7 @@ func (t sqlTransaction) abort(_ <-chan struct{}, kill func()) {
 	select {
 	case <-closing.done:
 	case <-time.After(returnTime):
+		t.cut()
 	}
 }
 

@@ -38,8 +38,8 @@ func (w *InboxWorker) keepRenewing(ctx context.Context, place *place) error {
 		case <-time.After(interval - time.Since(begun)):
 		}
 		begun = time.Now()
-		renewal, release := context.WithTimeout(ctx, interval)
-		err := w.changeAlone(renewal, "renew", row, nil)
+		renewal, release := w.within(ctx, interval)
+		err := w.alone(renewal, func(on session) error { return w.renewOnce(renewal, on, row) })
 		release()
 		switch {
 		case ctx.Err() != nil || errors.Is(err, errLost):
@@ -53,4 +53,24 @@ func (w *InboxWorker) keepRenewing(ctx context.Context, place *place) error {
 		}
 	}
 	return errNotRenewed
+}
+
+var errGone = errors.New("the handler's transaction has no session in the database")
+
+// renewOnce keeps no lease for a handler that may wait for ever on a silent connection.
+func (w *InboxWorker) renewOnce(ctx context.Context, on session, row *claimedRow) error {
+	if gone := w.statements["gone"]; gone != nil && !w.cannotName.Load() {
+		isGone := false
+		found := func(scanner) error {
+			isGone = true
+			return nil
+		}
+		if err := on.query(ctx, found, gone[0].text, gone[0].arguments(parameters{"id": row.ID, "token": row.token})...); err != nil {
+			return err
+		}
+		if isGone {
+			return errGone
+		}
+	}
+	return w.change(ctx, on, "renew", row, nil)
 }

@@ -6,9 +6,12 @@ package queuebox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"time"
 )
+
+const listenStatement = "LISTEN queuebox_inbox"
 
 var errCannotListen = errors.New("only a direct connection of pgx can listen")
 
@@ -40,7 +43,9 @@ func (w *InboxWorker) listen(ctx context.Context, wake func()) (err error) {
 			err = errCannotListen
 		}
 	}()
-	own, err := w.db.connect(ctx)
+	starting, end := w.within(ctx, w.options.Lease)
+	defer end()
+	own, err := w.db.connect(starting)
 	if err != nil {
 		return err
 	}
@@ -48,26 +53,45 @@ func (w *InboxWorker) listen(ctx context.Context, wake func()) (err error) {
 	conn := reflect.ValueOf(own)
 
 	// Behind a pooler, the notifications would pile up in the connections of other clients. A pooler makes up the process id.
-	var pid uint32
-	if err := get(conn.MethodByName("QueryRow"), ctx, "SELECT pg_backend_pid()").Interface().(scanner).Scan(&pid); err != nil {
+	announced := get(conn.MethodByName("PgConn")).Interface().(interface{ PID() uint32 }).PID()
+	direct, err := call(conn.MethodByName("Exec"), starting, fmt.Sprint("SELECT 1 WHERE pg_backend_pid() = ", announced))
+	if err != nil {
 		return err
 	}
-	if get(conn.MethodByName("PgConn")).Interface().(interface{ PID() uint32 }).PID() != pid {
+	if direct.Interface().(pgxTag).RowsAffected() == 0 {
 		return errCannotListen
 	}
-	if _, err := call(conn.MethodByName("Exec"), ctx, "LISTEN queuebox_inbox"); err != nil {
+	if _, err := call(conn.MethodByName("Exec"), starting, listenStatement); err != nil {
 		return err
 	}
+	end()
 	wake()
 	for {
-		notification, err := call(conn.MethodByName("WaitForNotification"), ctx)
-		if err != nil {
+		if err := w.receive(ctx, conn, wake); err != nil {
+			return err
+		}
+	}
+}
+
+// receive passes notifications on for a lease. Then it listens again, because nothing else would show a silent connection.
+func (w *InboxWorker) receive(ctx context.Context, conn reflect.Value, wake func()) error {
+	waiting, cancel := context.WithTimeout(ctx, w.options.Lease)
+	defer cancel()
+	for {
+		notification, err := call(conn.MethodByName("WaitForNotification"), waiting)
+		if err != nil && ctx.Err() == nil && waiting.Err() != nil {
+			break
+		} else if err != nil {
 			return err
 		}
 		if notification.Elem().FieldByName("Payload").String() == w.options.Source {
 			wake()
 		}
 	}
+	ctx, end := w.within(ctx, w.options.Lease)
+	defer end()
+	_, err := call(conn.MethodByName("Exec"), ctx, listenStatement)
+	return err
 }
 
 func (d pgxDatabase[Tx, Tag, Rows]) connect(ctx context.Context) (any, error) {

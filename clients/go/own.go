@@ -90,8 +90,3 @@ func (w *InboxWorker) inspect(ctx context.Context) error {
 	w.connections.areKnown.Store(true)
 	return nil
 }
-
-// changeAlone is change in a transaction of its own.
-func (w *InboxWorker) changeAlone(ctx context.Context, name string, row *claimedRow, more parameters) error {
-	return w.alone(ctx, func(on session) error { return w.change(ctx, on, name, row, more) })
-}

@@ -114,10 +114,10 @@ func (w *InboxWorker) nameOnMySQL(ctx context.Context, tx transaction, token str
 	if err := tx.query(ctx, func(row scanner) error { return row.Scan(&id) }, "SELECT CONNECTION_ID()"); err != nil {
 		return sessionName{}, refusal
 	}
-	w.cannotName.Do(func() {
+	if !w.cannotName.Swap(true) {
 		w.options.Logger.Warn("cannot name a transaction, so its locks stay if this node is lost",
 			"source", w.options.Source, "error", describe(refusal))
-	})
+	}
 	return sessionName{kill: fmt.Sprint("KILL ", id)}, nil
 }
 
@@ -126,7 +126,7 @@ func (w *InboxWorker) kill(name sessionName) {
 	if name.kill == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), w.options.Lease)
+	ctx, cancel := w.within(context.Background(), w.options.Lease)
 	defer cancel()
 	if _, err := w.own(w.db).exec(ctx, name.kill, name.killArguments...); err != nil && !hasEndedAlready(err) {
 		w.options.Logger.Warn("cannot cancel the query of a handler", "source", w.options.Source, "error", describe(err))
@@ -140,7 +140,7 @@ func (w *InboxWorker) evict(ctx context.Context) error {
 	if w.statements["evict"] == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.options.Lease)
+	ctx, cancel := w.within(ctx, w.options.Lease)
 	defer cancel()
 	sessions, err := w.lostSessions(ctx)
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -47,13 +46,14 @@ type InboxWorker struct {
 	statements map[string][]statement
 	// current belongs to the latest call of Run, until that returns.
 	current    atomic.Pointer[activity]
-	cannotName sync.Once
+	cannotName atomic.Bool
 	// avoidsSnapshot is set once handlers on PostgreSQL are known to need a transaction in which no query has run.
 	avoidsSnapshot atomic.Bool
 	probes         atomic.Int64
 	uuids          atomic.Pointer[uuidLayout]
 	connections    connections
 	conflicts      conflicts
+	isClosingIdle  atomic.Bool
 }
 
 // NewInboxWorker checks the options. The driver of db is yours to choose.
@@ -191,7 +191,7 @@ func (w *InboxWorker) run(ctx context.Context, handler anyHandler, due *tally) {
 }
 
 func (w *InboxWorker) claim(ctx context.Context, file string, count int) ([]*claimedRow, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.options.Lease)
+	ctx, cancel := w.within(ctx, w.options.Lease)
 	defer cancel()
 	given := parameters{
 		"source": w.options.Source, "batch": count, "lease_ms": w.options.Lease.Milliseconds(), "cand_limit": min(max(3*count, 50), 500),
@@ -270,9 +270,10 @@ func (w *InboxWorker) settle(name string, row *claimedRow, more parameters) {
 	if name == "dead" && w.options.WaitForDeadLetters {
 		name = "block"
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), w.options.Lease)
+	ctx, cancel := w.within(context.Background(), w.options.Lease)
 	defer cancel()
-	if err := w.changeAlone(ctx, name, row, more); errors.Is(err, errLost) {
+	err := w.alone(ctx, func(on session) error { return w.change(ctx, on, name, row, more) })
+	if errors.Is(err, errLost) {
 		w.settle("forfeit", row, nil)
 	} else if err != nil {
 		w.options.Logger.Error("cannot write the state of a message, it is free again when its lease ends",

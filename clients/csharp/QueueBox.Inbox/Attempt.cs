@@ -153,9 +153,11 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
             }
             var mark = await TransactionMark.SetAsync(session, table, row, cancel).ConfigureAwait(false);
             var transaction = session.Transaction!;
+            session.Deadline.Pause();
             // On a task of its own, a handler that blocks cannot hold up the end of its attempt.
             Handler = Task.Run(() => handler(message, transaction, cancel), cancel);
             await WaitForHandlerAsync().ConfigureAwait(false);
+            session.Deadline.Restart();
             isAborted = aborted.Task.IsCompleted;
             if (isAborted)
             {

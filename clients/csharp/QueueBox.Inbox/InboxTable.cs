@@ -38,13 +38,23 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
     public async Task<Session> OpenAsync(DbConnection connection, CancellationToken cancellationToken)
     {
         var session = new Session(connection, dialect, timeout);
+        var opening = Task.CompletedTask;
         try
         {
             if (session.Connection.State != ConnectionState.Open)
             {
-                await session.Connection.OpenAsync(cancellationToken).ConfigureAwait(false);
+                // A driver may check one idle connection after the other, and wait for each.
+                opening = session.Connection.OpenAsync(cancellationToken);
+                await opening.WaitAsync(timeout, CancellationToken.None).ConfigureAwait(false);
             }
+            session.Deadline.Restart();
             return session;
+        }
+        catch (TimeoutException) when (!opening.IsFaulted)
+        {
+            session.Deadline.Expire();
+            _ = opening.ContinueWith(_ => session.DisposeAsync().AsTask(), TaskScheduler.Default);
+            throw new TimeoutException("got no connection to the database within a lease");
         }
         catch
         {
@@ -102,6 +112,10 @@ internal sealed class InboxTable(Func<DbConnection> createConnection, Dialect di
     {
         var session = await OpenAsync(cancellationToken).ConfigureAwait(false);
         await using var _ = session.ConfigureAwait(false);
+        if (change == Change.Renew && await Sessions.IsGoneAsync(session, row, cancellationToken).ConfigureAwait(false))
+        {
+            throw new IOException("the handler's transaction has no session in the database");
+        }
         return await ChangeAsync(session, change, row, values, cancellationToken).ConfigureAwait(false);
     }
 

@@ -47,6 +47,7 @@ internal sealed partial class Statements
             .ToDictionary(change => change, change => Read(change.ToString().ToLowerInvariant()) + count);
         Take = dialect == Dialect.PostgreSql ? Read("take") : null;
         Evict = dialect is Dialect.PostgreSql or Dialect.MySql ? Read("evict") : null;
+        Gone = dialect is Dialect.PostgreSql or Dialect.MySql ? Read("gone") : null;
         Naming = dialect == Dialect.MySql ? (Read("name"), Read("unname")) : null;
         Locks = dialect == Dialect.PostgreSql ? (Read("name"), Read("kill")) : null;
     }
@@ -54,6 +55,8 @@ internal sealed partial class Statements
     public string? Take { get; }
 
     public string? Evict { get; }
+
+    public string? Gone { get; }
 
     public (string Name, string Unname)? Naming { get; }
 

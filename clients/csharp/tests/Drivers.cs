@@ -30,7 +30,7 @@ internal static class Drivers
     public static string ConnectionString(Dialect dialect, string address) => dialect switch
     {
         Dialect.PostgreSql => $"Host={Variable("PGHOST")};Port={Variable("PGPORT")};Database={address};GSS Encryption Mode=Disable",
-        Dialect.MySql => $"Server={Variable("QUEUEBOX_TEST_MYSQL_SOCKET")};Protocol=Unix;User=root;Database={address}",
+        Dialect.MySql => $"Server={Variable("QUEUEBOX_TEST_MYSQL_SOCKET")};Protocol=Unix;SslMode=None;User=root;Database={address}",
         _ => $"Data Source={address}{SqliteSettings}",
     };
 

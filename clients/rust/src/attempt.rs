@@ -18,6 +18,7 @@ use crate::{
     BoxError, DeadLetter, Dialect, HandlerResult, InboxWorker, Message, Tx,
     activity::{Place, lock},
     database::{ClaimedMessage, InboxDatabase},
+    error::NoResponse,
     redact::{describe_error, redact, redact_error},
     sessions::Session,
     statements::Change,
@@ -156,6 +157,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
         // On a task of its own, a handler that computes for long does not keep this one from renewing the lease.
         let mut task = tokio::spawn(async move { handler(message, tx).await }.in_current_span());
         let _abort = AbortOnDrop(task.abort_handle());
+        let is_named = session.is_named;
         let returned = async {
             match (&mut task).await.unwrap_or_else(|error| Err(panicked(error))) {
                 // The handler may have given the transaction to another task, whose writes then belong to the attempt.
@@ -168,7 +170,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
         };
         let outcome = select! {
             outcome = returned => outcome,
-            failure = self.keep(place) => Err(failure),
+            failure = self.keep(place, is_named) => Err(failure),
             failure = self.time_out(row) => Err(failure),
             _ = is_cancelled.wait_for(|is_cancelled| *is_cancelled) => Err(Failure::Cancelled),
         };
@@ -176,12 +178,11 @@ impl<D: InboxDatabase> InboxWorker<D> {
             Ok((_, None)) => Ok(()),
             Ok((mut tx, Some(error))) => {
                 // The check fails on a lost connection, and on PostgreSQL after a failed statement. Both are ordinary failures.
-                if self.in_time(self.database.has_ended(&mut tx.0, Some(&error))).await.unwrap_or(false) {
-                    return Err(Failure::Error(
-                        DeadLetter::new(format!("{ENDED}: {}", describe_error(&*error))).into(),
-                    ));
-                }
-                Err(Failure::of(error, session, &mut tx).await)
+                Err(match self.in_time(self.database.has_ended(&mut tx.0, Some(&error))).await {
+                    Ok(true) => Failure::Error(DeadLetter::new(format!("{ENDED}: {}", describe_error(&*error))).into()),
+                    Err(check) if check.is::<NoResponse>() => Failure::Error(error),
+                    _ => Failure::of(error, session, &mut tx).await,
+                })
             }
             Err(failure) => {
                 self.abort(place, session, task).await;
@@ -219,6 +220,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
         match completed {
             Ok(true) => {}
             Ok(false) => return Err(Failure::Lost),
+            Err(error) if error.is::<NoResponse>() => return Err(error.into()),
             // A conflict with the renewal would come back in each attempt.
             Err(error) if !place.was_renewed() && self.is_own_conflict(place, &error) => return Err(Failure::Conflict),
             Err(error) => return Err(Failure::of(with_advice(error, place), session, &mut tx).await),
@@ -261,7 +263,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
     }
 
     /// Renews the lease of a message, and ends when the message is lost.
-    async fn keep(&self, place: &Place) -> Failure {
+    async fn keep(&self, place: &Place, is_named: bool) -> Failure {
         if D::HAS_ONE_WRITER {
             // Nobody else can write before the handler's transaction ends.
             return pending().await;
@@ -273,8 +275,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
         while failures < 2 || lock(&place.renewed_at).elapsed() < self.lease {
             sleep_until(begun + self.lease / 3).await;
             begun = Instant::now();
-            let renewal = timeout(self.lease / 3, self.change(None, row, &Change::Renew(self.lease))).await;
-            match renewal.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            match self.within(self.lease / 3, self.renew(row, is_named)).await {
                 Ok(false) => return Failure::Lost,
                 Ok(true) => {
                     failures = 0;
@@ -288,6 +289,17 @@ impl<D: InboxDatabase> InboxWorker<D> {
             }
         }
         Failure::Error(NOT_RENEWED.into())
+    }
+
+    /// Keeps no lease for a handler that may wait for ever on a silent connection.
+    async fn renew(&self, row: &ClaimedMessage, is_named: bool) -> Result<bool, BoxError> {
+        if is_named
+            && let Some(gone) = D::DIALECT.gone(&self.inbox, row)
+            && !self.database.lost_sessions(self.connections.alone(gone)).await?.is_empty()
+        {
+            return Err("the handler's transaction has no session in the database".into());
+        }
+        self.change(None, row, &Change::Renew(self.lease)).await
     }
 }
 

@@ -42,6 +42,9 @@ pub trait InboxDatabase: Send + Sync + 'static {
     /// Whether [`begin_at`](Self::begin_at) applies its level. Otherwise the worker refuses the option `isolation`.
     const APPLIES_ISOLATION: bool = Self::HAS_ONE_WRITER;
 
+    /// Whether the driver may keep the snapshot of a query on PostgreSQL until its next statement.
+    const KEEPS_SNAPSHOT: bool = true;
+
     /// How many transactions can run at a time, with one connection left for the worker.
     fn max_concurrency(&self) -> usize;
 
@@ -139,10 +142,15 @@ pub trait InboxDatabase: Send + Sync + 'static {
         self.claim(statements)
     }
 
-    /// Runs the statement `evict` and returns its one column, which is text. With the default, this worker ends no sessions.
+    /// Runs the statement `evict` or `gone` and returns its one column, which is text. With the default, this worker ends no
+    /// sessions, and renews the lease of a handler whose session is gone.
     fn lost_sessions(&self, _evict: Statement) -> impl Future<Output = Result<Vec<String>, BoxError>> + Send {
         async { Ok(Vec::new()) }
     }
+
+    /// Closes the pool's idle connections. The worker calls it when a statement has got no response, as after a fail-over. It
+    /// has dropped that statement's future, which should close its connection too.
+    fn close_idle(&self) {}
 
     /// Commits.
     fn commit(&self, transaction: Self::Transaction) -> impl Future<Output = Result<(), BoxError>> + Send;

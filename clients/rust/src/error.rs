@@ -71,6 +71,18 @@ impl Error for Reason {
     }
 }
 
+/// A statement of the worker has reached its deadline.
+#[derive(Debug)]
+pub(crate) struct NoResponse;
+
+impl fmt::Display for NoResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the database did not respond in time")
+    }
+}
+
+impl Error for NoResponse {}
+
 /// An option of an [`InboxWorker`](crate::InboxWorker) that cannot be used. Its text names the option.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvalidOption(pub(crate) String);

@@ -22,6 +22,8 @@ pub(crate) struct Session<D: InboxDatabase> {
     transaction: Option<Lent<D::Transaction>>,
     kill: Option<Statement>,
     unname: Option<String>,
+    /// Whether the statement `gone` can find it.
+    pub(crate) is_named: bool,
     /// Only on PostgreSQL.
     naming: Option<Naming>,
 }
@@ -34,10 +36,13 @@ impl<D: InboxDatabase> Session<D> {
         };
         let transaction = Some(Lent::new(transaction));
         let naming = (D::DIALECT == Dialect::PostgreSql).then(|| worker.namings.next(worker.isolation.is_some()));
-        let mut session = Self { worker: worker.clone(), transaction, kill: None, unname: None, naming };
+        let mut session =
+            Self { worker: worker.clone(), transaction, kill: None, unname: None, is_named: false, naming };
         let mut tx = session.borrow().await?;
         worker.close_statements(&mut tx.0).await?;
-        session.kill = match session.name(&mut tx.0, row).await? {
+        let kill = session.name(&mut tx.0, row).await?;
+        session.is_named = kill.is_some();
+        session.kill = match kill {
             Some(sql) => Some(Statement { sql, values: Vec::new() }),
             None => worker.database.prepare_kill(&mut tx.0).await?,
         };
@@ -52,8 +57,9 @@ impl<D: InboxDatabase> Session<D> {
             Dialect::Sqlite => return Ok(None),
             Dialect::PostgreSql if self.naming == Some(Naming::Locks) => {
                 database.execute_in(tx, connections.unnamed(postgresql_name(row))).await?;
-                // Unlike sqlx, an application's own driver may keep the query's snapshot until the next statement.
-                database.run_script(tx, "SET LOCAL queuebox.handler = 'on'".to_owned()).await?;
+                if D::KEEPS_SNAPSHOT {
+                    database.run_script(tx, "SET LOCAL queuebox.handler = 'on'".to_owned()).await?;
+                }
                 return Ok(Some(postgresql_kill(row)));
             }
             Dialect::PostgreSql => {
@@ -136,7 +142,8 @@ impl<D: InboxDatabase> Session<D> {
             // These fail only on a broken connection, which the pool closes.
             let _ = worker.close_statements(&mut transaction).await;
             if let Some(unname) = unname {
-                let _ = worker.database.run_script(&mut transaction, format!("ROLLBACK; {unname}")).await;
+                let _ =
+                    worker.in_time(worker.database.run_script(&mut transaction, format!("ROLLBACK; {unname}"))).await;
             }
             let _ = worker.in_time(worker.database.rollback(transaction)).await;
         }))

@@ -7,6 +7,7 @@ use crate::{
     database::{ClaimedMessage, InboxDatabase, Isolation, OutboxConnection, Statement, Value},
     naming::IS_STRICT,
     redact::describe_error,
+    silence::{HeldConnection, HeldTransaction},
 };
 
 /// Makes what an executor takes. PostgreSQL gets a statement without values unprepared.
@@ -22,6 +23,16 @@ macro_rules! query {
             };
         }
         (AssertSqlSafe(sql), query.take_arguments()?.filter(|_| !is_text))
+    }};
+}
+
+/// Calls a method of an executor on a connection of the pool, which is closed if the call is dropped.
+macro_rules! on_held {
+    ($pool:expr, $method:ident, $query:expr) => {{
+        let mut held = HeldConnection::acquire($pool, Self::DIALECT).await?;
+        let outcome = Executor::$method(&mut *held.connection, $query).await;
+        held.keep();
+        outcome?
     }};
 }
 
@@ -50,26 +61,6 @@ macro_rules! messages {
 
 /// After this time, the transactions that are to be ended probably have all connections of the pool.
 const POOL_PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
-
-/// A connection that is closed instead of returning to the pool, unless its work has come to the end.
-struct HeldConnection<D: sqlx::Database> {
-    connection: sqlx::pool::PoolConnection<D>,
-    is_clean: bool,
-}
-
-impl<D: sqlx::Database> HeldConnection<D> {
-    fn keep(&mut self) {
-        self.is_clean = true;
-    }
-}
-
-impl<D: sqlx::Database> Drop for HeldConnection<D> {
-    fn drop(&mut self) {
-        if !self.is_clean {
-            self.connection.close_on_drop();
-        }
-    }
-}
 
 /// After a deadlock, a lock that was not granted in time, or a row that changed since it was read, MySQL may have rolled back.
 const MYSQL_CONFLICTS: [i64; 3] = [1213, 1205, 1020];
@@ -126,21 +117,38 @@ async fn is_direct(pool: &sqlx::PgPool) -> Result<bool, BoxError> {
 /// Listens on a connection of its own, since the handlers may need all of the pool.
 #[cfg(feature = "sqlx-postgres")]
 async fn listen(pool: &sqlx::PgPool, source: &str, wake: &(dyn Fn() + Sync)) -> Result<(), BoxError> {
-    use sqlx::postgres::{PgListener, PgPoolOptions};
+    use sqlx::{
+        Acquire,
+        postgres::{PgListener, PgPoolOptions},
+    };
+    use tokio::time::timeout;
+
+    use crate::{error::NoResponse, silence::close_in_place};
+
+    /// After this time without a notification it listens again, because nothing else would show a silent connection.
+    const LISTENER_PATIENCE: std::time::Duration = std::time::Duration::from_secs(15);
 
     // Behind a pooler, the notifications would pile up in other clients.
-    if !is_direct(pool).await? {
+    if !timeout(LISTENER_PATIENCE, is_direct(pool)).await?? {
         tracing::info!(source, "cannot listen for messages behind a pooler, polling goes on");
         return Ok(());
     }
     let own = PgPoolOptions::new().max_connections(1).connect_lazy_with((*pool.connect_options()).clone());
     let mut listener = PgListener::connect_with(&own).await?;
-    listener.listen("queuebox_inbox").await?;
+    timeout(LISTENER_PATIENCE, listener.listen("queuebox_inbox")).await??;
     wake();
     loop {
-        // `None` is a lost connection, during which a message may have arrived.
-        if listener.try_recv().await?.is_none_or(|notification| notification.payload() == source) {
-            wake();
+        if let Ok(received) = timeout(LISTENER_PATIENCE, listener.try_recv()).await {
+            // `None` is a lost connection, during which a message may have arrived.
+            if received?.is_none_or(|notification| notification.payload() == source) {
+                wake();
+            }
+        } else if let Ok(outcome) = timeout(LISTENER_PATIENCE, listener.execute("LISTEN queuebox_inbox")).await {
+            outcome?;
+        } else {
+            let silent = listener.acquire().await?;
+            close_in_place::<sqlx::Postgres>(silent, &pool.connect_options(), Dialect::PostgreSql).await;
+            return Err(NoResponse.into());
         }
     }
 }
@@ -158,6 +166,7 @@ macro_rules! database {
 
             const DIALECT: Dialect = $dialect;
             const APPLIES_ISOLATION: bool = true;
+            const KEEPS_SNAPSHOT: bool = false;
 
             fn max_concurrency(&self) -> usize {
                 // The worker needs one connection more than its handlers.
@@ -174,7 +183,7 @@ macro_rules! database {
                     tx.commit().await?;
                 } else {
                     for statement in statements {
-                        rows = self.fetch_all(query!(sqlx::$database, statement)).await?;
+                        rows = on_held!(self, fetch_all, query!(sqlx::$database, statement));
                     }
                 }
                 messages!(rows)
@@ -186,7 +195,7 @@ macro_rules! database {
                 name: String,
                 unname: String,
             ) -> Result<Vec<ClaimedMessage>, BoxError> {
-                let mut held = HeldConnection { connection: self.acquire().await?, is_clean: false };
+                let mut held = HeldConnection::acquire(self, Self::DIALECT).await?;
                 let connection = &mut *held.connection;
                 // Galera has no named locks, which the first handler logs.
                 let is_named = Executor::execute(&mut *connection, AssertSqlSafe(name)).await.is_ok();
@@ -212,9 +221,11 @@ macro_rules! database {
 
             async fn kill(&self, statement: Statement) -> Result<(), BoxError> {
                 let sql = AssertSqlSafe(statement.sql);
-                if let Ok(pooled) = tokio::time::timeout(POOL_PATIENCE, self.acquire()).await {
-                    Executor::execute(&mut *pooled?, sql).await?;
-                    return Ok(());
+                if let Ok(held) = tokio::time::timeout(POOL_PATIENCE, HeldConnection::acquire(self, Self::DIALECT)).await {
+                    let mut held = held?;
+                    let outcome = Executor::execute(&mut *held.connection, sql).await;
+                    held.keep();
+                    return Ok(outcome.map(drop)?);
                 }
                 let mut own = sqlx::ConnectOptions::connect(&*self.connect_options()).await?;
                 Executor::execute(&mut own, sql).await?;
@@ -222,11 +233,11 @@ macro_rules! database {
             }
 
             async fn execute(&self, statement: Statement) -> Result<u64, BoxError> {
-                Ok(Executor::execute(self, query!(sqlx::$database, statement)).await?.rows_affected())
+                Ok(on_held!(self, execute, query!(sqlx::$database, statement)).rows_affected())
             }
 
             async fn has_strict_default(&self) -> Result<bool, BoxError> {
-                Ok(Self::DIALECT == Dialect::PostgreSql && !self.fetch_all(IS_STRICT).await?.is_empty())
+                Ok(Self::DIALECT == Dialect::PostgreSql && !on_held!(self, fetch_all, IS_STRICT).is_empty())
             }
 
             async fn begin(&self) -> Result<Self::Transaction, BoxError> {
@@ -299,19 +310,43 @@ macro_rules! database {
                 Ok(Some(Statement { sql, values: Vec::new() }))
             }
 
+            fn close_idle(&self) {
+                // A database of SQLite may live only as long as its connection.
+                let idle = if Self::DIALECT == Dialect::Sqlite { 0 } else { self.num_idle() };
+                for connection in (0..idle).filter_map(|_| self.try_acquire()) {
+                    drop(connection.detach());
+                }
+            }
+
             async fn commit(&self, tx: Self::Transaction) -> Result<(), BoxError> {
-                Ok(tx.commit().await?)
+                // On MySQL, the worker has committed with a script.
+                if Self::DIALECT != Dialect::PostgreSql {
+                    return Ok(tx.commit().await?);
+                }
+                // The commit of sqlx consumes the transaction, whose connection could then not be closed. It gets an empty one.
+                let mut held = HeldTransaction::new(tx, self, Self::DIALECT);
+                let outcome = Executor::execute(held.connection()?, "COMMIT AND CHAIN").await;
+                let tx = held.release()?;
+                outcome?;
+                tokio::spawn(tx.commit());
+                Ok(())
             }
 
             async fn rollback(&self, tx: Self::Transaction) -> Result<(), BoxError> {
-                Ok(tx.rollback().await?)
+                if Self::DIALECT == Dialect::Sqlite {
+                    return Ok(tx.rollback().await?);
+                }
+                // The rollback of sqlx consumes the transaction too. Any response shows that it will get one.
+                let mut held = HeldTransaction::new(tx, self, Self::DIALECT);
+                let _ = sqlx::Connection::ping(held.connection()?).await;
+                Ok(held.release()?.rollback().await?)
             }
         }
 
         #[cfg(feature = $feature)]
         impl TestDatabase for sqlx::Pool<sqlx::$database> {
             async fn query_texts(&self, statement: Statement) -> Result<Vec<String>, BoxError> {
-                let rows = self.fetch_all(query!(sqlx::$database, statement)).await?;
+                let rows = on_held!(self, fetch_all, query!(sqlx::$database, statement));
                 rows.iter().map(|row| Ok(row.try_get(0)?)).collect()
             }
         }

@@ -146,6 +146,18 @@ impl Dialect {
         }))
     }
 
+    pub(crate) fn gone(self, inbox: &str, message: &ClaimedMessage) -> Option<Statement> {
+        let text = match self {
+            Self::PostgreSql => include_str!("../sql/postgresql/gone.sql"),
+            Self::MySql => include_str!("../sql/mysql/gone.sql"),
+            Self::Sqlite => return None,
+        };
+        Some(self.parse(&with_table(text, inbox), |name| match name {
+            "id" => Value::Text(message.id.clone()),
+            _ => Value::Text(message.claim_token.clone()),
+        }))
+    }
+
     pub(crate) fn change(self, inbox: &str, message: &ClaimedMessage, change: &Change) -> Statement {
         let files = self.files();
         let text = match change {

@@ -22,6 +22,7 @@ use crate::{
     conflicts::Conflicts,
     connections::Connections,
     database::{ClaimedMessage, InboxDatabase, Isolation, Statement},
+    error::NoResponse,
     naming::Namings,
     pace::EmptyClaim,
     redact::redact_error,
@@ -460,8 +461,27 @@ impl<D: InboxDatabase> InboxWorker<D> {
     }
 
     /// Nobody waits for the database longer than for a whole lease.
-    pub(crate) async fn in_time<T>(&self, work: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
-        timeout(self.lease, work).await.unwrap_or_else(|_| Err("the database did not respond in time".into()))
+    pub(crate) fn in_time<T>(
+        &self,
+        work: impl Future<Output = Result<T, BoxError>>,
+    ) -> impl Future<Output = Result<T, BoxError>> {
+        self.within(self.lease, work)
+    }
+
+    /// After a fail-over, the idle connections are as silent as this one, and each would cost another wait.
+    pub(crate) fn within<T>(
+        &self,
+        limit: Duration,
+        work: impl Future<Output = Result<T, BoxError>>,
+    ) -> impl Future<Output = Result<T, BoxError>> {
+        // The futures of a driver are large. Nested in others, they would overflow the stack of a debug build.
+        let work = Box::pin(work);
+        async move {
+            timeout(limit, work).await.unwrap_or_else(|_| {
+                self.database.close_idle();
+                Err(NoResponse.into())
+            })
+        }
     }
 }
 

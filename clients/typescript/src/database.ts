@@ -15,6 +15,8 @@ export interface Claim {
   hasIsolation?: boolean;
   /** On PostgreSQL, it wants to know the isolation level at which the handler has succeeded. */
   noteLevel?(level: unknown): void;
+  /** Its transaction has got a name, by which `isGone` finds it. */
+  isNamed?: boolean;
   warn(text: string, error: unknown): void;
 }
 
@@ -27,7 +29,7 @@ export interface InboxDatabase<Tx> {
   /** The same database, whose `transaction` runs at this level. The option `isolation` needs it. */
   withIsolation?(level: IsolationLevel): InboxDatabase<Tx>;
   /** Calls `wake` once it listens and whenever a message of this source arrives, until `stop`. After a failure it is called again. */
-  listen?(source: string, wake: () => void, stop: AbortSignal): Promise<void>;
+  listen?(source: string, wake: () => void, stop: AbortSignal, timeoutMs?: number): Promise<void>;
   /** Runs `claim` and returns its rows. */
   claim(parameters: Parameters, timeoutMs: number): Promise<Record<string, unknown>[]>;
   /**
@@ -40,6 +42,8 @@ export interface InboxDatabase<Tx> {
    * statements `forfeit` and `postpone`.
    */
   evict?(parameters: Parameters, timeoutMs: number): Promise<number[]>;
+  /** Runs `gone`, and says whether that has returned a row. The worker then does not renew the lease. */
+  isGone?(parameters: Parameters, timeoutMs: number): Promise<boolean>;
   /**
    * Runs `work` in a transaction, which is rolled back when `work` fails or `signal` is aborted. `complete` runs in that same
    * transaction and returns the number of changed rows.

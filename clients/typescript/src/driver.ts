@@ -8,8 +8,10 @@ import type { Listen } from "./listen.js";
 import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
 import { QueryCanceller } from "./queries.js";
 import { type Dialect, mentions, type Row, type Session } from "./session.js";
+import { closeIdle, closeLost } from "./silence.js";
 import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
-import { deadline, inTime } from "./timeout.js";
+import { ignore } from "./streams.js";
+import { deadline, inTime, startDeadline } from "./timeout.js";
 
 /** Commits when `work` succeeds, and rolls back when it fails. */
 export type Transactions<Tx> = (work: (tx: Tx) => Promise<void>, timeoutMs: number, level?: IsolationLevel) => Promise<unknown>;
@@ -19,6 +21,8 @@ export interface Driver<Tx> {
   connections: number;
   /** Runs each statement in a transaction of its own. */
   pool: Session;
+  /** Returns the pool of `pg`, `mysql2` or Knex, in which the worker closes connections that have fallen silent. */
+  innerPool?(): unknown;
   /** Is used only on PostgreSQL. */
   listen?: Listen;
   session(tx: Tx): Session;
@@ -40,6 +44,12 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
   const running = new Set<Claim>();
   const execute = (session: Session, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change((name, given) => session.execute(...bind(statements[name], given)), statement, parameters, timeoutMs);
+
+  const closeSilent = (): void => {
+    closeIdle(driver.innerPool?.());
+    // The pool must first notice the closed sockets.
+    setTimeout(() => closeLost(driver.innerPool?.(), driver.pool).catch(ignore), 10).unref();
+  };
 
   const ownLevel = new OwnLevel();
   /** Runs statements of the worker outside of a handler's transaction. */
@@ -107,32 +117,48 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
       const claiming = claim(parameters, timeoutMs, hasBacklog);
       const release = ({ id, claim_token }: Row): Promise<number> =>
         executeAlone("release", { id: String(id), token: String(claim_token) }, timeoutMs);
-      return inTime(claiming, timeoutMs).catch((error: unknown) => {
+      return inTime(claiming, timeoutMs, closeSilent).catch((error: unknown) => {
         // A claim that still waits for the pool cannot be withdrawn, and its messages would count as crashed.
         claiming.then((rows) => Promise.all(rows.map(release))).catch(() => {});
         throw error;
       });
     },
-    execute: (statement, parameters, timeoutMs) => inTime(executeAlone(statement, parameters, timeoutMs), timeoutMs),
-    evict: (parameters, timeoutMs) => inTime(alone(timeoutMs, (session) => evict(session, statements, parameters)), timeoutMs),
+    execute: (statement, parameters, timeoutMs) => inTime(executeAlone(statement, parameters, timeoutMs), timeoutMs, closeSilent),
+    evict: (parameters, timeoutMs) => inTime(alone(timeoutMs, (session) => evict(session, statements, parameters)), timeoutMs, closeSilent),
+    async isGone(parameters, timeoutMs) {
+      const asking = alone(timeoutMs, (session) => session.query(...bind(statements.gone, parameters)));
+      return (await inTime(asking, timeoutMs, closeSilent)).length > 0;
+    },
 
     transaction(work, cancelled, timeoutMs, claimed) {
       const ending = new AbortController();
       const signal = AbortSignal.any([cancelled, ending.signal]);
       const limit = <Result>(statement: Promise<Result>): Promise<Result> => inTime(statement, 2 * timeoutMs, () => ending.abort(new Error(BUSY)));
+      const giveUp = (): void => {
+        ending.abort(new Error(SILENT));
+        closeSilent();
+      };
+      // The driver's own statements, which begin and end the transaction, have a deadline too.
+      let stopDeadline = startDeadline(timeoutMs, giveUp);
+      let hasEnded = false;
       let working: Promise<void> | undefined;
       const run = (tx: Tx): Promise<void> => {
+        stopDeadline();
         const plain = driver.session(tx);
         const session: Session = { ...plain, query: (...given) => limit(plain.query(...given)), execute: (...given) => limit(plain.execute(...given)) };
-        // The guard has just seen that the connection is free, so this may wait for a lock as long as it must.
-        const complete = (parameters: Parameters): Promise<number> => execute(plain, "complete", parameters, timeoutMs);
+        const complete = (parameters: Parameters): Promise<number> => inTime(execute(plain, "complete", parameters, timeoutMs), timeoutMs, giveUp);
         working = guard(session, signal, claimed, (gate, checked) => work(driver.gate?.(tx, gate) ?? tx, checked), complete);
-        return working.finally(() => claimed && running.delete(claimed));
+        return working.finally(() => {
+          if (claimed) running.delete(claimed);
+          if (!hasEnded) stopDeadline = startDeadline(timeoutMs, giveUp);
+        });
       };
       const transact = async (): Promise<void> => {
         try {
           await namedTransaction(claimed, run, timeoutMs, isolation);
         } finally {
+          hasEnded = true;
+          stopDeadline();
           // Knex returns as soon as a handler commits, and a failed rollback would hide the handler's error.
           await working;
         }
@@ -144,6 +170,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
   };
 }
 
+const SILENT = "the database did not respond in time";
 const BUSY = "tx: the connection does not respond: close each cursor and stream before your handler returns, and check the database";
 
 /**

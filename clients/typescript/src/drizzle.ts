@@ -34,6 +34,7 @@ export function fromDrizzle<Tx extends DrizzleDatabase>(database: DrizzlePool<Tx
   return fromDriver<Tx>({
     connections,
     pool,
+    innerPool: () => property(database, "$client"),
     listen: listenBeside(property(database, "$client")),
     session: (tx) => ({ ...drizzleSession(tx), hidesDeadlocks: pool.dialect === "mysql" }),
     transaction: (work, _, level) => beginning.transaction(work, level && { isolationLevel: level }),

@@ -35,6 +35,7 @@ export function fromKnex<Tx extends KnexClient>(knex: KnexPool<Tx>): InboxDataba
   return fromDriver<Tx>({
     connections: Number(property(knex.client, "pool", "max") ?? 10),
     pool,
+    innerPool: () => property(knex.client, "pool"),
     listen: listenBesideKnex(knex.client),
     session: knexSession,
     transaction: (work, _, level) => knex.transaction(work, config(level)),

@@ -37,6 +37,7 @@ export function fromKysely<Tx extends KyselyDatabase>(database: KyselyPool<Tx>, 
   return fromDriver<Tx>({
     connections,
     pool: session,
+    innerPool: () => pool,
     listen: listenBeside(pool),
     session: kyselySession,
     transaction: transactions(database),

@@ -3,11 +3,16 @@ import { type EventEmitter, once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { property } from "./session.js";
+import { destroySocket } from "./silence.js";
+import { endsWithin, inTime } from "./timeout.js";
 
-export type Listen = (source: string, wake: () => void, stop: AbortSignal) => Promise<void>;
+export type Listen = (source: string, wake: () => void, stop: AbortSignal, timeoutMs?: number) => Promise<void>;
 
 const CHANNEL = "queuebox_inbox";
 const RETRY_MS = 30_000;
+const DEFAULT_TIMEOUT_MS = 30_000;
+/** The time that the server gets to close the connection. */
+const END_MS = 500;
 
 interface PgConnection extends EventEmitter {
   processID: number;
@@ -55,16 +60,22 @@ export function listenBesideKnex(driver: unknown): Listen {
 }
 
 function withPg(connect: () => Promise<PgConnection>): Listen {
-  return async (source, wake, stop) => {
+  return async (source, wake, stop, timeoutMs = DEFAULT_TIMEOUT_MS) => {
     const client = await connect();
+    const query = (text: string): ReturnType<PgConnection["query"]> => inTime(client.query(text), timeoutMs);
     try {
-      if (Number((await client.query(PID)).rows[0]?.pid) !== client.processID) return;
+      if (Number((await query(PID)).rows[0]?.pid) !== client.processID) return;
       client.on("notification", ({ payload }: { payload: string }) => payload === source && wake());
-      await client.query(`LISTEN ${CHANNEL}`);
+      const ended = once(client, "error", { signal: stop }).then(([error]) => Promise.reject(error));
+      const listen = (): Promise<unknown> => Promise.race([query(`LISTEN ${CHANNEL}`), ended]);
+      await listen();
       wake();
-      throw (await once(client, "error", { signal: stop }))[0];
+      // Nothing else would show that the connection has fallen silent.
+      while (!(await endsWithin(ended, timeoutMs))) await listen();
+      await ended;
     } finally {
-      await client.end();
+      await endsWithin(client.end(), END_MS);
+      destroySocket(client);
     }
   };
 }

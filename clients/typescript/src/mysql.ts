@@ -5,6 +5,7 @@ import { guard } from "./guard.js";
 import type { IsolationLevel } from "./isolation.js";
 import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
 import { type Row, rawSession, type Session } from "./session.js";
+import { closeIdle, destroySocket } from "./silence.js";
 import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
 import { deadline, inTime } from "./timeout.js";
 
@@ -40,7 +41,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
   const inPool = async <Result>(work: (session: Session) => Promise<Result>, timeoutMs: number): Promise<Result> => {
     const connection = await pool.getConnection();
     try {
-      const result = await work(sessionOf(connection, timeoutMs));
+      const result = await work(sessionOf(pool, connection, timeoutMs));
       connection.release();
       return result;
     } catch (error) {
@@ -68,7 +69,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
     };
     const cancel = () => close(true);
     signal?.addEventListener("abort", cancel);
-    const session = sessionOf(connection, timeoutMs);
+    const session = sessionOf(pool, connection, timeoutMs);
     const run = (sql: string) => session.execute(sql, []);
     const isNamed = owner && (await names.add(session, owner));
     const end = async (sql: string): Promise<void> => {
@@ -109,6 +110,7 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
     },
     execute: (statement, parameters, timeoutMs) => inPool((session) => execute(session, statement, parameters, timeoutMs), timeoutMs),
     evict: (parameters, timeoutMs) => inPool((session) => evict(session, statements, parameters), timeoutMs),
+    isGone: async (parameters, timeoutMs) => (await inPool((session) => session.query(...bind(statements.gone, parameters)), timeoutMs)).length > 0,
     transaction(work, signal, timeoutMs, claim) {
       const guarded = (session: Session, connection: Connection): Promise<void> => {
         const complete = (parameters: Parameters): Promise<number> => execute(session, "complete", parameters, timeoutMs);
@@ -123,7 +125,11 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
 const typeCast = (field: { type: string; string(encoding?: string): string | null }) =>
   field.type === "JSON" ? field.string("utf8") : field.string();
 
-function sessionOf(connection: MysqlPoolConnection, timeoutMs: number): Session {
+function sessionOf(pool: object, connection: MysqlPoolConnection, timeoutMs: number): Session {
+  const onSilence = (): void => {
+    destroySocket(connection);
+    closeIdle(pool);
+  };
   // The driver's own timer outlives a lost connection, and would keep the process from exiting.
-  return rawSession("mysql", (sql, values) => inTime(connection.query({ sql, values, typeCast }), timeoutMs));
+  return rawSession("mysql", (sql, values) => inTime(connection.query({ sql, values, typeCast }), timeoutMs, onSilence));
 }

@@ -19,10 +19,11 @@ export async function nameTransaction(session: Session, claim?: Claim): Promise<
     await session.query(...bind(postgresql.name, { id: claim.id, token: claim.token }));
   }
   for (const sql of session.alwaysPrepares ? settings : [settings.join("; ")]) await session.execute(sql, []);
+  if (claim) claim.isNamed = true;
 }
 
 /** What the name of a session of MySQL is made of. The transaction of a claim has an empty token. */
-export type Owner = Pick<Claim, "source" | "token"> & Partial<Pick<Claim, "warn">>;
+export type Owner = Pick<Claim, "source" | "token"> & Partial<Pick<Claim, "warn" | "isNamed">>;
 
 export function claimOwner(parameters: Parameters): Owner {
   return { source: String(parameters.source), token: "" };
@@ -38,9 +39,11 @@ export class MysqlNames {
   }
 
   /** Says whether the session has got its name. A cluster such as Galera refuses that. */
-  async add(session: Session, { source, token, warn }: Owner): Promise<boolean> {
+  async add(session: Session, owner: Owner): Promise<boolean> {
+    const { source, token, warn } = owner;
     try {
       await session.execute(...bind(this.#statements.name, { source, token }));
+      owner.isNamed = true;
       return true;
     } catch (error) {
       if (warn && !this.#hasWarned) {

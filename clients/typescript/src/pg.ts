@@ -5,7 +5,8 @@ import { guard } from "./guard.js";
 import { type IsolationLevel, limitIdleTime, OwnLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
 import { queryPrepared } from "./prepared.js";
-import { numberParameters, type Row, rawSession, type Value } from "./session.js";
+import { mentions, numberParameters, type Row, rawSession, type Value } from "./session.js";
+import { closeIdle, destroySocket } from "./silence.js";
 import { type AnyStatement, change, statementsFor } from "./statements.js";
 import { ignore } from "./streams.js";
 import { deadline, inTime, NO_TIMEOUT_MS } from "./timeout.js";
@@ -37,8 +38,8 @@ export function fromPg<Pool extends PgPool>(pool: Pool): InboxDatabase<ClientOf<
 
 function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): InboxDatabase<Tx> {
   const statements = statementsFor("postgresql", schema);
-  const execute = (on: Pick<PgPool, "query">, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
-    change(async (name, given) => (await on.query(query(statements[name], given, timeoutMs))).rowCount, statement, parameters, timeoutMs);
+  const execute = (on: Pick<PgPool, "query">, statement: AnyStatement, parameters: Parameters, timeoutMs: number, queryMs = timeoutMs): Promise<number> =>
+    change(async (name, given) => (await on.query(query(statements[name], given, queryMs))).rowCount, statement, parameters, timeoutMs);
 
   const level = new OwnLevel();
   /** Runs statements of the worker outside of a handler's transaction. */
@@ -53,16 +54,20 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
       return result;
     };
     try {
-      const result = await inTime(level.run(rawSession("postgresql", (sql) => client.query(sql)), atReadCommitted), timeoutMs);
+      const result = await inTime(level.run(rawSession("postgresql", (sql) => client.query(sql)), atReadCommitted), timeoutMs, () => closeIdle(pool));
       client.release();
       return result;
     } catch (error) {
       client.release(true);
+      destroySocket(client);
       throw error;
     } finally {
       client.off("error", ignore);
     }
   };
+
+  const read = async (sql: string, parameters: Parameters, timeoutMs: number): Promise<Row[]> =>
+    (await alone(timeoutMs, (client) => client.query(query(sql, parameters, NO_TIMEOUT_MS)))).rows;
 
   let emptyClaims = IDLE_CLAIMS;
   const claim = (parameters: Parameters, timeoutMs: number, hasBacklog?: boolean): Promise<Row[]> => {
@@ -82,22 +87,31 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
     let isOpen = true;
     const close = (isBroken: boolean) => {
       if (isOpen) client.release(isBroken);
+      if (isOpen && isBroken) destroySocket(client);
       isOpen = false;
     };
     const cancel = () => close(true);
     signal.addEventListener("abort", cancel);
-    const run = (sql: string, values: Value[] = []) => client.query({ text: numberParameters("postgresql", sql), values, query_timeout: timeoutMs });
+    const closeIfSilent = (error: unknown): never => {
+      if (mentions(error, /Query read timeout/)) {
+        cancel();
+        closeIdle(pool);
+      }
+      throw error;
+    };
+    const timed = { query: (asked: object) => client.query(asked).catch(closeIfSilent) };
+    const run = (sql: string, values: Value[] = []) => timed.query({ text: numberParameters("postgresql", sql), values, query_timeout: timeoutMs });
     try {
       signal.throwIfAborted();
       await run(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : "BEGIN");
-      const complete = (parameters: Parameters): Promise<number> => execute(client, "complete", parameters, timeoutMs);
+      const complete = (parameters: Parameters): Promise<number> => execute(timed, "complete", parameters, timeoutMs);
       await guard(rawSession("postgresql", run), signal, claimed, (gate, checked) => work(gateConnection(client, gate), checked), complete);
       await run("COMMIT");
       close(false);
     } catch (error) {
       if (isOpen) await run("ROLLBACK").then(() => close(false), cancel);
       if (signal.aborted && claimed) {
-        await endInServer(claimed, () => pool.query(query(statements.kill, { id: claimed.id, token: claimed.token }, timeoutMs)));
+        await endInServer(claimed, () => read(statements.kill, { id: claimed.id, token: claimed.token }, timeoutMs));
       }
       throw error;
     } finally {
@@ -113,9 +127,9 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
     withIsolation: (level) => inbox(pool, schema, level),
     listen: listenBeside(pool),
     claim,
-    execute: (statement, parameters, timeoutMs) => alone(timeoutMs, (client) => execute(client, statement, parameters, timeoutMs)),
-    evict: async (parameters, timeoutMs) =>
-      (await alone(timeoutMs, (client) => client.query(query(statements.evict, parameters, timeoutMs)))).rows.map((row: Row) => Number(row.session)),
+    execute: (statement, parameters, timeoutMs) => alone(timeoutMs, (client) => execute(client, statement, parameters, timeoutMs, NO_TIMEOUT_MS)),
+    evict: async (parameters, timeoutMs) => (await read(statements.evict, parameters, timeoutMs)).map((row) => Number(row.session)),
+    isGone: async (parameters, timeoutMs) => (await read(statements.gone, parameters, timeoutMs)).length > 0,
     transaction: (work, signal, timeoutMs, claimed) => untilEnded(transaction(work, signal, timeoutMs, claimed), signal),
   };
 }

@@ -6,8 +6,8 @@ import sqlite from "./sqlite.sql.js";
 import sqlserver from "./sqlserver.sql.js";
 
 export type AnyStatement = Statement | "block" | "forfeit" | "postpone" | "regain";
-/** Only the databases that need them have `regain`, `take`, `evict`, `kill`, `name` and `unname`. */
-export type Statements = Record<AnyStatement | "take" | "evict" | "kill" | "name" | "unname", string>;
+/** Only the databases that need them have `regain`, `take`, `evict`, `gone`, `kill`, `name` and `unname`. */
+export type Statements = Record<AnyStatement | "take" | "evict" | "gone" | "kill" | "name" | "unname", string>;
 
 const published: Record<Dialect, Record<Statement, string>> = { postgresql, mysql, sqlite, sqlserver };
 

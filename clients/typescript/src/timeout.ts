@@ -40,6 +40,14 @@ export async function inTime<Result>(work: Promise<Result>, timeoutMs: number, o
   throw new Error("the database did not respond in time");
 }
 
+/** Calls `onTimeout` as `inTime` does, unless the returned function is called first. */
+export function startDeadline(timeoutMs: number, onTimeout: () => void): () => void {
+  let timer = setTimeout(() => {
+    timer = setTimeout(onTimeout, timeoutMs / 2);
+  }, timeoutMs / 2);
+  return () => clearTimeout(timer);
+}
+
 /** Returns a check for a claim. One that goes on after the process was blocked would take over the worker's own messages. */
 export function deadline(timeoutMs: number): () => void {
   const end = performance.now() + timeoutMs;

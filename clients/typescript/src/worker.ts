@@ -172,7 +172,7 @@ export class InboxWorker<Tx> {
     this.#checks.add(check);
     const watching = this.#watch(places);
     const untilStop = stop ?? new AbortController().signal;
-    const listen = () => this.#database.listen?.(this.#options.source, () => failures === 0 && wake.abort(), untilStop);
+    const listen = () => this.#database.listen?.(this.#options.source, () => failures === 0 && wake.abort(), untilStop, this.#options.leaseMs);
     const listening = this.#options.listen && !due && untraced(() => keepListening(listen, untilStop));
 
     while (!stop?.aborted) {
@@ -206,8 +206,9 @@ export class InboxWorker<Tx> {
       const { starting, wantsQuiet } = await this.#admit(rows, places, quiet, stop);
       if (wantsQuiet) limit = 1;
       for (const row of starting) {
-        const attempt = this.#begin(row, claimedAt);
-        places.add(attempt, this.#handle(row, attempt, handler, due));
+        const claim = this.#describeClaim(row);
+        const attempt = this.#begin(row, claim, claimedAt);
+        places.add(attempt, this.#handle(row, claim, attempt, handler, due));
       }
       // With these messages in work, the next claim sees past the rest of their aggregates.
       if (rows.length > 0 && places.taken < limit) pause = pace.pauseMs(places.taken);
@@ -290,11 +291,24 @@ export class InboxWorker<Tx> {
     return rows.map((row) => ({ ...row, attempt: Number(row.attempt), crashes: Number(row.crashes) }) as Row);
   }
 
-  #begin(row: Row, claimedAt: number): Attempt {
+  #describeClaim(row: Row): Claim {
+    const { source, isolation } = this.#options;
+    const warn: Claim["warn"] = (text, error) => this.#log(`message ${row.id}: ${text}: ${describeError(error)}`);
+    return { source, id: row.id, token: row.claim_token, warn, ...this.#naming.next(isolation) };
+  }
+
+  /** Keeps no lease for a handler that may wait for ever on a silent connection. */
+  async #renew(row: Row, { id, token, isNamed }: Claim): Promise<boolean> {
+    const { leaseMs } = this.#options;
+    if (isNamed && (await this.#database.isGone?.({ id, token }, leaseMs))) throw new Error("the handler's transaction has no session in the database");
+    return (await this.#execute("renew", row, { lease_ms: leaseMs })) !== 0;
+  }
+
+  #begin(row: Row, claim: Claim, claimedAt: number): Attempt {
     const { leaseMs, maxCrashes } = this.#options;
     const cancel = new AbortController();
     const lease = new Lease(claimedAt, leaseMs, {
-      renew: async () => (await this.#execute("renew", row, { lease_ms: leaseMs })) !== 0,
+      renew: () => this.#renew(row, claim),
       failed: (error) => this.#log(`message ${row.id}: cannot renew its lease: ${describeError(error)}`),
       lost: () => cancel.abort(LOST),
       expired: () => cancel.abort(NOT_RENEWED),
@@ -302,12 +316,10 @@ export class InboxWorker<Tx> {
     return { id: row.id, isSuspect: isSuspect(row.crashes, maxCrashes), claimedAt, cancel, lease };
   }
 
-  async #handle<Payload>(row: Row, attempt: Attempt, handler: InboxHandler<Tx, Payload>, due?: Tally): Promise<void> {
+  async #handle<Payload>(row: Row, claim: Claim, attempt: Attempt, handler: InboxHandler<Tx, Payload>, due?: Tally): Promise<void> {
     const { cancel, lease } = attempt;
     const { signal } = cancel;
-    const { source, handlerTimeoutMs, leaseMs, tracer, isolation } = this.#options;
-    const warn: Claim["warn"] = (text, error) => this.#log(`message ${row.id}: ${text}: ${describeError(error)}`);
-    const claim = { source, id: row.id, token: row.claim_token, warn, ...this.#naming.next(isolation) };
+    const { handlerTimeoutMs, leaseMs, tracer } = this.#options;
     let advice = "";
     let isCompleting = false;
     let timer: NodeJS.Timeout | undefined;

@@ -107,6 +107,8 @@ if (kind === "sqlite") {
   await work(fromMysql(pool), (tx, sql) => tx.query(sql));
 } else {
   const { Pool } = await import("pg");
-  await work(fromPg(new Pool({ database: address })), (tx, sql) => tx.query(sql));
+  const pool = new Pool({ database: address });
+  await work(fromPg(pool), (tx, sql) => tx.query(sql));
+  await pool.end();
 }
 process.exit(0);

@@ -10,6 +10,7 @@ from logging import ERROR, WARNING
 from typing import Any
 
 from ._database import Row, Transaction, result_of
+from ._deadlines import Deadline
 from ._errors import AttemptError, DeadLetterError, LostError, RestartError, StoppedError, causes
 from ._inbox import Inbox, claim_of
 from ._isolation import SERIALIZATION_FAILURE
@@ -54,6 +55,7 @@ class Attempt:
         self._loop = asyncio.get_running_loop()
         self._cancelled = threading.Event()
         self._tx: Transaction[Any] | None = None
+        self._deadline = Deadline()
         self._mysql_session = 0
         self._time_limit: asyncio.TimerHandle | None = None
         self._is_in_handler = False
@@ -151,7 +153,7 @@ class Attempt:
 
     async def _transact(self, handler: Handler, message: Message) -> None:
         inbox = self._inbox
-        async with inbox.begin() as tx:
+        async with inbox.begin(self._deadline) as tx:
             with self._lock:
                 if self._cause:
                     raise self._cause
@@ -191,7 +193,8 @@ class Attempt:
         is_probe = is_postgresql and not self._options.isolation and inbox.naming.begins_probe()
         may_query = is_postgresql and not is_probe and not inbox.naming.avoids_snapshot
         await set_mark(inbox.dialect, tx, claim_of(self.row), may_query=may_query)
-        failure = self._cause or await self._call(handler, message, tx)
+        with self._deadline.paused():
+            failure = self._cause or await self._call(handler, message, tx)
         check_error = None if self._cause else await self._check_mark(tx, failure)
         may_hide_refusal = not self._options.isolation and hides_failed_statement(failure, check_error)
         if may_query and (may_hide_refusal or any(map(mentions_set_transaction, causes(failure)))):

@@ -73,6 +73,9 @@ class Adapter(ABC, Generic[Tx]):
         """Lets a thread run an async handler, if the framework keeps that in the transaction."""
         raise TypeError("handler: must not be async: use a plain function, or AsyncInboxWorker")
 
+    async def close_idle(self) -> None:
+        """Keeps the idle connections from further use, because they are probably as silent as the one that has just been."""
+
     def check_caller(self) -> None:
         """Fails if a worker cannot be run from the current thread."""
 

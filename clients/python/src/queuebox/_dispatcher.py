@@ -52,6 +52,7 @@ class Dispatcher:
             listener = asyncio.create_task(listen(self._inbox, self._on_notification)) if listens else None
         watcher = asyncio.create_task(self._watch())
         hook_watcher = asyncio.create_task(self._watch_hooks())
+        deadlines = asyncio.create_task(self._inbox.deadlines.enforce())
         try:
             await self._dispatch()
         finally:
@@ -71,6 +72,8 @@ class Dispatcher:
                 await asyncio.wait(self._abandoned.values(), timeout=CLEAN_UP)
             if listener:
                 await asyncio.wait([listener], timeout=1)
+            deadlines.cancel()
+            await asyncio.wait([deadlines])
         if self._first_failure is not None:
             raise self._first_failure
         return self._processed

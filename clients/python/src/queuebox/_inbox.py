@@ -8,7 +8,8 @@ from logging import ERROR, WARNING
 from typing import Any, TypeVar
 
 from ._database import Adapter, Result, Row, Transaction
-from ._errors import LostError, causes, describe, log
+from ._deadlines import Deadline, Deadlines
+from ._errors import AttemptError, LostError, causes, describe, log
 from ._isolation import Conflicts, OwnLevel
 from ._mark import Naming, mysql_code
 from ._options import Options
@@ -33,11 +34,14 @@ class Inbox:
         self.naming = naming
         self.dialect = adapter.dialect
         self.conflicts = Conflicts()
+        self.deadlines = Deadlines(options.lease, self._close_idle)
+        self._closing_idle: asyncio.Future[None] | None = None
         self._pooler = Pooler()
         self._level = OwnLevel(lambda text: self.report(WARNING, text, None))
         # Claims and renewals take turns, so they need only one connection.
         self._spare_connection = asyncio.Lock()
         self._has_warned_of_name = False
+        self._names_sessions = True
         self._full_batches = 0
         self._common = {"source": options.source, "lease_ms": round(options.lease * 1000)}
 
@@ -46,10 +50,17 @@ class Inbox:
         return self.threads.run(work) if self.threads else asyncio.create_task(work)
 
     @asynccontextmanager
-    async def begin(self) -> AsyncIterator[Transaction[Any]]:
-        async with self.adapter.begin() as tx:
-            with self._pooler.avoid_names(tx):
-                yield tx
+    async def begin(self, deadline: Deadline) -> AsyncIterator[Transaction[Any]]:
+        with self.deadlines.apply(deadline):
+            async with self.adapter.begin() as tx:
+                deadline.tx = tx
+                with self._pooler.avoid_names(tx):
+                    yield tx
+
+    def _close_idle(self) -> None:
+        # A database of SQLite may live only as long as its connection.
+        if self.dialect != "sqlite" and (not self._closing_idle or self._closing_idle.done()):
+            self._closing_idle = self.start(self.adapter.close_idle())
 
     async def prepare(self, tx: Transaction[Any], token: str = "", isolation: str | None = None) -> None:
         """Gives a transaction its isolation level, and on MySQL the name by which other workers can end it."""
@@ -65,26 +76,28 @@ class Inbox:
         tx.last_statement = (unname, {"source": self.options.source, "token": token})
         try:
             await self.execute(tx, "name", token=token)
+            self._names_sessions = True
         except Exception as error:  # noqa: BLE001 - A cluster such as Galera refuses it.
             tx.last_statement = None
+            self._names_sessions = False
             if not self._has_warned_of_name:
                 self.report(WARNING, "cannot name a session, so its locks would outlast a lost node", None, error)
             self._has_warned_of_name = True
 
     async def transact(self, work: Callable[[Transaction[Any]], Awaitable[T]]) -> T:
         """Runs work in a transaction of its own, and waits for it no longer than a lease."""
-        deadline = time.monotonic() + self.options.lease
+        deadline, end = Deadline(), time.monotonic() + self.options.lease
         late = "the database did not respond within a lease"
 
         async def run() -> T:
-            async with self.begin() as tx:
+            async with self.begin(deadline) as tx:
                 if self.dialect == "postgresql":
                     await self._level.apply(tx)
                     await self._pooler.detect(tx)
                 else:
                     await self.prepare(tx)
                 result = await work(tx)
-                if time.monotonic() > deadline:
+                if time.monotonic() > end:
                     raise TimeoutError(late)
                 return result
 
@@ -96,6 +109,7 @@ class Inbox:
             if not running.done():
                 await asyncio.wait([running], timeout=self.options.lease / 2)
             if not running.done():
+                self.deadlines.expire(deadline)
                 raise TimeoutError(late)
             return running.result()
         except Exception:
@@ -182,6 +196,8 @@ class Inbox:
         async def change(tx: Transaction[Any]) -> None:
             if self.dialect == "postgresql":
                 await tx.execute(f"SELECT {LIMIT_IDLE_TIME}", self._common)
+            if name == "renew" and self._names_sessions and (await self.execute(tx, "gone", **claim_of(row))).rows:
+                raise AttemptError("the handler's transaction has no session in the database")
             await self.change(tx, name, row, **parameters)
 
         await self.transact(change)

@@ -9,9 +9,18 @@ from ._database import result_of
 
 
 def cut_socket(driver: Any) -> None:
-    """Disconnects a driver that shows its socket. Unlike `close`, this is safe while another thread uses it."""
-    with suppress(Exception), socket.socket(fileno=os.dup(driver.fileno())) as duplicate:
+    """Disconnects a driver that has a socket. Unlike `close`, this is safe while another thread uses it."""
+    with suppress(Exception), socket.socket(fileno=os.dup(_socket_of(driver).fileno())) as duplicate:
         duplicate.shutdown(socket.SHUT_RDWR)
+
+
+def _socket_of(driver: Any) -> Any:
+    if hasattr(driver, "fileno"):
+        return driver
+    # PyMySQL, asyncpg and aiomysql have no public way to it.
+    if hasattr(driver, "_sock"):
+        return driver._sock
+    return (getattr(driver, "_transport", None) or driver._writer).get_extra_info("socket")
 
 
 def close_psycopg(connection: Any) -> None:

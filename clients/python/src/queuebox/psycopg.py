@@ -13,6 +13,7 @@ from psycopg.pq import TransactionStatus
 from psycopg.rows import dict_row
 
 from ._database import Adapter, AsyncDatabase, Database, Result, Row, Transaction, result_of
+from ._deadlines import watch_checks, watch_connection
 from ._errors import AttemptError
 from ._outbox import OutboxMessage, insert
 from ._sessions import close_psycopg, cut_socket
@@ -112,11 +113,17 @@ class _AsyncTransaction(Transaction[AsyncConnection[Any]]):
 class _Adapter(Adapter[Connection[Any]]):
     def __init__(self, pool: ConnectionPool[Any]) -> None:
         self.dialect, self.can_listen, self.connections, self._pool = "postgresql", True, pool.max_size, pool
+        watch_checks(pool, "_check")
+
+    async def close_idle(self) -> None:
+        if hasattr(self._pool, "drain"):
+            self._pool.drain()
 
     @asynccontextmanager
     async def begin(self) -> AsyncIterator[_Transaction]:
         with ExitStack() as borrowed:
             connection = borrowed.enter_context(self._pool.connection())
+            watch_connection(connection)
             with connection.transaction():
                 yield _Transaction(connection, borrowed)
                 return
@@ -131,11 +138,17 @@ class _Adapter(Adapter[Connection[Any]]):
 class _AsyncAdapter(Adapter[AsyncConnection[Any]]):
     def __init__(self, pool: AsyncConnectionPool[Any]) -> None:
         self.dialect, self.can_listen, self.connections, self._pool = "postgresql", True, pool.max_size, pool
+        watch_checks(pool, "_check")
+
+    async def close_idle(self) -> None:
+        if hasattr(self._pool, "drain"):
+            await self._pool.drain()
 
     @asynccontextmanager
     async def begin(self) -> AsyncIterator[_AsyncTransaction]:
         async with AsyncExitStack() as borrowed:
             connection = await borrowed.enter_async_context(self._pool.connection())
+            watch_connection(connection)
             async with connection.transaction():
                 yield _AsyncTransaction(connection, borrowed)
                 return

@@ -12,6 +12,7 @@ from sqlalchemy import Connection, Engine, QueuePool, text
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from ._database import Adapter, AsyncDatabase, Database, Result, Row, Transaction
+from ._deadlines import watch_checks, watch_connection
 from ._errors import AttemptError, refuse_late_call
 from ._outbox import OutboxMessage, insert
 from ._sql import dialect_of
@@ -72,6 +73,7 @@ def _commits_each_statement(connection: Connection) -> bool:
 def _begin(connection: Connection) -> Any:
     """Begins a transaction in the database, whatever the engine's settings are. Returns the driver's connection."""
     driver: Any = connection.connection.driver_connection
+    watch_connection(driver)
     is_sqlite = connection.dialect.name == "sqlite"
     if not is_sqlite and _commits_each_statement(connection):
         connection.execution_options(isolation_level="READ COMMITTED")
@@ -82,7 +84,9 @@ def _begin(connection: Connection) -> Any:
 
 
 def _detach(connection: Connection) -> Any:
-    driver = connection.execution_options(isolation_level="AUTOCOMMIT").connection.driver_connection
+    driver = connection.connection.driver_connection
+    watch_connection(driver)
+    connection.execution_options(isolation_level="AUTOCOMMIT")
     connection.detach()
     return driver
 
@@ -177,6 +181,13 @@ class _Adapter(Adapter[Any]):
         self.can_listen = engine.dialect.driver in ("psycopg", "asyncpg")
         if isinstance(engine.pool, QueuePool) and (overflow := getattr(engine.pool, "_max_overflow", -1)) >= 0:
             self.connections = engine.pool.size() + overflow
+        self._engine = engine
+        watch_checks(engine.dialect, "do_ping")
+
+    async def close_idle(self) -> None:
+        # SQLAlchemy does this itself when a connection breaks. Unlike `dispose`, it waits for no silent connection.
+        pool: Any = self._engine.pool
+        pool._invalidate(None)
 
     @asynccontextmanager
     async def begin(self) -> AsyncIterator[_Transaction]:

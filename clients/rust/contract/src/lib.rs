@@ -5,7 +5,7 @@ use std::ops::DerefMut;
 use queuebox_inbox::{InboxDatabase, MySqlTx, OutboxConnection, PgTx, SqliteTx, Tx};
 use sqlx::{
     AssertSqlSafe, MySqlPool, PgPool, SqlitePool,
-    mysql::MySqlConnectOptions,
+    mysql::{MySqlConnectOptions, MySqlSslMode},
     postgres::PgConnectOptions,
     sqlite::{SqliteConnectOptions, SqliteJournalMode},
 };
@@ -58,7 +58,8 @@ backend!(PgPool, PgTx, "INSERT INTO effects VALUES ($1)", |name| PgConnectOption
 // The server that clients/test starts.
 backend!(MySqlPool, MySqlTx, "INSERT INTO effects VALUES (?)", |name| {
     let socket = std::env::var("QUEUEBOX_TEST_MYSQL_SOCKET").unwrap_or_default();
-    MySqlConnectOptions::new().socket(socket).username("root").database(name)
+    // Without TLS, the proxy of the tests can read statements.
+    MySqlConnectOptions::new().socket(socket).ssl_mode(MySqlSslMode::Disabled).username("root").database(name)
 });
 backend!(SqlitePool, SqliteTx, "INSERT INTO effects VALUES ($1)", |path| SqliteConnectOptions::new()
     .filename(path)

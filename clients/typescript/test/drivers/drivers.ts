@@ -50,7 +50,11 @@ function driver<Tx extends OutboxTransaction>(inbox: InboxDatabase<Tx>, use: Use
   return { inbox, ...use };
 }
 
-const mysqlOptions = (database: string) => ({ socketPath: process.env.QUEUEBOX_TEST_MYSQL_SOCKET ?? "", user: "root", database });
+/** The variables that name the server, or something in front of it. */
+type Variables = Record<string, string | undefined>;
+
+const pgOptions = (database: string, env: Variables = process.env) => ({ host: env.PGHOST ?? "localhost", port: Number(env.PGPORT), database });
+const mysqlOptions = (database: string, env: Variables = process.env) => ({ socketPath: env.QUEUEBOX_TEST_MYSQL_SOCKET ?? "", user: "root", database });
 const pgEffects = pgTable("effects", { effect: text() });
 const mysqlEffects = mysqlTable("effects", { effect: mysqlText() });
 
@@ -76,10 +80,10 @@ function withKysely(dialect: Dialect, connections: object): Driver {
   });
 }
 
-export const drivers: Record<"postgresql" | "mysql", Record<string, (database: string) => Driver>> = {
+export const drivers: Record<"postgresql" | "mysql", Record<string, (database: string, env?: Variables) => Driver>> = {
   postgresql: {
-    pg(database) {
-      const pool = new pg.Pool({ database });
+    pg(database, env) {
+      const pool = new pg.Pool(pgOptions(database, env));
       return driver(fromPg(pool), {
         pool,
         async transaction(work) {
@@ -97,8 +101,8 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         close: () => pool.end(),
       });
     },
-    "postgres.js"(database) {
-      const pool = postgres({ database, transform: postgres.camel, onnotice: () => {} });
+    "postgres.js"(database, env) {
+      const pool = postgres({ ...pgOptions(database, env), transform: postgres.camel, onnotice: () => {} });
       return driver(fromPostgres(pool), {
         pool,
         transaction: (work) => pool.begin(work),
@@ -108,8 +112,8 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         close: () => pool.end(),
       });
     },
-    "postgres.js 3"(database) {
-      const pool = postgres3({ database, onnotice: () => {} });
+    "postgres.js 3"(database, env) {
+      const pool = postgres3({ ...pgOptions(database, env), onnotice: () => {} });
       return driver(fromPostgres(pool), {
         pool,
         transaction: (work) => pool.begin(work),
@@ -119,9 +123,9 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         close: () => pool.end({ timeout: 0 }),
       });
     },
-    Prisma(database) {
+    Prisma(database, env) {
       // The application's limit for transactions does not apply to handlers.
-      const pool = new PgPrisma({ adapter: new PrismaPg({ database }), transactionOptions: { timeout: 1 } });
+      const pool = new PgPrisma({ adapter: new PrismaPg(pgOptions(database, env)), transactionOptions: { timeout: 1 } });
       return driver(fromPrisma(pool), {
         pool,
         transaction: (work) => pool.$transaction(work, { maxWait: 60_000, timeout: 60_000 }),
@@ -131,8 +135,8 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         close: () => pool.$disconnect(),
       });
     },
-    "Drizzle on pg"(database) {
-      const pool = drizzlePg(new pg.Pool({ database }));
+    "Drizzle on pg"(database, env) {
+      const pool = drizzlePg(new pg.Pool(pgOptions(database, env)));
       return driver(fromDrizzle(pool), {
         pool,
         transaction: (work) => pool.transaction(work),
@@ -142,8 +146,8 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         close: () => pool.$client.end(),
       });
     },
-    "Drizzle on postgres.js"(database) {
-      const pool = drizzlePostgres(postgres({ database, onnotice: () => {} }));
+    "Drizzle on postgres.js"(database, env) {
+      const pool = drizzlePostgres(postgres({ ...pgOptions(database, env), onnotice: () => {} }));
       return driver(fromDrizzle(pool), {
         pool,
         transaction: (work) => pool.transaction(work),
@@ -153,15 +157,15 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         close: () => pool.$client.end(),
       });
     },
-    Knex: (database) => withKnex(knex({ client: "pg", connection: { database } })),
-    Kysely(database) {
-      const pool = new pg.Pool({ database });
+    Knex: (database, env) => withKnex(knex({ client: "pg", connection: pgOptions(database, env) })),
+    Kysely(database, env) {
+      const pool = new pg.Pool(pgOptions(database, env));
       return withKysely(new PostgresDialect({ pool, cursor: Cursor }), pool);
     },
   },
   mysql: {
-    mysql2(database) {
-      const pool = mysql.createPool(mysqlOptions(database));
+    mysql2(database, env) {
+      const pool = mysql.createPool(mysqlOptions(database, env));
       return driver(fromMysql(pool), {
         pool,
         async transaction(work) {
@@ -179,8 +183,8 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         close: () => pool.end(),
       });
     },
-    Prisma(database) {
-      const pool = new MysqlPrisma({ adapter: new PrismaMariaDb({ ...mysqlOptions(database), connectTimeout: 60_000 }) });
+    Prisma(database, env) {
+      const pool = new MysqlPrisma({ adapter: new PrismaMariaDb({ ...mysqlOptions(database, env), connectTimeout: 60_000 }) });
       return driver(fromPrisma(pool), {
         pool,
         transaction: (work) => pool.$transaction(work, { maxWait: 60_000, timeout: 60_000 }),
@@ -190,8 +194,8 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         close: () => pool.$disconnect(),
       });
     },
-    Drizzle(database) {
-      const client = mysql.createPool(mysqlOptions(database));
+    Drizzle(database, env) {
+      const client = mysql.createPool(mysqlOptions(database, env));
       const pool = drizzleMysql(client);
       return driver(fromDrizzle(pool), {
         pool,
@@ -202,9 +206,9 @@ export const drivers: Record<"postgresql" | "mysql", Record<string, (database: s
         close: () => client.end(),
       });
     },
-    Knex: (database) => withKnex(knex({ client: "mysql2", connection: mysqlOptions(database) })),
-    Kysely(database) {
-      const { pool } = mysql.createPool(mysqlOptions(database));
+    Knex: (database, env) => withKnex(knex({ client: "mysql2", connection: mysqlOptions(database, env) })),
+    Kysely(database, env) {
+      const { pool } = mysql.createPool(mysqlOptions(database, env));
       return withKysely(new MysqlDialect({ pool }), pool);
     },
   },

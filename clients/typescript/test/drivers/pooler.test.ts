@@ -7,7 +7,6 @@ import { databases } from "../databases.ts";
 import { addPgBouncer } from "../pgbouncer.ts";
 import { effects, inbox as messages, insert, keys } from "../processes.ts";
 import { drivers } from "./drivers.ts";
-import { withVariables } from "./variables.ts";
 
 for (const [name, connect] of Object.entries(drivers.postgresql)) {
   test(`43 the worker's own statements work behind a pooler (${name})`, { skip: Boolean(process.env.QUEUEBOX_TEST_NO_PGBOUNCER) }, async () => {
@@ -15,11 +14,9 @@ for (const [name, connect] of Object.entries(drivers.postgresql)) {
     await addPgBouncer(database);
     await insert(database, Array(60).fill({}));
     const lines: string[] = [];
-    await withVariables(database.env, async () => {
-      const { inbox, run } = connect(database.address);
-      const worker = new InboxWorker(inbox, { source: "orders", maxConcurrency: 4, maxAttempts: 1, log: (line) => lines.push(line) });
-      await worker.handleDue(async ({ idempotencyKey }, tx) => void (await run(tx, `INSERT INTO effects VALUES ('${idempotencyKey}')`)));
-    });
+    const { inbox, run } = connect(database.address, database.env);
+    const worker = new InboxWorker(inbox, { source: "orders", maxConcurrency: 4, maxAttempts: 1, log: (line) => lines.push(line) });
+    await worker.handleDue(async ({ idempotencyKey }, tx) => void (await run(tx, `INSERT INTO effects VALUES ('${idempotencyKey}')`)));
     assert.deepEqual([await effects(database), await messages(database, "state"), lines], [keys(60), Array(60).fill(["processed"]), []]);
   });
 }

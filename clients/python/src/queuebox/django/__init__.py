@@ -14,9 +14,10 @@ from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from .._database import Adapter, Database, Result, Row, Transaction
+from .._deadlines import watch_checks, watch_connection
 from .._errors import AttemptError
 from .._outbox import OutboxMessage, insert
-from .._sessions import close_psycopg
+from .._sessions import close_psycopg, cut_socket
 from .._sql import dialect_of, pyformat
 from .._trace_column import TraceColumn
 from ._async import handler_connection, to_blocking, watch_new_connections
@@ -133,7 +134,16 @@ class _Adapter(Adapter[BaseDatabaseWrapper]):
         self._pool = getattr(connections[using], "pool", None)
         self.connections = self._pool.max_size if self._pool else None
         self.default_schema = _default_schema()
+        # Without a pool, each thread keeps its connection. These are the ones that are not in use.
+        self._idle: dict[int, Any] = {}
+        watch_checks(self._pool, "_check")
         watch_new_connections()
+
+    async def close_idle(self) -> None:
+        if self._pool and hasattr(self._pool, "drain"):
+            self._pool.drain()
+        for thread in list(self._idle):
+            cut_socket(self._idle.pop(thread, None))
 
     @asynccontextmanager
     async def begin(self) -> AsyncIterator[_Transaction]:
@@ -143,8 +153,12 @@ class _Adapter(Adapter[BaseDatabaseWrapper]):
             if other.alias != self._using:
                 other.close_if_unusable_or_obsolete()
         connection = connections[self._using]
-        if connection.connection and (was_idle or connection.errors_occurred) and not connection.is_usable():
+        was_cut = self._idle.pop(threading.get_ident(), None) is None
+        watch_connection(connection.connection)
+        if connection.connection and (was_idle or was_cut or connection.errors_occurred) and not connection.is_usable():
             connection.close()
+        connection.ensure_connection()
+        watch_connection(connection.connection)
         tx = None
         try:
             with transaction.atomic(self._using):
@@ -156,6 +170,8 @@ class _Adapter(Adapter[BaseDatabaseWrapper]):
             self._thread.last_used = time.monotonic()
             if self._pool:
                 connection.close()
+            else:
+                self._idle[threading.get_ident()] = connection.connection
 
     @asynccontextmanager
     async def connect_outside_pool(self) -> AsyncIterator[Any]:
@@ -177,4 +193,5 @@ class _Adapter(Adapter[BaseDatabaseWrapper]):
             )
 
     def leave_thread(self) -> None:
+        self._idle.pop(threading.get_ident(), None)
         connections.close_all()

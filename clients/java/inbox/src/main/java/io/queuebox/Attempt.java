@@ -35,6 +35,7 @@ final class Attempt {
     private final Options options;
     private final Failures failures;
     private final Threads threads;
+    private final Deadline deadline;
     private final boolean waitsForHooks;
     private final AtomicBoolean hasOutcome = new AtomicBoolean();
     private final AtomicBoolean isHookReported = new AtomicBoolean();
@@ -59,6 +60,7 @@ final class Attempt {
         this.threads = threads;
         this.row = row;
         this.waitsForHooks = waitsForHooks;
+        deadline = new Deadline(inbox);
         lease = new Lease(inbox, threads, row, this::cancel);
     }
 
@@ -87,6 +89,7 @@ final class Attempt {
     }
 
     private synchronized void beforeHooks(boolean isCommitted) {
+        deadline.stop();
         if (cancellation == null && !isInHooks) {
             stopTimers();
             isInHooks = true;
@@ -124,6 +127,7 @@ final class Attempt {
         } catch (Exception | Error error) {
             failure = isOwnConflict(error) ? new AttemptException(Kind.RESTARTED, "the completion has met a conflict", error) : error;
         }
+        deadline.stop();
         boolean writesOutcome = !hasOutcome.getAndSet(true);
         endCancellation();
         try {
@@ -196,6 +200,7 @@ final class Attempt {
     }
 
     private void callHandler(InboxHandler handler, Connection tx) throws Exception {
+        deadline.start(tx);
         inbox.pooler.avoidNames(tx);
         options.transactions().beforeHandler(inbox.isolateHandler(tx), this::beforeHooks);
         removeName = inbox.sessions.name(tx, row.token());
@@ -207,6 +212,7 @@ final class Attempt {
         boolean mayQuery = inbox.dialect == Dialect.POSTGRESQL && !isProbe && !inbox.sessions.avoidsSnapshot.get();
         var mark = TransactionMark.set(inbox, tx, row, mayQuery);
         allowCancellation(tx);
+        deadline.stop();
         try {
             handler.handle(row, lent.handle);
             options.transactions().flush();
@@ -256,6 +262,7 @@ final class Attempt {
         if (cancellation != null) {
             throw cancellation;
         }
+        deadline.start(mark.tx());
         try {
             if (mark.wasEnded(lent, failure)) {
                 String text = "ended the worker's transaction, so its writes may be saved; check them before you replay the message";

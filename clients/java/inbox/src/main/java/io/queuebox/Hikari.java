@@ -22,6 +22,14 @@ final class Hikari {
         }
     }
 
+    /** Replaces the connections of a pool that has idle ones. Those in use are closed when they return. */
+    static void closeIdle(DataSource pool) throws ReflectiveOperationException {
+        Object control = setting(pool, "HikariPoolMXBean");
+        if (control != null && (int) control.getClass().getMethod("getIdleConnections").invoke(control) > 0) {
+            control.getClass().getMethod("softEvictConnections").invoke(control);
+        }
+    }
+
     /** Opens a connection like those of the pool, which takes no place in it. Returns null if the pool does not show how. */
     static Connection connectOutside(DataSource pool) throws SQLException {
         var login = new Properties();

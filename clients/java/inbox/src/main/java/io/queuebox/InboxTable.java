@@ -186,7 +186,13 @@ final class InboxTable {
     }
 
     boolean renew(ClaimedRow row) throws Exception {
-        return connect(connection -> change(connection, "renew", row, Map.of()));
+        return connect(connection -> {
+            if (sessions.isGone(connection, row)) {
+                throw new AttemptException(AttemptException.Kind.NOT_RENEWED,
+                        "the handler's transaction has no session in the database", null);
+            }
+            return change(connection, "renew", row, Map.of());
+        });
     }
 
     void deadLetter(ClaimedRow row, String reason) {
@@ -204,7 +210,14 @@ final class InboxTable {
 
     /** Runs work with auto-commit, and waits for each response no longer than a lease. */
     <T> T connect(Work<T> work) throws Exception {
-        return Tracing.untraced(() -> withConnection(work));
+        // The network timeout closes the connection itself. This also covers the pool's checks, which come first.
+        var deadline = new Deadline(this);
+        deadline.start(null);
+        try {
+            return Tracing.untraced(() -> withConnection(work));
+        } finally {
+            deadline.stop();
+        }
     }
 
     private <T> T withConnection(Work<T> work) throws Exception {

@@ -31,7 +31,7 @@ final class Pooler {
         }
     }
 
-    /** Behind a pooler, keeps the driver from naming statements. That stays so, since a framework may commit after the worker's last call. */
+    /** Behind a pooler, keeps the driver from naming statements. That lasts, since a framework may commit after the worker's calls. */
     void avoidNames(Connection connection) throws SQLException, ReflectiveOperationException {
         var driver = Boolean.TRUE.equals(isThere) ? driverInterface(connection) : null;
         if (driver != null) {

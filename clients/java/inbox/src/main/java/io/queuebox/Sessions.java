@@ -58,6 +58,12 @@ final class Sessions {
         };
     }
 
+    /** Says whether an attempt's session has ended, so that its handler may wait for ever on a silent connection. */
+    boolean isGone(Connection other, ClaimedRow row) throws SQLException {
+        boolean isNamed = inbox.dialect == Dialect.POSTGRESQL || inbox.dialect == Dialect.MYSQL && !hasWarned.get();
+        return isNamed && !inbox.query(other, "gone", row.claim()).isEmpty();
+    }
+
     void evict() throws Exception {
         if (inbox.dialect != Dialect.POSTGRESQL && inbox.dialect != Dialect.MYSQL) {
             return;
@@ -83,11 +89,15 @@ final class Sessions {
             return true;
         } catch (SQLException error) {
             // Galera has no named locks.
-            if (!hasWarned.getAndSet(true)) {
+            if (!isAboutConnection(error) && !hasWarned.getAndSet(true)) {
                 inbox.failures.log(Level.WARNING, "cannot name a transaction, so its locks stay if this node is lost", null, error);
             }
             return false;
         }
+    }
+
+    private static boolean isAboutConnection(SQLException error) {
+        return String.valueOf(error.getSQLState()).startsWith("08");
     }
 
     private void reset(Connection tx, String token) {

@@ -1,0 +1,68 @@
+// The contract tests of clients/README.md about a fail-over whose old connections stay silent, for all languages and frameworks.
+import assert from "node:assert/strict";
+import { suite } from "node:test";
+
+import { eventually, settled, type TestDatabase } from "./databases.ts";
+import { effects, insert, keys, type Step, servers, shortLeaseMs, testEach, testFrameworks, type Worker } from "./processes.ts";
+import { SilentProxy, silentAtCommit, silentAtNextStatement } from "./proxy.ts";
+
+const sql = (text: string): Step => ({ do: "sql", text });
+const hangsInHandler = [sql(silentAtNextStatement), sql("SELECT 1")];
+const hangsInCompletion = [sql(silentAtNextStatement)];
+const hangsInCommit = [sql(silentAtCommit)];
+const hangsInRollback: Step[] = [sql(silentAtNextStatement), { do: "fail", text: "no stock", attempt: 0 }];
+
+function testAll(name: string, body: Parameters<typeof testEach>[2]): void {
+  testEach(name, servers, body);
+  testFrameworks(name, ["spring", "django", "sqlalchemy", "async-sqlalchemy", "psycopg", "pgx"], body);
+}
+
+/** Fails over, and inserts a message after the given number of earlier ones. */
+async function recovers(database: TestDatabase, proxy: SilentProxy, worker: Worker, earlier: number): Promise<void> {
+  const from = worker.events.length;
+  proxy.failOver();
+  const failedOverAt = Date.now();
+  await insert(database, [{}], earlier);
+  const { timeMs } = await eventually("the worker goes on", () => worker.events.slice(from).find(({ event, timeMs }) => event === "begin" && timeMs > failedOverAt));
+  assert.ok(timeMs - failedOverAt < 3 * shortLeaseMs, `it went on after ${timeMs - failedOverAt} ms`);
+  await settled(database, "processed");
+  assert.deepEqual(await effects(database), keys(earlier + 1));
+  await eventually("the worker has closed all silent connections", () => proxy.silent === 0);
+  await worker.stop();
+}
+
+// These tests mostly wait for leases.
+suite("fail-over", { concurrency: 18 }, () => {
+  testAll("44 a worker goes on when its pool and each step of an attempt fall silent", async ({ database, start }) => {
+    const proxy = await SilentProxy.add(database);
+    await insert(database, Array(8).fill({ steps: [{ do: "wait" }] }));
+    const worker = start({ maxConcurrency: 8, leaseMs: shortLeaseMs, pollIntervalMs: 200 });
+    await worker.waiting(8);
+    worker.send("go");
+    await settled(database, "processed");
+    await insert(database, [hangsInHandler, hangsInCompletion, hangsInCommit, hangsInRollback].map((steps) => ({ steps })), 8);
+    // A driver that has prepared its COMMIT sends no text that the proxy could know.
+    await eventually("the attempts hang", () => worker.messages("end").length >= 10 && proxy.silent >= 3);
+    await recovers(database, proxy, worker, 12);
+  });
+
+  for (const [where, steps] of [["its handler", hangsInHandler], ["its commit", hangsInCommit]] as const) {
+    testAll(`44 an attempt that hangs in ${where} keeps neither its lease nor the only place`, async ({ database, start }) => {
+      const proxy = await SilentProxy.add(database);
+      await insert(database, [{ steps }]);
+      const worker = start({ maxConcurrency: 1, leaseMs: shortLeaseMs, pollIntervalMs: 200 });
+      await eventually("the attempt hangs", () => proxy.silent > 0);
+      await recovers(database, proxy, worker, 1);
+    });
+  }
+
+  testEach("44 a worker stops although its connections are silent", servers, async ({ database, start }) => {
+    const proxy = await SilentProxy.add(database);
+    await insert(database, [{ steps: hangsInHandler }]);
+    const worker = start({ leaseMs: shortLeaseMs, shutdownGraceMs: 200 });
+    await eventually("the attempt hangs", () => proxy.silent > 0);
+    proxy.failOver();
+    await worker.stop();
+    assert.deepEqual(await effects(database), []);
+  });
+});
