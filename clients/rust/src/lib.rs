@@ -8,6 +8,7 @@ mod conflicts;
 mod connections;
 mod database;
 mod error;
+mod handler;
 mod health;
 mod message;
 mod naming;
@@ -34,6 +35,7 @@ pub use self::sqlx::SqliteTx;
 pub use self::{
     database::{ClaimedMessage, InboxDatabase, Isolation, OutboxConnection, Statement, Value},
     error::{BoxError, DeadLetter, HandlerResult, InvalidOption, PublishError},
+    handler::box_errors,
     health::Health,
     message::Message,
     outbox::{OutboxMessage, publish},

@@ -126,7 +126,8 @@ impl<D: InboxDatabase> InboxWorker<D> {
             namings: Arc::default(),
             connections: Arc::default(),
             conflicts: Arc::default(),
-            span: |_| Span::none(),
+            // A subscriber's filter would drop a span of a lower level, also around a warning.
+            span: |message| tracing::error_span!("message", source = message.source, id = message.id),
             health: Health::new(),
         }
     }
@@ -204,7 +205,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
     }
 
     /// Makes the span of each attempt, to continue the trace of its message. It covers the whole transaction, and gets the event
-    /// of a failure.
+    /// of a failure. Default: a span `message` with the fields `source` and `id`.
     pub fn span(mut self, make: fn(&Message) -> Span) -> Self {
         self.span = make;
         self

@@ -6,6 +6,7 @@
 mod database;
 mod endings;
 mod every_database;
+mod handlers;
 mod package;
 mod pooler;
 mod postgresql;

@@ -38,6 +38,8 @@ async fn contract_17_the_examples_run_with_the_packed_crate() {
     let readme = root.join("clients/rust/README.md");
     run(project, &block(&readme, "sh"));
     fs::write(project.join("src/main.rs"), block(&readme, "rust,no_run")).unwrap();
+    run(project, "cargo add --quiet anyhow axum; mkdir src/bin");
+    fs::write(project.join("src/bin/server.rs"), block(&readme, "rust,ignore")).unwrap();
     let guide = block(&root.join("docs/guide/consume.md"), "rust");
     let guide = format!(
         "use queuebox_inbox::*;
