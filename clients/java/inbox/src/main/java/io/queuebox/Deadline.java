@@ -25,7 +25,11 @@ final class Deadline {
         if (inbox.dialect != Dialect.SQLITE) {
             var started = new CompletableFuture<Void>().orTimeout(inbox.options.lease().toMillis(), TimeUnit.MILLISECONDS);
             timer = started;
-            started.exceptionallyAsync(late -> expire(started, connection));
+            started.exceptionally(late -> {
+                // The timer's thread must not wait for a driver. exceptionallyAsync would use another thread at each stop too.
+                CompletableFuture.runAsync(() -> expire(started, connection));
+                return null;
+            });
         }
     }
 
@@ -36,7 +40,7 @@ final class Deadline {
         }
     }
 
-    private synchronized Void expire(CompletableFuture<Void> started, Connection connection) {
+    private synchronized void expire(CompletableFuture<Void> started, Connection connection) {
         if (timer == started) {
             try {
                 Hikari.closeIdle(inbox.options.dataSource());
@@ -47,6 +51,5 @@ final class Deadline {
                 inbox.failures.log(Level.WARNING, "cannot close a connection that does not respond", null, error);
             }
         }
-        return null;
     }
 }
