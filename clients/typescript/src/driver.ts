@@ -11,7 +11,7 @@ import { type Dialect, mentions, type Row, type Session } from "./session.js";
 import { closeIdle, closeLost } from "./silence.js";
 import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
 import { ignore } from "./streams.js";
-import { deadline, inTime, startDeadline } from "./timeout.js";
+import { deadline, endsWithin, inTime, startDeadline } from "./timeout.js";
 
 /** Commits when `work` succeeds, and rolls back when it fails. */
 export type Transactions<Tx> = (work: (tx: Tx) => Promise<void>, timeoutMs: number, level?: IsolationLevel) => Promise<unknown>;
@@ -146,7 +146,16 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
         stopDeadline();
         const plain = driver.session(tx);
         const session: Session = { ...plain, query: (...given) => limit(plain.query(...given)), execute: (...given) => limit(plain.execute(...given)) };
-        const complete = (parameters: Parameters): Promise<number> => inTime(execute(plain, "complete", parameters, timeoutMs), timeoutMs, giveUp);
+        // This may wait for a lock as long as it must, if the server shows its session after each lease.
+        const complete = async (parameters: Parameters): Promise<number> => {
+          const completing = execute(plain, "complete", parameters, timeoutMs);
+          while (!(await endsWithin(completing, timeoutMs))) {
+            if (claimed && (await inTime(queries.hasSession(claimed), timeoutMs / 2).catch(() => false))) continue;
+            giveUp();
+            throw new Error(SILENT);
+          }
+          return completing;
+        };
         working = guard(session, signal, claimed, (gate, checked) => work(driver.gate?.(tx, gate) ?? tx, checked), complete);
         return working.finally(() => {
           if (claimed) running.delete(claimed);

@@ -7,8 +7,9 @@ import { bind } from "./statements.js";
 import { endsWithin, inTime } from "./timeout.js";
 
 /** Finds the session as the statement `kill` does. */
-const CANCEL = `SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE application_name = :name OR pid IN (
+const NAMED = `pg_stat_activity WHERE application_name = :name OR pid IN (
   SELECT pid FROM pg_locks WHERE classid = 1902273404 AND lpad(to_hex(CAST(objid AS bigint)), 8, '0') = left(:token, 8))`;
+const CANCEL = `SELECT pg_cancel_backend(pid) FROM ${NAMED}`;
 
 /** Cancels a handler's query, or closes its connection. It goes by the session's name, so a late cancellation finds nothing. */
 export class QueryCanceller {
@@ -32,6 +33,13 @@ export class QueryCanceller {
     if (this.#unnamed.delete(owner)) await cancelling;
     // One that takes longer waits for the pool, and will not find the name any more.
     else if (cancelling) await endsWithin(cancelling, 1000);
+  }
+
+  /** Says whether the server shows the session of this claim. */
+  async hasSession(claim: Claim): Promise<boolean> {
+    if (!claim.isNamed) return false;
+    const sql = this.#pool.dialect === "mysql" ? "SELECT 1 FROM DUAL WHERE IS_USED_LOCK(CONCAT('queuebox ', :token))" : `SELECT 1 FROM ${NAMED}`;
+    return (await this.#pool.query(...bind(sql, { token: claim.token, name: applicationName(claim) }))).length > 0;
   }
 
   async cancel(claim: Claim, timeoutMs: number, closes: boolean): Promise<void> {

@@ -68,7 +68,7 @@ export class SilentProxy {
       server.end();
     };
     client.on("error", close).on("end", close).on("close", close);
-    client.on("data", (data) => {
+    client.on("data", (data: Buffer) => {
       // With TLS, the proxy could not read the statements.
       if (data.equals(SSL_REQUEST)) return void client.write("N");
       this.#watch(link, data.toString("latin1"));
