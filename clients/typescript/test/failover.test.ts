@@ -19,6 +19,7 @@ function testAll(name: string, body: Parameters<typeof testEach>[2]): void {
 
 /** Fails over, and inserts a message after the given number of earlier ones. */
 async function recovers(database: TestDatabase, proxy: SilentProxy, worker: Worker, earlier: number): Promise<void> {
+  await eventually("the connections are at rest", () => proxy.isQuiet);
   const from = worker.events.length;
   proxy.failOver();
   const failedOverAt = Date.now();
@@ -36,7 +37,7 @@ suite("fail-over", { concurrency: 18 }, () => {
   testAll("44 a worker goes on when its pool and each step of an attempt fall silent", async ({ database, start }) => {
     const proxy = await SilentProxy.add(database);
     await insert(database, Array(8).fill({ steps: [{ do: "wait" }] }));
-    const worker = start({ maxConcurrency: 8, leaseMs: shortLeaseMs, pollIntervalMs: 200 });
+    const worker = start({ maxConcurrency: 8, leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
     await worker.waiting(8);
     worker.send("go");
     await settled(database, "processed");
@@ -50,7 +51,7 @@ suite("fail-over", { concurrency: 18 }, () => {
     testAll(`44 an attempt that hangs in ${where} keeps neither its lease nor the only place`, async ({ database, start }) => {
       const proxy = await SilentProxy.add(database);
       await insert(database, [{ steps }]);
-      const worker = start({ maxConcurrency: 1, leaseMs: shortLeaseMs, pollIntervalMs: 200 });
+      const worker = start({ maxConcurrency: 1, leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
       await eventually("the attempt hangs", () => proxy.silent > 0);
       await recovers(database, proxy, worker, 1);
     });

@@ -13,11 +13,14 @@ export const silentAtNextStatement = "SELECT 'silent at the next statement'";
 export const silentAtCommit = "SELECT 'silent at the end'";
 
 const SSL_REQUEST = Buffer.from("0000000804d2162f", "hex");
+const READY_FOR_QUERY = Buffer.from("5a00000005", "hex");
+const QUIET_MS = 700;
 
 interface Link {
   client: Socket;
   server: Socket;
   silentAt?: RegExp;
+  isOpening: boolean;
   isSilent: boolean;
   isClosed: boolean;
 }
@@ -25,6 +28,7 @@ interface Link {
 export class SilentProxy {
   readonly #links: Link[] = [];
   #hasFailedOver = false;
+  #lastTraffic = performance.now();
 
   /** Lets the worker programs of a test reach its database through a proxy, until the test ends. */
   static async add(database: TestDatabase): Promise<SilentProxy> {
@@ -50,6 +54,11 @@ export class SilentProxy {
     return this.#links.filter(({ isSilent, isClosed }) => isSilent && !isClosed).length;
   }
 
+  /** Says whether no connection is being opened or given back, which a driver may do without a time limit. */
+  get isQuiet(): boolean {
+    return this.#links.every(({ isOpening, isClosed }) => !isOpening || isClosed) && performance.now() - this.#lastTraffic > QUIET_MS;
+  }
+
   /** Ends all sessions without telling their clients. New connections work. */
   failOver(): void {
     this.#hasFailedOver = true;
@@ -61,7 +70,7 @@ export class SilentProxy {
 
   #link(client: Socket, target: NetConnectOpts): void {
     const server = connect(target);
-    const link: Link = { client, server, isSilent: false, isClosed: false };
+    const link: Link = { client, server, isOpening: "port" in target, isSilent: false, isClosed: false };
     this.#links.push(link);
     const close = (): void => {
       link.isClosed = true;
@@ -69,6 +78,7 @@ export class SilentProxy {
     };
     client.on("error", close).on("end", close).on("close", close);
     client.on("data", (data: Buffer) => {
+      this.#lastTraffic = performance.now();
       // With TLS, the proxy could not read the statements.
       if (data.equals(SSL_REQUEST)) return void client.write("N");
       this.#watch(link, data.toString("latin1"));
@@ -76,7 +86,11 @@ export class SilentProxy {
     });
     server.on("error", () => {});
     server.on("close", () => link.isSilent || client.end());
-    server.on("data", (data) => link.isSilent || client.write(data));
+    server.on("data", (data: Buffer) => {
+      this.#lastTraffic = performance.now();
+      if (data.includes(READY_FOR_QUERY)) link.isOpening = false;
+      if (!link.isSilent) client.write(data);
+    });
   }
 
   #watch(link: Link, sent: string): void {
