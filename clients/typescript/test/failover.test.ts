@@ -60,8 +60,8 @@ suite("fail-over", { concurrency: 18 }, () => {
   testEach("44 a worker stops although its connections are silent", servers, async ({ database, start }) => {
     const proxy = await SilentProxy.add(database);
     await insert(database, [{ steps: hangsInHandler }]);
-    const worker = start({ leaseMs: shortLeaseMs, shutdownGraceMs: 200 });
-    await eventually("the attempt hangs", () => proxy.silent > 0);
+    const worker = start({ leaseMs: shortLeaseMs, pollIntervalMs: 1000, shutdownGraceMs: 200 });
+    await eventually("the attempt hangs", () => proxy.silent > 0 && proxy.isQuiet);
     proxy.failOver();
     await worker.stop();
     assert.deepEqual(await effects(database), []);
