@@ -407,6 +407,9 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
             );
             Some(down(CauseKind::DestinationFailing, "failing", why).since(seen.failing.map(|(_, since)| since)))
         }
+        status::DestinationState::Failing if seen.flow.always_fails => {
+            Some(down(CauseKind::DestinationFailing, "failing", failures(seen)?).since(seen.failing.map(|it| it.1)))
+        }
         status::DestinationState::Failing => {
             // The backlog may be that of other destinations.
             let has_own =

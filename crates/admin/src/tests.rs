@@ -355,6 +355,21 @@ async fn causes_have_their_reason_and_duration() {
     assert_eq!(silent, ["Destination hook silent for 7s: deliveries in progress: 3, and none got a response"]);
 }
 
+#[tokio::test]
+async fn destination_that_always_fails_is_unhealthy_without_an_open_breaker() {
+    for (always_fails, expected) in [(false, StatusCode::OK), (true, StatusCode::SERVICE_UNAVAILABLE)] {
+        let world = World::with(MANIFESTS, move || {
+            let mut state = working();
+            let hook = hook(&mut state);
+            hook.failing = Some((11, Instant::now()));
+            hook.flow.always_fails = always_fails;
+            state
+        });
+        assert_eq!(world.get("/health/ready").await.0, expected);
+        assert_eq!(world.get("/status").await.1["causes"][0]["kind"], "DestinationFailing");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn old_failure_is_no_cause_where_nothing_waits() {
     tokio::time::advance(Duration::from_secs(1_000)).await;

@@ -39,6 +39,14 @@ impl RetrySchedule {
             None => own,
         }
     }
+
+    /// The time from the first attempt to the last one, without jitter.
+    pub fn total(&self, attempts: i32) -> Duration {
+        let (waits, doublings) = (attempts.max(1).unsigned_abs() - 1, 20);
+        let delay = |exponent: u32| self.initial.saturating_mul(1 << exponent).min(self.max);
+        let rest = delay(doublings).saturating_mul(waits.saturating_sub(doublings));
+        (0..waits.min(doublings)).map(delay).fold(rest, Duration::saturating_add)
+    }
 }
 
 /// Pauses that double, with jitter: between connections to a server, and after a failed store.
@@ -146,5 +154,11 @@ mod tests {
             let delay = schedule.delay(attempt, None, &mut StdRng::seed_from_u64(seed));
             prop_assert!(delay <= schedule.max);
         }
+    }
+
+    #[test]
+    fn total_is_the_sum_of_the_waits_between_attempts() {
+        let seconds = [0, 1, 4, 15, 25].map(|attempts| RetrySchedule::default().total(attempts).as_secs());
+        assert_eq!(seconds, [0, 0, 7, 1_023 + 4 * 600, 1_023 + 14 * 600]);
     }
 }

@@ -12,15 +12,21 @@ use queuebox_core::{
 
 use crate::config::DestinationConfig;
 
-/// What becomes of a row that has failed after `attempt` earlier failures.
-pub fn outcome_of(fault: &Fault, attempt: i32, max_attempts: i32, delay: impl FnOnce() -> Duration) -> Outcome {
+/// What becomes of a row that has failed after `attempt` earlier failures. An outage costs it only its first attempt.
+pub fn outcome_of(
+    fault: &Fault,
+    is_outage: bool,
+    attempt: i32,
+    max_attempts: i32,
+    delay: impl FnOnce() -> Duration,
+) -> Outcome {
     let delay_us = || i64::try_from(delay().as_micros()).unwrap_or(i64::MAX);
     let dead = |code: DeadCode, why: &str| Outcome::Dead { error: code.because(why), counted: true };
     match fault.class {
         Class::NotConnected => Outcome::Release,
-        _ if fault.is_outage && attempt > 0 => Outcome::Postpone { delay_us: delay_us(), error: redact(&fault.detail) },
+        _ if is_outage && attempt > 0 => Outcome::Postpone { delay_us: delay_us(), error: redact(&fault.detail) },
         // A row without any attempt would look like a scheduled one, which later messages of its key overtake.
-        _ if fault.is_outage => Outcome::Retry { delay_us: delay_us(), error: redact(&fault.detail) },
+        _ if is_outage => Outcome::Retry { delay_us: delay_us(), error: redact(&fault.detail) },
         Class::Refused => dead(DeadCode::Refused, &fault.detail),
         _ if max_attempts <= 0 => {
             let hint = "which allows no retry: write NULL to use outbox.maxAttempts";

@@ -242,6 +242,7 @@ impl Worker {
             former: None,
             pauses: Vec::new(),
             shares: health.shares(),
+            consensus: health.consensus(),
             health,
         };
         let mut tasks = vec![

@@ -36,6 +36,9 @@ impl Dispatcher {
             Err(Failure::Dead(DeadCode::Condition, _)) => &Fault::refused(FaultCode::Condition, ""),
             Err(_) => return,
         };
+        if let Some(first) = messages().next().filter(|_| fault.trips_breaker() && !fault.is_outage) {
+            attempts.destinations[to].receiver.failed(&first.row, first.is_new(), now);
+        }
         for message in messages() {
             let is_attempt = published.attempted().contains(&message.row.position.id);
             if is_attempt {

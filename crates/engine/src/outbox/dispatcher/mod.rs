@@ -46,7 +46,11 @@ use super::{
     trial::Terms,
 };
 use crate::{
-    config::RelayConfig, lease::LocalLease, metrics::Metrics, outbox::evidence::attempts::Attempts, spans::Tracer,
+    config::RelayConfig,
+    lease::LocalLease,
+    metrics::Metrics,
+    outbox::evidence::{attempts::Attempts, consensus::Consensus},
+    spans::Tracer,
     tail::Tail,
 };
 
@@ -70,6 +74,8 @@ pub(crate) enum Command {
     Trial(Option<Terms>),
     /// This worker's share of the limits of each destination.
     Shares(Vec<Share>),
+    /// What all workers together know about each receiver.
+    Consensus(Vec<Consensus>),
     /// What users paused. Comes before the first lanes, so that nothing of it is sent after a restart.
     Pauses(Vec<Pause>),
     /// These rows have expired or lost their endpoint, as their errors say.
@@ -328,6 +334,11 @@ impl Dispatcher {
             Command::Shares(shares) => {
                 self.scheduler.set_shares(&shares, now);
                 self.show_state(now);
+            }
+            Command::Consensus(all) => {
+                for (destination, consensus) in all.into_iter().enumerate() {
+                    self.scheduler.set_consensus(destination, consensus, now);
+                }
             }
             Command::Pauses(pauses) => self.on_pauses(&pauses, now),
             Command::Expire { rows, answer } => drop(answer.send(self.scheduler.expire(rows, now))),

@@ -11,7 +11,7 @@ use std::{
 use queuebox_core::{Class, Fault, LaneSet, Signal, ports::outbox::FoundRow};
 use tokio::time::Instant;
 
-use super::{Deliveries, Digest, Evidence, Refusal, digest, endings::Endings};
+use super::{Deliveries, Digest, Evidence, Refusal, consensus::Tracker, digest, endings::Endings};
 use crate::outbox::trial::NonDelivery;
 
 /// Failures are a [`Refusal`] after this many attempts.
@@ -45,6 +45,7 @@ pub struct Attempts {
 pub struct DestinationAttempts {
     pub delivered_at: Option<Instant>,
     pub failed_at: Option<Instant>,
+    pub receiver: Tracker,
     /// An attempt has got no response since the last check of the connection.
     pub needs_check: bool,
     /// The groups that fail for other workers, each with whether this one has delivered to it since.
@@ -80,6 +81,7 @@ impl Attempts {
         let Some(attempts) = self.destinations.get_mut(destination) else { return };
         (attempts.delivered_at, attempts.failures, attempts.needs_check) = (Some(now), None, false);
         attempts.is_rejected = false;
+        attempts.receiver.succeeded();
         attempts.good_lanes.insert(row.lane);
         attempts.bad_lanes.remove(row.lane);
         if let Some(group) = group.filter(|_| !attempts.watched_groups.is_empty()) {

@@ -3,6 +3,7 @@
 //! The types in this file are a part of the record that workers of other releases read. Add fields, but never change one.
 
 pub mod attempts;
+pub mod consensus;
 pub mod endings;
 pub mod routes;
 

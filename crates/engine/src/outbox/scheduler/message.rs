@@ -10,7 +10,7 @@ use queuebox_core::{
 };
 use tokio::time::Instant;
 
-use super::{Evaluation, Map, queues::Flight};
+use super::{Evaluation, Map, flow::Kind, queues::Flight};
 use crate::outbox::routing::Candidates;
 
 /// Added to the size of each message, so that many small ones are bounded as well.
@@ -156,6 +156,13 @@ impl Message {
 pub struct Outgoing<'a> {
     pub destination: usize,
     pub(super) message: &'a Message,
+}
+
+impl Outgoing<'_> {
+    /// Whether it begins a request of messages that have neither failed nor waited for a breaker.
+    pub fn is_new(&self) -> bool {
+        self.flight.as_ref().is_some_and(|flight| flight.cohort().kind == Kind::New)
+    }
 }
 
 impl std::ops::Deref for Outgoing<'_> {

@@ -74,7 +74,7 @@ pub use self::{
     router::{Decision, Evaluation},
     writes::{Request, Statement},
 };
-use super::{routing::Way, survey::Survey};
+use super::{evidence::consensus::Consensus, routing::Way, survey::Survey};
 use crate::config::RelayConfig;
 
 /// This many outcomes are worth a statement, whatever the budget says.
@@ -163,6 +163,11 @@ impl Scheduler {
             self.flow(to).set_share(*share, now);
         }
         self.share_lanes(now);
+    }
+
+    /// Takes what all workers together know about each receiver.
+    pub fn set_consensus(&mut self, destination: usize, consensus: Consensus, now: Instant) {
+        self.report_changes_of(destination, now, |it| it.flow(destination).set_consensus(consensus, now));
     }
 
     /// Looks for all rows again, because the database may now be a replica that lacks the last changes.

@@ -54,6 +54,7 @@ use crate::{
         evidence::{
             Connection, Evidence,
             attempts::{self, Attempts, DestinationAttempts},
+            consensus::{Consensus, Observations},
             endings::TrialResults,
             routes::RouteChange,
         },
@@ -213,6 +214,7 @@ impl HealthMonitor {
         let mut own =
             if self.own.is_stopping { self.own.clone() } else { self.decide(survey.lanes_of(name), stored, now) };
         own.shares = self.reserve_shares(&Workers { survey, own_name: name, lane_count, is_stored }, now);
+        own.receivers = self.compare_receivers(now);
         if self.config.routes_in_database() {
             let known = self.peers.with_routes_of(survey, name).chain([&self.own]).map(|it| &it.checked_terms);
             let by_dispatcher = self.dispatcher.borrow().checked_lanes;
@@ -275,6 +277,26 @@ impl HealthMonitor {
             reserved.extend(self.shares[index].reservations().map(|own| (name.clone(), own)));
         }
         reserved
+    }
+
+    /// What all workers together know about each receiver.
+    pub fn consensus(&self) -> Vec<Consensus> {
+        self.attempts.lock().destinations.iter().map(|it| it.receiver.consensus()).collect()
+    }
+
+    /// The failures of a new worker may be those of its manifests, and each endpoint is a receiver of its own.
+    fn compare_receivers(&mut self, now: Instant) -> BTreeMap<String, Observations> {
+        let mut receivers = BTreeMap::new();
+        let destinations = self.config.destinations.iter().enumerate();
+        for (index, (name, config)) in destinations.filter(|(_, (_, it))| it.endpoints.is_none()) {
+            let breaker = config.settings.breaker.unwrap_or_default();
+            let findings =
+                self.dispatcher.borrow().destinations.get(index).map(|it| it.flow.findings).unwrap_or_default();
+            let others = Vec::from_iter(self.peers.running().filter_map(|it| it.receivers.get(name)));
+            let own = self.attempts.lock().destinations[index].receiver.update(&others, findings, breaker, now);
+            receivers.extend((own != Observations::default()).then(|| (name.clone(), own)));
+        }
+        receivers
     }
 
     /// The workers that get no lanes of a table. A ready worker keeps those of the inbox, which need only the database.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checked::CheckedTerms;
 use crate::{
-    outbox::evidence::{Digest, Evidence},
+    outbox::evidence::{Digest, Evidence, consensus::Observations},
     worker::shares::Reservations,
 };
 
@@ -55,6 +55,9 @@ pub struct Health {
     /// Its [shares](crate::worker::shares) of the limits, by Destination.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub shares: BTreeMap<String, Reservations>,
+    /// Its part in the [consensus](crate::outbox::evidence::consensus) on each Destination.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub receivers: BTreeMap<String, Observations>,
     /// Up to which term the rows of each lane are [known to fit](super::checked) its routes.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub checked_terms: CheckedTerms,
@@ -94,7 +97,8 @@ impl Health {
 
     /// Whether nothing is under way that needs further surveys: a rollout, a stop, a comparison or a division of limits.
     pub fn is_settled(&self) -> bool {
-        let is_in_question = self.connectors.values().any(|it| it.cannot_connect() || it.refusal.is_some());
+        let is_in_question = self.connectors.values().any(|it| it.cannot_connect() || it.refusal.is_some())
+            || self.receivers.values().any(|it| !it.messages.is_empty());
         !self.is_candidate && !self.is_aside && self.trouble.is_none() && self.shares.is_empty() && !is_in_question
     }
 

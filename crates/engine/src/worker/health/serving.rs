@@ -3,7 +3,7 @@
 //! It steps aside for a worker that does strictly better: a destination works only there, and none works only here.
 //! Each change needs a reason that has lasted, and a worker that steps aside again stays away for longer.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use super::{
     Decision,
@@ -26,8 +26,6 @@ pub struct Serving {
     doublings: u32,
     /// When the messages for which it had stepped aside have failed for their next worker too.
     excused_at: Option<Duration>,
-    /// When each destination was last broken for this worker and for all others.
-    broken_for_all_at: BTreeMap<Connector, Duration>,
 }
 
 /// A destination that fails here and works for another worker.
@@ -67,18 +65,8 @@ impl Serving {
             (self.aside_for, self.reason_since, self.returned_at) = (None, None, Some(now));
             return Decision { tries_again: true, ..Decision::default() };
         }
-        for (destination, _) in own.destinations().filter(|(_, it)| it.is_broken()) {
-            if !serving.is_empty() && serving.iter().all(|it| it.shows(destination, Evidence::is_broken)) {
-                self.broken_for_all_at.insert(destination.clone(), now);
-            }
-        }
-        // After a common outage, the few probes of this worker may all have been bad messages.
-        let is_excused = |destination: &Connector| {
-            self.excused_at.is_some_and(|at| now < at + RETRY_REFUSED_AFTER)
-                || self.broken_for_all_at.get(destination).is_some_and(|at| now < *at + patience)
-        };
-        let against =
-            |other: &&Health| disadvantage(own, other).filter(|it| !(it.is_refusal && is_excused(&it.destination)));
+        let is_excused = self.excused_at.is_some_and(|at| now < at + RETRY_REFUSED_AFTER);
+        let against = |other: &&Health| disadvantage(own, other).filter(|it| !(it.is_refusal && is_excused));
         let trouble = serving.iter().find_map(against).map(|it| it.describe());
         let cause = serving.iter().filter(|other| is_no_worse(other, own)).find_map(against);
         // Old failures may be those of an outage that has ended for all workers.

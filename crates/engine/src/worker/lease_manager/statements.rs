@@ -18,7 +18,7 @@ use crate::{
     config::RelayConfig,
     lease::{Admission, LeaseState},
     metrics::Metrics,
-    outbox::{Share, dispatcher::Command},
+    outbox::{Share, dispatcher::Command, evidence::consensus::Consensus},
     worker::{
         coordination::{Response, Statement, TableSurvey},
         health::HealthMonitor,
@@ -37,9 +37,10 @@ pub struct Statements {
     pub state: watch::Sender<LeaseState>,
     pub health: HealthMonitor,
     pub former: Option<Former>,
-    /// The pauses and the shares of the limits that the dispatcher has.
+    /// What the dispatcher was last told.
     pub pauses: Vec<Pause>,
     pub shares: Vec<Share>,
+    pub consensus: Vec<Consensus>,
 }
 
 impl Statements {
@@ -94,6 +95,10 @@ impl Statements {
         if self.health.shares() != self.shares {
             self.shares = self.health.shares();
             self.tell(Command::Shares(self.shares.clone()));
+        }
+        if self.health.consensus() != self.consensus {
+            self.consensus = self.health.consensus();
+            self.tell(Command::Consensus(self.consensus.clone()));
         }
         if own.health.as_deref() != Some(self.health.text()) {
             self.store.set_health(fence, self.health.text()).await?;

@@ -1,7 +1,7 @@
 //! The breaker tells a receiver that is down from one that fails for a part of the messages.
 
 use queuebox_core::{Fault, FaultCode, Signal, message::State};
-use queuebox_engine::config::BreakerSettings;
+use queuebox_engine::config::{BreakerSettings, DestinationConfig};
 use tokio::time::sleep;
 
 use super::{
@@ -36,11 +36,45 @@ async fn retry_does_not_wait_for_a_backlog_of_first_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn outage_with_too_few_messages_to_open_the_breaker_is_reported() {
+async fn retries_of_few_messages_open_the_breaker() {
     let relay = Relay::start(1, defaults, |_| status(503)).await;
     relay.insert("all", 9);
     sleep(30 * SECOND).await;
-    assert!(relay.state().breaker == 1 && relay.state().held_because.is_some());
+    assert!(relay.state().breaker > 0 && relay.state().held_because.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_take_turns_to_be_probed() {
+    let relay = Relay::start(1, defaults, |_| status(500)).await;
+    relay.insert("broken", 12);
+    relay.insert("healthy", 1);
+    sleep(100 * SECOND).await;
+    relay.receiver.reply_with(failing_for_broken(status(500)));
+    sleep(140 * SECOND).await;
+    assert_eq!(relay.count(State::Sent), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn bad_messages_that_look_like_an_outage_become_dead_letters() {
+    let relay = Relay::start(1, |east| east.settings.schedule.max = 20 * SECOND, |_| status(500)).await;
+    relay.insert("all", 3);
+    sleep(200 * SECOND).await;
+    assert!(relay.database.lock().rows.values().all(|row| row.attempt <= 4));
+    sleep(400 * SECOND).await;
+    assert_eq!(relay.count(State::Dead), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn fixed_pause_allows_no_sample() {
+    let fixed = |east: &mut DestinationConfig| {
+        east.settings.breaker = Some(BreakerSettings { first_probe_after: 10 * SECOND, ..Default::default() })
+    };
+    let relay = Relay::start(1, fixed, |_| status(500)).await;
+    relay.insert("all", 1_000);
+    sleep(5 * SECOND).await;
+    relay.receiver.take_requests();
+    sleep(30 * SECOND).await;
+    assert_eq!(relay.receiver.take_requests().len(), 3);
 }
 
 #[tokio::test(start_paused = true)]
@@ -203,7 +237,10 @@ mod full {
                 let probes = relay.receiver.take_requests();
                 assert!((8 * scopes..=11 * scopes).contains(&probes.len()), "{case}: {}", probes.len());
                 assert!(probes.windows(2).all(|pair| pair[0].id != pair[1].id), "{case}");
-                assert!(relay.state().breaker > 0 && relay.state().held_because.is_some(), "{case}");
+                // With few groups, only their own breakers are open.
+                let state = relay.state();
+                assert_eq!((state.breaker > 0, state.held_because.is_some()), (scopes == 1, scopes == 1), "{case}");
+                assert!(state.flow.always_fails && (scopes == 1 || state.flow.held_groups == scopes), "{case}");
                 relay.receiver.reply_always(OK);
                 let took = relay.drain().await;
                 assert!(took < 80 * SECOND && relay.state().breaker == 0, "{case}: {took:?}");

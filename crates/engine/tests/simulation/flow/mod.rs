@@ -5,6 +5,7 @@ mod combined;
 mod failures;
 mod generated;
 mod groups;
+mod outages;
 mod receivers;
 mod scaling;
 mod small;

@@ -84,7 +84,11 @@ impl Receiver {
     }
 
     pub fn reply_always(&self, reply: Reply) {
-        *self.model.lock().unwrap() = Box::new(move |_| reply.clone());
+        self.reply_with(move |_| reply.clone());
+    }
+
+    pub fn reply_with(&self, model: impl FnMut(&Request) -> Reply + Send + 'static) {
+        *self.model.lock().unwrap() = Box::new(model);
     }
 
     pub fn expect(&self, rows: &[Row]) {

@@ -23,6 +23,9 @@ struct Probes {
     next_at: Instant,
     pause: Duration,
     longest_pause: Duration,
+    opened_at: Instant,
+    /// How many messages may still be tried outside of the schedule. It is set when the first probe fails.
+    sample: Option<u32>,
 }
 
 impl Breaker {
@@ -39,9 +42,32 @@ impl Breaker {
         self.probes.as_ref().map(|probes| probes.next_at)
     }
 
+    pub fn opened_at(&self) -> Option<Instant> {
+        self.probes.as_ref().map(|probes| probes.opened_at)
+    }
+
+    pub fn is_sampling(&self) -> bool {
+        self.probes.as_ref().is_some_and(|probes| probes.sample > Some(0))
+    }
+
+    /// Allows a sample of this size, unless the breaker has had one since it opened.
+    pub fn begin_sample(&mut self, size: f64) {
+        self.probes.iter_mut().for_each(|probes| _ = probes.sample.get_or_insert(size.round() as u32));
+    }
+
+    pub fn set_sample(&mut self, size: f64) {
+        self.probes.iter_mut().for_each(|probes| probes.sample = Some(size.round() as u32));
+    }
+
+    pub fn count_sample(&mut self) {
+        self.probes.iter_mut().flat_map(|probes| &mut probes.sample).for_each(|left| *left = left.saturating_sub(1));
+    }
+
     pub fn open(&mut self, config: BreakerSettings, now: Instant) {
         let pause = config.first_probe_after;
-        self.probes.get_or_insert(Probes { next_at: now + pause, pause, longest_pause: config.open_for });
+        let probes =
+            Probes { next_at: now + pause, pause, longest_pause: config.open_for, opened_at: now, sample: None };
+        self.probes.get_or_insert(probes);
     }
 
     /// `success` is the number of the request that has succeeded, if that is why the breaker closes.

@@ -23,12 +23,12 @@ pub enum Kind {
     Backlog,
     /// They have failed before.
     Retry,
-    /// They are of the backlog, and are read from its end. They are the least like those that opened the breaker.
-    Newest,
+    /// They are of the backlog, but not from its front, so they are the least like those that opened the breaker.
+    Sample,
 }
 
 impl Kind {
-    pub const ALL: [Self; 4] = [Self::New, Self::Backlog, Self::Retry, Self::Newest];
+    pub const ALL: [Self; 4] = [Self::New, Self::Backlog, Self::Retry, Self::Sample];
 }
 
 /// The requests of one cohort.
@@ -77,6 +77,8 @@ pub struct Group {
     pub throttled_until: Option<Instant>,
     pub cohorts: [Record; Kind::ALL.len()],
     pub backlog_breaker: Breaker,
+    /// How many more messages of the backlog may fail before that counts for a breaker.
+    pub excused_failures: u32,
     /// Attempts that failed since the last success, and the number of the first of these requests.
     pub failures: u32,
     pub first_failure: u64,
@@ -98,11 +100,12 @@ impl Group {
 
     pub fn forget_successes(&mut self) {
         self.cohorts.iter_mut().for_each(|cohort| cohort.has_succeeded = false);
+        self.excused_failures = 0;
     }
 
     pub fn close_breakers(&mut self, success: Option<u64>) {
         if self.scope.breaker.is_open() {
-            self.cohorts[Kind::Newest as usize].failures_in_a_row = 0;
+            self.cohorts[Kind::Sample as usize].failures_in_a_row = 0;
         }
         self.scope.breaker.close(success);
         self.backlog_breaker.close(success);

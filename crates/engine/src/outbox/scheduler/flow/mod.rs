@@ -5,11 +5,11 @@
 //! ```text
 //!  destination     pause, connection, the limits of its manifest, a scope for all groups together
 //!   └─ group       a scope: one for each value of `groupBy`, each endpoint, and each part of a broker that is down
-//!       └─ cohort  new messages, the backlog of an outage from either end, retries
+//!       └─ cohort  new messages, the backlog of an outage, a sample of it, retries
 //! ```
 //!
 //! Each [`scope`] has a [`breaker`] for outages and a [`limiter`] for overload, and [`results`] decides which scopes learn
-//! from a response. A cohort [asks](Flow::ask), gets a [permit](permits) in its turn, and [returns](Flow::finish) it with
+//! from a response. [`outage`] tells an outage from bad messages. A cohort [asks](Flow::ask), gets a [permit](permits) in its turn, and [returns](Flow::finish) it with
 //! the response.
 //!
 //! Flow control only chooses among the fronts of key queues, so it cannot change the order of a key. The generated
@@ -18,6 +18,7 @@
 mod breaker;
 mod group;
 mod limiter;
+mod outage;
 mod permits;
 mod report;
 mod results;
@@ -44,7 +45,7 @@ pub use self::{
     share::{LimitUsage, Share},
 };
 use super::Map;
-use crate::config::DestinationConfig;
+use crate::{config::DestinationConfig, outbox::evidence::consensus::Consensus};
 
 /// The group with the empty name. It has the messages whose group cannot be computed, and all without `groupBy`.
 pub const DEFAULT_GROUP: usize = 0;
@@ -117,6 +118,11 @@ pub struct Flow {
     /// Permits whose requests have not started.
     reserved: usize,
     run: results::FailureRun,
+    consensus: Consensus,
+    /// Since when the consensus has been an outage, without a success here.
+    down_since: Option<Instant>,
+    /// How often a success has closed a breaker.
+    recoveries: u32,
     history: report::History,
     /// For the jitter of probes.
     rng: StdRng,
@@ -149,6 +155,9 @@ impl Flow {
             paced_until: None,
             reserved: 0,
             run: Default::default(),
+            consensus: Consensus::default(),
+            down_since: None,
+            recoveries: 0,
             history: Default::default(),
             rng: StdRng::seed_from_u64(seed),
             config,

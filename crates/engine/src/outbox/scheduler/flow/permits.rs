@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Cohort, Demand, Flow, Grouping, Kind, limiter::Entry};
+use super::{Cohort, Demand, Flow, Grouping, Kind, breaker::Breaker, limiter::Entry};
 
 /// If the chosen cohort has not started its probe after this time, any cohort may. Its rows may be gone or blocked.
 const PROBE_RESERVED_FOR: Duration = Duration::from_secs(1);
@@ -75,9 +75,15 @@ impl Flow {
         match of_scopes.or(of_backlog) {
             _ if group.is_throttled(now) => Access::Held,
             None => Access::Free,
+            Some(_) if self.is_sampling(id) => Access::Probe,
             Some(due) if now >= due + PROBE_RESERVED_FOR || (now >= due && is_chosen()) => Access::Probe,
             Some(_) => Access::Held,
         }
+    }
+
+    /// Whether a cohort may try messages from all over its backlog now, whatever the schedule of probes says.
+    pub fn is_sampling(&self, id: Cohort) -> bool {
+        id.kind == Kind::Sample && self.open_breaker(id.group).is_some_and(Breaker::is_sampling)
     }
 
     #[inline]
@@ -138,7 +144,7 @@ impl Flow {
         let has_just_succeeded = record.has_succeeded && record.failures_in_a_row == 0;
         match id.kind {
             // Its next message may be the first of those that opened the breaker.
-            Kind::Newest => true,
+            Kind::Sample => true,
             Kind::New => self.has_groups() && group.failures > 0 && !has_just_succeeded,
             Kind::Backlog | Kind::Retry => !has_just_succeeded,
         }
@@ -162,8 +168,8 @@ impl Flow {
         let is_suspect = self.is_suspect(id);
         let has_common_permit = of_all.in_flight() < self.common_permits();
         // Suspects may hang until they time out, so all of them together get half of the permits.
-        // The newest of a backlog get an eighth more, because they may well be healthy.
-        let extra = if id.kind == Kind::Newest { self.ceiling.div_ceil(8) } else { 0 };
+        // The sample of a backlog gets an eighth more, because it may well be healthy.
+        let extra = if id.kind == Kind::Sample { self.ceiling.div_ceil(8) } else { 0 };
         let has_permit = if self.has_its_share(id) {
             false
         } else if self.may_hang(id) {
@@ -259,9 +265,12 @@ impl Flow {
         }
         self.started += 1;
         self.cohort_mut(permit.cohort).has_asked = false;
+        let is_sample = self.is_sampling(permit.cohort);
         let group = &mut self.groups[permit.cohort.group];
-        if permit.is_probe() {
-            for breaker in [&mut self.scope.breaker, &mut group.scope.breaker, &mut group.backlog_breaker] {
+        for breaker in [&mut self.scope.breaker, &mut group.scope.breaker, &mut group.backlog_breaker] {
+            if is_sample {
+                breaker.count_sample();
+            } else if permit.is_probe() {
                 breaker.schedule_next_probe(&mut self.rng, now);
             }
         }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::{
     Cohort, DEFAULT_GROUP, Demand, Flow, GroupName, Grouping, Kind, LimitUsage, scope::Scope, unavailable::Unavailable,
 };
-use crate::outbox::endpoints::CommonFailure;
+use crate::outbox::{endpoints::CommonFailure, evidence::consensus::Findings};
 
 /// How long a limit counts after it kept a message waiting. It is free for moments, such as between two reads.
 const LIMITED_FOR: Duration = Duration::from_secs(5);
@@ -43,6 +43,10 @@ pub struct FlowState {
     pub lacks_memory: bool,
     /// A batch has failed, and waits to be sent again. Its rows do not show that.
     pub has_paused_batch: bool,
+    /// All attempts have failed for `breaker.openFor`.
+    pub always_fails: bool,
+    /// What the worker tells the others.
+    pub findings: Findings,
     /// Decides the share of the limits that the worker asks the others for.
     pub usage: LimitUsage,
 }
@@ -238,22 +242,16 @@ impl Flow {
         if self.has_group_by() { &self.scope } else { &self.groups[DEFAULT_GROUP].scope }
     }
 
-    /// A destination with few keys or groups never has enough new failures to open its breaker. Users still see it as
-    /// half open once all of its attempts have failed for `openFor`.
-    fn is_broken(&self) -> bool {
+    /// Whether all attempts have failed for `openFor`, although they may be too few to open a breaker.
+    fn always_fails(&self) -> bool {
         let History { failing, last_failure, receiver_failures, .. } = &self.history;
         let lasted = failing.zip(last_failure.as_ref()).map(|((_, since), (_, last))| *last - since);
-        let always_fails = self
-            .config
-            .settings
-            .breaker
-            .is_some_and(|it| *receiver_failures > it.failures && lasted >= Some(it.open_for));
-        self.main_scope().breaker.is_open()
-            || (always_fails && (!self.has_group_by() || self.scope.breaker.failures() > 1))
+        self.config.settings.breaker.is_some_and(|it| *receiver_failures > it.failures && lasted >= Some(it.open_for))
+            && (!self.has_group_by() || self.scope.breaker.failures() > 1)
     }
 
     fn is_up(&self) -> bool {
-        !self.connection.is_open() && !self.is_broken()
+        !self.connection.is_open() && !self.main_scope().breaker.is_open()
     }
 
     pub fn availability(&self, now: Instant) -> Availability<'_> {
@@ -262,11 +260,23 @@ impl Flow {
     }
 
     /// Draws the time until the next attempt of a message, and remembers it for the status.
-    pub fn retry_delay(&mut self, attempt: i32, fault: &Fault, rng: &mut impl Rng, now: Instant) -> Duration {
+    pub fn retry_delay(
+        &mut self,
+        group: usize,
+        attempt: i32,
+        fault: &Fault,
+        rng: &mut impl Rng,
+        now: Instant,
+    ) -> Duration {
         if fault.is_outage {
             return self.history.unavailable.delay(rng, now);
         }
-        let delay = self.config.settings.schedule.delay(attempt, fault.retry_after, rng);
+        let mut schedule = self.config.settings.schedule;
+        // The breaker holds the message instead, so that it is due when the outage ends.
+        if let Some(breaker) = self.outage_of(group, now).and(self.config.settings.breaker) {
+            schedule.max = schedule.max.min(breaker.open_for);
+        }
+        let delay = schedule.delay(attempt, fault.retry_after, rng);
         self.history.retries_until = self.history.retries_until.max(now.checked_add(delay));
         delay
     }
@@ -289,7 +299,7 @@ impl Flow {
 
     /// 0 = closed, 1 = half open, 2 = open.
     fn breaker_gauge(&self, now: Instant) -> i64 {
-        if self.connection.is_open() || !self.is_broken() {
+        if self.connection.is_open() || self.is_up() {
             return 0;
         }
         1 + i64::from(self.in_flight() == 0 && Some(now) < self.main_scope().breaker.next_probe_at())
@@ -301,7 +311,7 @@ impl Flow {
             _ if self.config.settings.paused => "paused by its manifest".to_owned(),
             Some(pause) => format!("paused by {}", pause.changed_by),
             None if self.connection.is_open() => format!("not connected: {}", self.history.public_failure),
-            None if self.is_broken() => {
+            None if !self.is_up() => {
                 format!("circuit breaker open after {} failures in a row", self.history.failing?.0)
             }
             None => self.throttled_until(now).map(|_| "its receiver has asked for a back-off".to_owned())?,
@@ -354,6 +364,11 @@ impl Flow {
             slowdown: limiter.slowdown(),
             unavailable: self.history.unavailable.fault(now).cloned(),
             public_failure: self.history.public_failure.clone(),
+            always_fails: self.always_fails(),
+            findings: Findings {
+                recoveries: self.recoveries,
+                pace: limiter.rate().map(|rate| rate / self.share_of_lanes),
+            },
             ..FlowState::default()
         };
         if !self.has_group_by() {

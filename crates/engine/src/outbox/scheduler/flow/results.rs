@@ -12,7 +12,7 @@ use crate::config::BreakerSettings;
 /// failures of the destination.
 const PARTS_MAX: usize = 256;
 /// A failure that takes longer than this keeps its permit from other groups for too long.
-const QUICK_FAILURE: Duration = Duration::from_secs(1);
+pub const QUICK_FAILURE: Duration = Duration::from_secs(1);
 
 /// What a receiver has made of a request.
 pub struct Response<'a> {
@@ -65,7 +65,16 @@ impl Flow {
         permit.probe_began = None;
         self.history.record(message, None, self.config.timeout, now);
         self.connection.close(None);
+        let is_recovery = self.open_breaker(permit.cohort.group).is_some();
+        if is_recovery {
+            self.excuse_bad_backlog(permit.cohort, now - took);
+        }
         self.close_breakers(permit, true);
+        self.end_outage();
+        if is_recovery {
+            self.recoveries = self.recoveries.wrapping_add(1);
+            self.sample_again(now);
+        }
         let group = &mut self.groups[permit.cohort.group];
         (group.failures, group.does_not_hang) = (0, true);
         for (scope, entry) in [(&mut self.scope, permit.in_destination), (&mut group.scope, permit.in_group)] {
@@ -102,7 +111,7 @@ impl Flow {
                 self.close_breakers(permit, false);
             }
         } else if !is_expected && !self.was_counted_with_another(fault.signal, now - took, now) {
-            self.count_for_breakers(permit, fault.signal, is_probe, now);
+            self.count_for_breakers(permit, fault.signal, is_probe, now - took, now);
         }
         self.cohort_mut(permit.cohort).failures_in_a_row += 1;
     }
@@ -148,7 +157,7 @@ impl Flow {
     fn slow_down(&mut self, permit: &Permit, fault: &Fault, took: Duration, now: Instant) -> bool {
         let pause = fault.retry_after.filter(|_| self.config.settings.retry_after_scope != RetryAfterScope::Message);
         let pause = pause.unwrap_or_default().min(self.config.settings.schedule.retry_after_max);
-        let own_share = self.ceiling_by_lanes() as f64 / f64::from(self.config.settings.max_in_flight);
+        let own_share = self.share_of_lanes;
         let (shares_receiver, group) = (self.grouping == Grouping::Shared, &mut self.groups[permit.cohort.group]);
         // The first pause counts as one failure, or the breaker would open at once and could outlast it.
         let is_first_pause = group.scope.breaker.failures() + group.backlog_breaker.failures() <= 1;
@@ -160,10 +169,13 @@ impl Flow {
         let cohort = group.cohort(permit.cohort.kind);
         let is_hopeless = permit.cohort.kind == Kind::Retry && !cohort.has_succeeded;
         let is_surprise = cohort.failures_in_a_row == 0 && !is_hopeless;
-        let request = FailedRequest { signal: fault.signal, took, is_surprise, is_hopeless, pause, own_share };
+        let shared_rate = self.consensus.pace.map(|pace| pace * own_share);
+        let request =
+            FailedRequest { signal: fault.signal, took, is_surprise, is_hopeless, pause, own_share, shared_rate };
         let is_refusal = is_refusal(fault.signal);
         let is_paced_in_group = is_refusal && group.scope.limiter.rate().is_some();
-        group.scope.limiter.failed(permit.in_group, request);
+        let shared_rate = shared_rate.filter(|_| self.grouping == Grouping::None);
+        group.scope.limiter.failed(permit.in_group, FailedRequest { shared_rate, ..request });
         // The rate limit of a few tenants must not slow down the others, so only many groups start a pace for all.
         if shares_receiver && !is_paced_in_group {
             let is_surprise = is_surprise && self.failing_groups >= BreakerSettings::default().failures;
@@ -190,19 +202,30 @@ impl Flow {
     }
 
     /// A failure counts for a scope only if the message was expected to succeed, or was a probe.
-    fn count_for_breakers(&mut self, permit: &Permit, signal: Signal, is_probe: bool, now: Instant) {
+    fn count_for_breakers(&mut self, permit: &Permit, signal: Signal, is_probe: bool, began: Instant, now: Instant) {
         let Some(config) = self.config.settings.breaker else { return };
         let (request, shares_receiver) = (permit.in_destination.number, self.grouping == Grouping::Shared);
+        if is_probe {
+            self.begin_samples(permit.cohort.group, now);
+        }
         let group = &mut self.groups[permit.cohort.group];
         let has_succeeded = group.cohort(permit.cohort.kind).has_succeeded;
+        // A receiver that is only too slow fails for all workers too.
+        let is_down = self.down_since.is_some_and(|since| since <= began) && group.scope.limiter.slowdown().is_none();
         let speaks_for_group = match permit.cohort.kind {
+            // Refusals and time-outs may come from the load of so many attempts.
+            Kind::Backlog if group.excused_failures > 0 && !is_refusal(signal) && signal != Signal::TimedOut => {
+                group.excused_failures -= 1;
+                return;
+            }
+            _ if is_down => true,
             Kind::New => true,
             // With many small groups, each failure is the first of its group.
-            Kind::Backlog | Kind::Newest if group.failures == 1 => true,
+            Kind::Backlog | Kind::Sample if group.failures == 1 => true,
             Kind::Backlog => has_succeeded,
             // Retries may be bad messages, and their back-off limits them. They only show a quota that has run out.
             Kind::Retry => has_succeeded && is_refusal(signal),
-            Kind::Newest => false,
+            Kind::Sample => false,
         };
         if !speaks_for_group && !is_probe {
             if permit.cohort.kind == Kind::Backlog {
@@ -210,7 +233,8 @@ impl Flow {
             }
             return;
         }
-        if group.scope.breaker.count_failure(request, config, now) {
+        let failures = if is_down { 1 } else { config.failures };
+        if group.scope.breaker.count_failure(request, BreakerSettings { failures, ..config }, now) {
             group.forget_successes();
         }
         // The destination counts groups instead of messages. A group that already failed before the last success of

@@ -65,7 +65,7 @@ impl Flow {
 
     /// The receiver may still work on a request that has timed out, and a worker that got its permit would lengthen the
     /// queue. So this worker needs that permit for as long again.
-    fn recent_timeouts(&self, now: Instant) -> usize {
+    pub(super) fn recent_timeouts(&self, now: Instant) -> usize {
         self.timed_out_at.iter().rev().take_while(|at| now - **at < self.config.timeout).count()
     }
 

@@ -9,8 +9,8 @@ use queuebox_core::{Class, Fault, Uuid};
 use rand::{Rng, RngExt};
 use tokio::time::Instant;
 
-const DELAY_MIN: Duration = Duration::from_secs(1);
-const DELAY_MAX: Duration = Duration::from_secs(10);
+use crate::config::BreakerSettings;
+
 /// A message that is this late for its next result was deleted, or has moved to another worker.
 const OVERDUE: Duration = Duration::from_secs(15);
 
@@ -31,7 +31,8 @@ impl Unavailable {
     pub fn record(&mut self, id: Uuid, fault: Option<&Fault>, timeout: Duration, now: Instant) {
         if let Some(fault) = fault.filter(|fault| fault.is_outage || fault.class == Class::NotConnected) {
             let since = self.current(now).map_or(now, |waiting| waiting.since);
-            let next_result = if fault.is_outage { DELAY_MAX + timeout } else { Duration::ZERO };
+            let next_result =
+                if fault.is_outage { BreakerSettings::default().open_for + timeout } else { Duration::ZERO };
             self.0 = Some(Waiting { id, fault: fault.clone(), since, expires_at: now + next_result + OVERDUE });
         } else if fault.is_none_or(|fault| fault.class != Class::Ambiguous) {
             self.0.take_if(|waiting| waiting.id == id || !waiting.fault.is_outage);
@@ -45,10 +46,11 @@ impl Unavailable {
         }
     }
 
-    /// For how long to postpone a message. It grows with the outage.
+    /// For how long to postpone a message. It grows with the outage, as the pause between probes does.
     pub fn delay(&self, rng: &mut impl Rng, now: Instant) -> Duration {
         let lasted = self.current(now).map_or(Duration::ZERO, |waiting| now - waiting.since);
-        (lasted / 4).clamp(DELAY_MIN, DELAY_MAX).mul_f64(rng.random_range(0.75..1.0))
+        let BreakerSettings { first_probe_after, open_for, .. } = BreakerSettings::default();
+        (lasted / 4).clamp(first_probe_after, open_for).mul_f64(rng.random_range(0.75..1.0))
     }
 
     pub fn fault(&self, now: Instant) -> Option<&Fault> {

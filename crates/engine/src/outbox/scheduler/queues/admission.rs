@@ -12,6 +12,7 @@ use super::{
     Effect, Queues,
     blocked::{Front, Reason},
     outlet::stored_group,
+    probes::SampledRow,
 };
 use crate::outbox::{
     holds::Holds,
@@ -63,6 +64,11 @@ impl Queues {
             let cohort = self.expected_cohort(to, &queue, &row);
             let outlet = &self.outlets[to];
             let waits_for_scan = |cohort: Cohort| match scan_start {
+                // Retries take turns to be probed.
+                Some(_) if cohort.kind == Kind::Retry => {
+                    let front = self.blocked.front_of(&queue).unwrap_or(row.position);
+                    outlet.ready.groups[cohort.group].probed_retries.has_passed(front) && outlet.probes(cohort, now)
+                }
                 // A backlog is tried from its front. After successes at its end, a failing front would look like an outage.
                 Some(start) => cohort.kind == Kind::Backlog && outlet.will_scan(cohort, start),
                 // A probe is chosen among the rows of a scan. A row that has just come due may be the last probe again.
@@ -138,9 +144,9 @@ impl Queues {
                 self.give_way(to, cohort, now);
             }
             let outlet = &self.outlets[to];
-            for cohort in Vec::from_iter(outlet.cohorts(now).filter(|id| outlet.reads_newest(*id, now))) {
+            for cohort in Vec::from_iter(outlet.cohorts(now).filter(|id| outlet.has_sample(*id))) {
                 while self.has_capacity(to, Some(cohort), now)
-                    && let Some((position, queue, lane)) = self.outlets[to].take_newest(cohort)
+                    && let Some(SampledRow { position, queue, lane }) = self.outlets[to].take_sample(cohort, now)
                 {
                     if self.lanes.contains(lane) && !self.buffers.contains_key(&queue) {
                         self.want(queue, Holder::Destination(to), Some(cohort), position, lane);

@@ -120,6 +120,10 @@ impl BlockedKeys {
         self.fronts.get(queue).is_some_and(|(front, _)| front.reason != Reason::Cohort && front.position == row)
     }
 
+    pub fn front_of(&self, queue: &QueueId) -> Option<Position> {
+        self.fronts.get(queue).map(|(front, _)| front.position)
+    }
+
     pub fn cohort_of(&self, queue: &QueueId) -> Option<&(GroupName, bool)> {
         self.fronts.get(queue)?.0.cohort.as_ref()
     }

@@ -53,8 +53,10 @@ impl Queues {
         }
         if !is_in_ready_queue {
             // The parts of a divided request have waited for their turn already. But they have failed, so they must not
-            // pass the newest messages, which are the best probes.
-            let goes_first = cohort.kind != Kind::Newest && self.divisions.limit_of(position.id).is_some();
+            // pass better probes.
+            let goes_first = self.divisions.limit_of(position.id).is_some()
+                && cohort.kind != Kind::Sample
+                && !self.outlets[to].probes(cohort, now);
             self.outlets[to].add_ready(cohort, queue, goes_first);
         }
         true

@@ -71,6 +71,7 @@ mod invariants;
 mod loading;
 mod outlet;
 mod prefetch;
+mod probes;
 mod publishing;
 mod reading;
 mod ready;

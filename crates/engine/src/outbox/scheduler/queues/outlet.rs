@@ -1,6 +1,10 @@
 //! Joins the ready queues of one destination to its flow control.
 
-use queuebox_core::{message::OutboxRow, ports::endpoints::endpoint_of, settings::BatchSettings};
+use queuebox_core::{
+    message::{OutboxRow, Position},
+    ports::endpoints::endpoint_of,
+    settings::BatchSettings,
+};
 use tokio::time::Instant;
 
 use super::{
@@ -47,6 +51,12 @@ pub struct Outlet {
 pub struct Flight {
     pub(super) permit: Permit,
     pub(super) size: Sending,
+}
+
+impl Flight {
+    pub fn cohort(&self) -> Cohort {
+        self.permit.cohort()
+    }
 }
 
 /// The group that the column `destination` names. A scan shows it, so such a row need not be read to learn its group.
@@ -118,12 +128,12 @@ impl Outlet {
         self.flow.ask(id);
     }
 
-    pub(super) fn begin_flight(&mut self, mut permit: Permit, size: Sending, now: Instant) -> Flight {
+    pub(super) fn begin_flight(&mut self, mut permit: Permit, first: Position, size: Sending, now: Instant) -> Flight {
         let id = permit.cohort();
-        self.flow.start(&mut permit, now);
-        if permit.is_probe() {
-            self.ready.group(id.group).probe_started(id.kind);
+        if permit.is_probe() && !self.flow.is_sampling(id) {
+            self.ready.group(id.group).probe_started(id.kind, first);
         }
+        self.flow.start(&mut permit, now);
         let ready = &mut self.ready[id];
         ready.sending =
             Sending { buffers: ready.sending.buffers + size.buffers, bytes: ready.sending.bytes + size.bytes };

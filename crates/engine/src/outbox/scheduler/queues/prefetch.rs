@@ -8,16 +8,17 @@ use std::cmp::Reverse;
 use queuebox_core::{Lane, message::Position};
 use tokio::time::Instant;
 
-use super::{Outlet, ready::Group};
+use super::{Outlet, probes::SampledRow, ready::Group};
 use crate::outbox::scheduler::{
-    flow::{Access, Cohort, DEFAULT_GROUP, GroupName, GroupView, Kind},
+    flow::{Access, Cohort, DEFAULT_GROUP, Demand, GroupName, GroupView, Kind},
     message::QueueId,
     position::{before, earliest},
 };
 
 /// How many messages are prefetched as candidates for a probe. If they all fail, the rest is left alone.
 const SAMPLE: usize = 8;
-/// All groups together remember this many of their newest rows: about what a busy second of an outage brings.
+/// All groups together remember this many of their newest rows: about what a busy second of an outage brings. They
+/// remember as many from all over their backlogs.
 const NEWEST_ROWS: usize = 1024;
 
 /// What a destination or a cohort needs in memory to never wait for the database.
@@ -55,8 +56,8 @@ impl Outlet {
         before: Option<Cohort>,
     ) -> Cohort {
         let group = group.map_or(DEFAULT_GROUP, |name| self.flow.group(name));
-        let (kind, newest) = (self.kind_of(group, is_retry, position), Cohort { group, kind: Kind::Newest });
-        if kind == Kind::Backlog && before == Some(newest) { newest } else { Cohort { group, kind } }
+        let (kind, sample) = (self.kind_of(group, is_retry, position), Cohort { group, kind: Kind::Sample });
+        if kind == Kind::Backlog && before == Some(sample) { sample } else { Cohort { group, kind } }
     }
 
     fn kind_of(&mut self, group: usize, is_retry: bool, position: Position) -> Kind {
@@ -108,7 +109,7 @@ impl Outlet {
             Access::Held => 0,
             Access::Probe => return PrefetchBudget { buffers: ready.sending.buffers + SAMPLE, ..all },
             Access::Free if self.is_main(id) => return PrefetchBudget { bytes: u64::MAX, ..all },
-            Access::Free if id.kind == Kind::Newest => SAMPLE,
+            Access::Free if id.kind == Kind::Sample => SAMPLE,
             // These buffers are read in vain each time that the cohort is held.
             Access::Free if self.flow.standing(id).is_suspect => self.flow.ceiling().max(SAMPLE).max(least),
             Access::Free => usize::MAX,
@@ -158,10 +159,7 @@ impl Outlet {
             group.backlog_end = group.backlog_end.max(Some(position));
         }
         if id.kind != Kind::Retry {
-            group.newest.insert(position, (queue, lane));
-        }
-        while group.newest.len() > most {
-            group.newest.pop_first();
+            group.sample.add(SampledRow { position, queue, lane }, most);
         }
         true
     }
@@ -180,22 +178,25 @@ impl Outlet {
         self.usage.is_behind
     }
 
-    /// Whether a cohort reads a backlog from its end: for a probe, and then while its front fails and its end does not.
-    pub(super) fn reads_newest(&self, id: Cohort, now: Instant) -> bool {
-        let is_better = || {
-            self.flow.standing(Cohort { kind: Kind::Backlog, ..id }).is_suspect
-                && self.flow.standing(id).failures_in_a_row < SAMPLE
+    /// The next row for the sample of a backlog, if it needs one. Probes take a new arrival first, and then rows from all
+    /// over the backlog. Afterwards the backlog is read from its end, while its front fails and its end does not.
+    pub(super) fn take_sample(&mut self, id: Cohort, now: Instant) -> Option<SampledRow> {
+        let group = &self.ready.groups[id.group];
+        let (newest, probes) = (group.sample.newest_until(group.backlog_end), self.probes(id, now));
+        let is_end_better = self.flow.standing(Cohort { kind: Kind::Backlog, ..id }).is_suspect
+            && self.flow.standing(id).failures_in_a_row < SAMPLE;
+        let row = if self.flow.is_sampling(id) || (probes && !group.probes_arrival()) {
+            group.sample.first_of_spread().or(newest)
+        } else {
+            newest.filter(|_| probes || is_end_better)
         };
-        id.kind == Kind::Newest
-            && self.ready.groups[id.group].newest_of_backlog().is_some()
-            && (self.probes(id, now) || is_better())
+        let row = row?.clone();
+        self.ready.group(id.group).sample.remove(&row.queue);
+        Some(row)
     }
 
-    pub(super) fn take_newest(&mut self, id: Cohort) -> Option<(Position, QueueId, Lane)> {
-        let group = self.ready.group(id.group);
-        let (position, (queue, lane)) = group.newest.remove_entry(&group.newest_of_backlog()?)?;
-        group.newest.retain(|_, (other, _)| *other != queue);
-        Some((position, queue, lane))
+    pub(super) fn has_sample(&self, id: Cohort) -> bool {
+        id.kind == Kind::Sample && self.ready.has_messages(id)
     }
 
     /// The next cohort that has skipped rows and half of its share free, and where to scan for it.
@@ -214,6 +215,9 @@ impl Outlet {
     /// Notes that a scan for this cohort begins, so that the next one is for another.
     pub fn scanning(&mut self, id: Cohort) {
         self.usage.last_scanned = (id.group, id.kind as usize);
+        if id.kind == Kind::Retry {
+            self.ready.group(id.group).probed_retries.begin_scan();
+        }
     }
 
     /// Moves the cohorts past the rows from `after` to `until`. `None`: the scans of the destination find all later rows.

@@ -66,6 +66,7 @@ impl Queues {
         let fault = published.fault().filter(|fault| fault.trips_breaker() || !published.attempted().is_empty());
         let result = if published.result.is_ok() { Some(Ok(())) } else { fault.map(Err) };
         let response = result.map(|result| Response { first_message, took, ended_at: now, result });
+        let group = flight.permit.cohort().group;
         self.outlets[to].end_flight(flight, response);
         for &id in &published.ids {
             let Some(message) = self.started.get_mut(&id) else { continue };
@@ -81,12 +82,17 @@ impl Queues {
                 Err(Failure::NoMemory | Failure::Stale) => Outcome::Release,
                 Err(Failure::Dead(code, why)) => Outcome::Dead { error: code.because(why), counted: false },
                 Err(Failure::Attempt(fault)) => {
-                    if fault.class != Class::NotConnected && (!fault.is_outage || attempt == 0) {
+                    let max_attempts = published.max_attempts.unwrap_or(self.config.outbox.max_attempts);
+                    // Messages that only look like an outage must still become dead letters in the end.
+                    let is_short = |lasted| lasted < outlet.config.settings.schedule.total(max_attempts);
+                    let is_outage = fault.is_outage
+                        || (fault.class != Class::Refused && outlet.flow.outage_of(group, now).is_some_and(is_short));
+                    if fault.class != Class::NotConnected && (!is_outage || attempt == 0) {
                         message.failed_attempt = Some(failed_attempt(fault, took, &outlet.config));
                         message.failure_summary = Some(fault.summary());
                     }
-                    let max_attempts = published.max_attempts.unwrap_or(self.config.outbox.max_attempts);
-                    outcome_of(fault, attempt, max_attempts, || outlet.flow.retry_delay(attempt, fault, rng, now))
+                    let delay = || outlet.flow.retry_delay(group, attempt, fault, rng, now);
+                    outcome_of(fault, is_outage, attempt, max_attempts, delay)
                 }
             };
             self.finish(id, outcome);

@@ -1,16 +1,17 @@
 //! The keys that wait for a permit, in one queue for each cohort of a destination.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::VecDeque,
     ops::{Index, IndexMut},
 };
 
-use queuebox_core::{Lane, message::Position};
+use queuebox_core::message::Position;
 use tokio::time::Instant;
 
 use super::{
     divisions::RequestSize,
     freshness::{Filling, StartRate},
+    probes::{ProbedRetries, Sample},
 };
 use crate::outbox::scheduler::{
     flow::{Cohort, Demand, Kind},
@@ -66,8 +67,8 @@ pub struct Group {
     pub cohorts: [ReadyQueue; Kind::ALL.len()],
     /// Untried rows up to here are the backlog.
     pub backlog_end: Option<Position>,
-    /// The last untried rows that were skipped. Scans only go forwards, so they could not find these quickly.
-    pub newest: BTreeMap<Position, (QueueId, Lane)>,
+    pub sample: Sample,
+    pub probed_retries: ProbedRetries,
     pub request_size: RequestSize,
     /// The cohort that last had its regular turn to be probed, and the probes of new arrivals since then.
     probe_turn: (Kind, u32),
@@ -82,19 +83,16 @@ impl Group {
         let [new, backlog, ..] = &mut self.cohorts;
         backlog.skip_from(new.skipped.take());
         new.just_skipped = None;
-        self.backlog_end = self.backlog_end.max(self.newest.keys().next_back().copied());
+        self.backlog_end = self.backlog_end.max(self.sample.last_position());
         (self.probe_turn, self.backlog_end_at_last_probe) = Default::default();
-    }
-
-    pub fn newest_of_backlog(&self) -> Option<Position> {
-        self.newest.range(..=self.backlog_end?).next_back().map(|(position, _)| *position)
+        self.probed_retries = ProbedRetries::default();
     }
 
     /// The cohort that the next probe comes from. Cohorts take turns, but a new arrival goes first.
     pub fn cohort_to_probe(&self) -> Option<Kind> {
         let mut kinds = Kind::ALL;
         kinds.rotate_left(self.probe_turn.0 as usize + 1);
-        self.probes_arrival().then_some(Kind::Newest).into_iter().chain(kinds).find(|kind| self.has_messages(*kind))
+        self.probes_arrival().then_some(Kind::Sample).into_iter().chain(kinds).find(|kind| self.has_messages(*kind))
     }
 
     /// Arrivals get only two probes in a row, because they may all be of a tenant that fails.
@@ -106,8 +104,11 @@ impl Group {
         self.cohorts.iter().filter_map(|cohort| cohort.skipped).min()
     }
 
-    pub fn probe_started(&mut self, kind: Kind) {
-        if kind == Kind::Newest && self.probes_arrival() {
+    pub fn probe_started(&mut self, kind: Kind, row: Position) {
+        if kind == Kind::Retry {
+            self.probed_retries.add(row);
+        }
+        if kind == Kind::Sample && self.probes_arrival() {
             self.probe_turn.1 += 1;
             self.backlog_end_at_last_probe = self.backlog_end;
         } else {
@@ -119,16 +120,14 @@ impl Group {
         let ready = &self.cohorts[kind as usize];
         ready.buffers > ready.sending.buffers
             || ready.skipped.is_some()
-            || (kind == Kind::Newest && self.newest_of_backlog().is_some())
+            || (kind == Kind::Sample && self.sample.newest_until(self.backlog_end).is_some())
     }
 
     /// Drops what is out of date. It runs before each scan.
     pub fn review(&mut self, now: Instant) {
         self.cohorts.iter_mut().for_each(|ready| ready.just_skipped = None);
         let has_skipped = self.first_skipped().is_some();
-        if !has_skipped {
-            self.newest.clear();
-        }
+        self.sample.forget_until(self.first_skipped());
         let waits = has_skipped || self.cohorts.iter().any(|ready| ready.len() > 0);
         self.waiting_since = waits.then_some(self.waiting_since.unwrap_or(now));
     }

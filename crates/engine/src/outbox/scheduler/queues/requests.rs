@@ -108,7 +108,8 @@ impl Queues {
         in_recovery: LaneSet,
         now: Instant,
     ) {
-        let id = row.position.id;
+        let position = row.position;
+        let id = position.id;
         let cohort = permit.cohort();
         let is_claimed = needs_claim(&row, in_recovery);
         let is_alone = permit.is_probe() || (is_claimed && !may_share_request(&row, &self.config.outbox));
@@ -125,7 +126,7 @@ impl Queues {
             let without_lanes = if is_claimed { LaneSet::EMPTY } else { in_recovery };
             self.fill(&mut draft, Terms { cohort, max_messages, max_bytes, url, without_lanes }, &queue, now);
         }
-        let flight = self.outlets[to].begin_flight(permit, draft.size, now);
+        let flight = self.outlets[to].begin_flight(permit, position, draft.size, now);
         self.started.entry(id).and_modify(|first| first.flight = Some(flight));
         if !is_claimed {
             return self.send(draft, now);

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::{
     Outlet, Queues,
     claims::{Admission, Receiver, needs_claim},
+    ready::Group,
 };
 use crate::outbox::scheduler::{
     flow::{Cohort, Permit},
@@ -79,10 +80,11 @@ impl Queues {
     ) -> Result<(QueueId, FoundRow), Delay> {
         let id = permit.cohort();
         if permit.is_probe() {
-            // A probe costs an attempt, so it takes the message that has had the fewest.
-            let attempts = |queue: &QueueId| Some(self.buffers.get(queue)?.next_message()?.row.attempt);
-            let keys = self.outlets[to].ready[id].to_publish.make_contiguous();
-            keys.sort_by_key(|queue| attempts(queue).unwrap_or(i32::MAX));
+            // The message that has been tried least is the least likely to be a bad one.
+            let Group { cohorts, probed_retries, .. } = self.outlets[to].ready.group(id.group);
+            let tries = |queue: &QueueId| Some(probed_retries.tries_of(&self.buffers.get(queue)?.next_message()?.row));
+            let keys = cohorts[id.kind as usize].to_publish.make_contiguous();
+            keys.sort_by_key(|queue| tries(queue).unwrap_or(i32::MAX));
         } else if let Some(until) = self.waits_for_more(to, id, now) {
             self.wake_at(until);
             return Err(Delay::Other);

@@ -6,7 +6,7 @@
 mod autoscaler;
 mod counts;
 mod fleets;
-mod pods;
+pub mod pods;
 mod shares;
 
 use rand::{RngExt, rngs::StdRng};
@@ -16,12 +16,12 @@ use crate::{
     tiers::{Tier, setting},
 };
 
-fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
+pub fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
     values[rng.random_range(0..values.len())]
 }
 
 /// Runs the worlds of a tier, and reports all that break a promise.
-fn judge_seeds(tier: Tier, count: u64, judge: fn(u64) -> Result<(), String>) {
+pub fn judge_seeds(tier: Tier, count: u64, judge: fn(u64) -> Result<(), String>) {
     let seeds = match setting("QUEUEBOX_SEED").filter(|_| tier == Tier::Full) {
         Some(seed) => seed..seed + 1,
         None => tier.seeds(count),

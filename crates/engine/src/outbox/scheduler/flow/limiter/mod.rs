@@ -40,6 +40,8 @@ pub struct FailedRequest {
     pub pause: Duration,
     /// This worker's share of the lanes, up to 1.
     pub own_share: f64,
+    /// That share of the pace of the other workers.
+    pub shared_rate: Option<f64>,
 }
 
 impl Limiter {

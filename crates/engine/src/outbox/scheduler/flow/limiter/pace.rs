@@ -2,6 +2,7 @@
 //!
 //! - While most requests are refused but similar ones are accepted, send a little more than was accepted.
 //! - If that lowers what is accepted, or refusals go on, the cause was no rate limit, and pacing stops.
+//! - A worker that is refused takes the pace of the others, and then stays close to theirs.
 //!
 //! A receiver that accepts nothing is a matter for the breaker.
 
@@ -17,9 +18,9 @@ const PERIOD: Duration = Duration::from_secs(1);
 const PERIOD_REQUESTS: u32 = 12;
 /// The pace aims at this many times the accepted rate. The surplus finds out whether the receiver takes more.
 const SURPLUS: f64 = 1.1;
-/// The aim also has these requests a second more. So workers that share a limit end up with similar rates.
+/// The aim of all workers also has these requests a second more. So groups that share a limit end up with similar rates.
 const EXTRA_RATE: f64 = 0.15;
-/// Under a real limit, only the surplus is refused. Pacing stops if this share is refused in this many periods in a row.
+/// Under a real limit, only the surplus is refused. A pace stops if this share is refused in this many of its first periods.
 const FUTILE: (f64, u32) = (0.3, 3);
 /// What was learned about the rate holds for this long. An unused pace then ends, and one that failed is tried again.
 const MEMORY: Duration = Duration::from_secs(30);
@@ -40,13 +41,19 @@ struct Rate {
     per_second: f64,
     reason: Slowdown,
     since: Instant,
-    /// Below this rate, pacing has clearly lowered what is accepted.
-    floor: f64,
-    /// The factor for the next period. It grows while little is refused, so that a lifted limit is noticed soon.
+    /// Below this rate, pacing has clearly lowered what is accepted. It is set by the first period that was not futile.
+    floor: Option<f64>,
+    /// The factor for the next period. It grows up to 2 while little is refused, so that a lifted limit is noticed soon.
     step: f64,
     next_start: Instant,
     /// Periods in a row in which many requests were refused in spite of the pace.
     futile_periods: u32,
+}
+
+impl Rate {
+    fn new(per_second: f64, reason: Slowdown, now: Instant) -> Self {
+        Self { per_second, reason, since: now, floor: None, step: SURPLUS, next_start: now, futile_periods: 0 }
+    }
 }
 
 #[derive(Default)]
@@ -59,7 +66,9 @@ pub struct Pace {
     hesitation: Duration,
     /// The last pause for `Retry-After`. The requests that it has held back may start together at its end.
     pause: Duration,
+    /// Both are as in the last [refusal](FailedRequest).
     own_share: f64,
+    shared_rate: Option<f64>,
 }
 
 impl Pace {
@@ -77,7 +86,7 @@ impl Pace {
 
     pub fn started(&mut self, now: Instant) {
         let elapsed = now - *self.period.began.get_or_insert(now);
-        if (elapsed >= PERIOD && self.period.started >= PERIOD_REQUESTS) || elapsed >= PERIOD * PERIOD_REQUESTS {
+        if self.has_period_ended(elapsed) {
             let period = std::mem::replace(&mut self.period, Period { began: Some(now), ..Period::default() });
             self.rate = match self.rate.take() {
                 Some(rate) => self.adjust(rate, &period, elapsed.as_secs_f64(), now),
@@ -100,7 +109,9 @@ impl Pace {
         self.period.refused += 1;
         self.period.hopeless += u32::from(request.is_hopeless);
         self.period.reason = self.period.reason.or(request.is_surprise.then_some(reason));
-        (self.pause, self.own_share) = (request.pause, request.own_share);
+        self.pause = request.pause;
+        self.own_share = request.own_share;
+        self.shared_rate = request.shared_rate;
     }
 
     pub fn end_if_idle(&mut self, now: Instant) {
@@ -109,8 +120,26 @@ impl Pace {
         }
     }
 
+    /// A period ends early if a new pace has had only refusals, or if there is one to adopt.
+    fn has_period_ended(&self, elapsed: Duration) -> bool {
+        let Period { started, refused, reason, .. } = self.period;
+        let is_clear = match &self.rate {
+            Some(rate) => rate.floor.is_none() && refused >= started.max(PERIOD_REQUESTS / 2),
+            None => reason.is_some() && self.rate_to_adopt().is_some(),
+        };
+        is_clear || (elapsed >= PERIOD && started >= PERIOD_REQUESTS) || elapsed >= PERIOD * PERIOD_REQUESTS
+    }
+
+    /// A worker whose last paces have all failed adopts none, or the workers could keep a futile one alive.
+    fn rate_to_adopt(&self) -> Option<f64> {
+        self.shared_rate.filter(|_| self.hesitation <= PERIOD * 2)
+    }
+
     /// One period is not enough to begin. It may show the start of an outage, or a burst that the receiver allows once.
     fn begin(&mut self, period: &Period, seconds: f64, now: Instant) -> Option<Rate> {
+        if let Some((per_second, reason)) = self.rate_to_adopt().zip(period.reason) {
+            return Some(Rate::new(per_second, reason, now));
+        }
         let is_mostly_refused = period.refused * 2 > period.started;
         let has_other_cause = period.reason.is_none() || period.refused * 2 <= period.started + period.hopeless;
         if !is_mostly_refused || (period.succeeded > 0 && has_other_cause) {
@@ -120,11 +149,7 @@ impl Pace {
         let reason = period.reason.filter(|_| period.succeeded > 0)?;
         self.limited_since.get_or_insert(now);
         self.limited_since.take_if(|since| now > *since + self.hesitation)?;
-        let accepted = (f64::from(period.succeeded) / seconds).max(1.0);
-        // Without a pace, this worker may have taken the whole limit of all workers.
-        let floor = accepted * self.own_share * 0.6;
-        let (per_second, step) = (accepted * SURPLUS, SURPLUS);
-        Some(Rate { per_second, reason, since: now, floor, step, next_start: now, futile_periods: 0 })
+        Some(Rate::new((f64::from(period.succeeded) / seconds).max(self.own_share) * SURPLUS, reason, now))
     }
 
     /// Returns the rate for the next period, or `None` to stop pacing.
@@ -139,15 +164,25 @@ impl Pace {
         let accepted = sent - refused;
         // If clearly less than the surplus is refused, the receiver has room.
         if refused < accepted * (SURPLUS - 1.0) * 2.0 / 3.0 {
-            rate.step *= rate.step;
+            rate.step = (rate.step * rate.step).min(2.0);
             rate.per_second *= rate.step;
         } else {
             // The rate goes only two thirds of the way to its aim, because one period is a small sample.
-            rate.per_second = (rate.per_second + 2.0 * (accepted * SURPLUS + EXTRA_RATE)) / 3.0;
+            let aim = accepted * SURPLUS + EXTRA_RATE * self.own_share;
+            let own = (rate.per_second + 2.0 * aim) / 3.0;
+            rate.per_second = own.midpoint(self.shared_rate.unwrap_or(own));
             rate.step = SURPLUS;
         }
         rate.futile_periods = if refused > sent * FUTILE.0 { rate.futile_periods + 1 } else { 0 };
-        if accepted > 0.0 && rate.per_second >= rate.floor && rate.futile_periods < FUTILE.1 {
+        if rate.futile_periods == 0 {
+            // Other workers may still come to take their shares of the limit.
+            rate.floor.get_or_insert(accepted * self.own_share * 0.6);
+        }
+        let may_help = match rate.floor {
+            Some(floor) => accepted > 0.0 && rate.per_second >= floor,
+            None => accepted * 2.0 >= refused && rate.futile_periods < FUTILE.1,
+        };
+        if may_help {
             return Some(rate);
         }
         let has_helped = now > rate.since + MEMORY * 2;
@@ -175,6 +210,7 @@ mod tests {
                 is_hopeless: !is_new && are_retries_hopeless,
                 pause: Duration::ZERO,
                 own_share: 1.0,
+                shared_rate: None,
             };
             if is_accepted {
                 pace.succeeded()

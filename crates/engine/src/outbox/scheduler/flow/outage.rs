@@ -1,0 +1,83 @@
+//! Tells an outage from bad messages, where the failures of one worker's new messages cannot.
+//!
+//! - A backlog may be bad only at its front. So the first failed probe is followed by a *sample* from all over it.
+//! - If messages succeed next to a failing backlog, that backlog gets its first attempts.
+//! - While the [consensus](Consensus) of all workers is an outage, one failure opens a breaker.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Cohort, Flow, Grouping, breaker::Breaker, results::QUICK_FAILURE};
+use crate::outbox::evidence::consensus::Consensus;
+
+/// The messages of a sample, for all workers and groups together. If the receiver accepts a tenth of the backlog, they all
+/// fail less than once in a hundred times.
+const SAMPLE: f64 = 48.0;
+/// Once a backlog is known to have bad messages, this many more may fail. So all of a thousand get their first attempts,
+/// even with a worker that has more than its share of them.
+const EXCUSED_FAILURES: f64 = 1_280.0;
+
+impl Flow {
+    /// The first open breaker of the destination, a group and its backlog.
+    pub(super) fn open_breaker(&self, group: usize) -> Option<&Breaker> {
+        let group = &self.groups[group];
+        [&self.scope.breaker, &group.scope.breaker, &group.backlog_breaker].into_iter().find(|it| it.is_open())
+    }
+
+    /// For how long a breaker has held all messages of a group. Endpoints have rules of their own for their retries.
+    pub fn outage_of(&self, group: usize, now: Instant) -> Option<Duration> {
+        let group = Some(&self.groups[group]).filter(|it| !it.is_part() && self.grouping != Grouping::Separate)?;
+        let since = [&self.scope.breaker, &group.scope.breaker].into_iter().filter_map(Breaker::opened_at).min()?;
+        Some(now - since)
+    }
+
+    pub fn set_consensus(&mut self, new: Consensus, now: Instant) {
+        if std::mem::replace(&mut self.consensus, new).recoveries != new.recoveries {
+            self.sample_again(now);
+        }
+        if new.is_down {
+            self.down_since.get_or_insert(now);
+        } else {
+            self.end_outage();
+        }
+    }
+
+    /// Closes the breakers that have had too few failures to open by themselves.
+    pub(super) fn end_outage(&mut self) {
+        let Some(config) = self.down_since.take().and(self.config.settings.breaker) else { return };
+        let groups = self.groups.iter_mut().filter(|it| !it.is_part() && it.scope.breaker.failures() < config.failures);
+        groups.for_each(|group| group.scope.breaker.close(None));
+    }
+
+    /// Takes a success that is about to close a breaker. If other messages have just failed, they were to blame.
+    pub(super) fn excuse_bad_backlog(&mut self, id: Cohort, began: Instant) {
+        let (is_sample, group) = (self.is_sampling(id), &mut self.groups[id.group]);
+        let has_just_failed = group.last_failure.as_ref().is_some_and(|(_, at)| began < *at + QUICK_FAILURE);
+        if (is_sample && has_just_failed) || (group.backlog_breaker.is_open() && !group.scope.breaker.is_open()) {
+            group.excused_failures = (EXCUSED_FAILURES * self.share_of_lanes) as u32;
+        }
+    }
+
+    /// Takes a failed probe. The breaker of a backlog opens only after a success, so its sample is not shared with workers.
+    pub(super) fn begin_samples(&mut self, group: usize, now: Instant) {
+        let Some(of_group) = self.sample_of_group(now) else { return };
+        self.scope.breaker.begin_sample(SAMPLE * self.share_of_lanes);
+        self.groups[group].scope.breaker.begin_sample(of_group * self.share_of_lanes);
+        self.groups[group].backlog_breaker.begin_sample(of_group);
+    }
+
+    /// A success has closed a breaker in some worker, so those that are still open may hold healthy messages.
+    pub(super) fn sample_again(&mut self, now: Instant) {
+        let Some(of_group) = self.sample_of_group(now).filter(|_| self.grouping != Grouping::Separate) else { return };
+        self.scope.breaker.set_sample(SAMPLE);
+        self.groups.iter_mut().for_each(|group| group.scope.breaker.set_sample(of_group));
+    }
+
+    /// `None` while requests time out, because a sample would add to an overload, and if users have set a fixed pause.
+    fn sample_of_group(&self, now: Instant) -> Option<f64> {
+        let has_default_pauses = self.config.settings.breaker.is_some_and(|it| it.first_probe_after < it.open_for);
+        let groups_of_users = (self.by_name.len() - 1).max(1);
+        (has_default_pauses && self.recent_timeouts(now) == 0).then(|| SAMPLE / groups_of_users as f64)
+    }
+}
