@@ -6,38 +6,37 @@
 
 use super::{LISTED_SEEDS, draw, promises::Promise};
 
-const KNOWN_MISSES: &[(Promise, &[u64])] = &[
-    // Each of these has a rate limit that several groups or workers share.
-    (Promise::LittleWasteShared, &[106, 1008, 1016, 1158, 1211]),
-    // Responses take more than half of the time-out, and messages hang or are refused.
-    (Promise::NeverWorseWhenVerySlow, &[146]),
-    (Promise::NeverWorseWithSeveralTraits, &[165]),
-    // The receiver has a rate limit, refuses one tenant, and is down for most of the time.
-    (Promise::NeverWorseWithSeveralTraits, &[151]),
-    // In the rest, the default does well, but `adaptive: false` delivers less than its baseline.
-    (Promise::NeverWorseWithLimitAndBacklog, &[27, 38]),
-    (Promise::NeverWorseWithSeveralTraits, &[42, 85]),
+/// Each with its seed, and the percentage of the promise that it must still reach.
+const KNOWN_MISSES: &[(Promise, u64, usize)] = &[
+    // Each of these has a rate limit that several groups share.
+    (Promise::LittleWasteShared, 1016, 80),
+    (Promise::LittleWasteShared, 1158, 65),
+    // Responses take more than half of the time-out, and messages hang.
+    (Promise::NeverWorseWhenVerySlow, 146, 85),
+    // The default does well, but `adaptive: false` delivers less than its baseline.
+    (Promise::NeverWorseWithSeveralTraits, 42, 90),
+    (Promise::NeverWorseWithSeveralTraits, 85, 55),
 ];
 
-pub fn is_known_miss(promise: Promise, seed: u64) -> bool {
-    KNOWN_MISSES.iter().any(|(it, seeds)| *it == promise && seeds.contains(&seed))
+/// The percentage of a promise that a world must reach, if it is known to break that promise.
+pub fn known_miss(promise: Promise, seed: u64) -> Option<usize> {
+    KNOWN_MISSES.iter().find(|it| (it.0, it.1) == (promise, seed)).map(|it| it.2)
 }
 
-/// The percentage of worlds that may break a promise where the list does not reach.
-pub fn percent_beyond_list(promise: Promise) -> usize {
+/// The percentage of worlds that may break a promise where the list does not reach, and what they must still reach.
+pub fn beyond_list(promise: Promise) -> (usize, usize) {
     match promise {
-        Promise::LittleWasteShared => 30,
-        Promise::NeverWorseWithLimitAndBacklog => 20,
-        Promise::NeverWorseWhenVerySlow | Promise::NeverWorseWithSeveralTraits => 3,
-        _ => 0,
+        Promise::LittleWasteShared => (15, 20),
+        Promise::NeverWorseWithLimitAndBacklog => (20, 60),
+        Promise::NeverWorseWhenVerySlow | Promise::NeverWorseWithSeveralTraits => (3, 50),
+        _ => (0, 100),
     }
 }
 
 #[test]
 fn each_known_miss_is_in_a_world_that_runs() {
-    for &(promise, seeds) in KNOWN_MISSES {
-        let drawn = draw(promise);
-        assert!(seeds.iter().all(|seed| *seed < LISTED_SEEDS || drawn.contains(seed)), "{promise:?} draws {drawn:?}");
+    for &(promise, seed, _) in KNOWN_MISSES {
+        assert!(seed < LISTED_SEEDS || draw(promise).contains(&seed), "{promise:?} draws {:?}", draw(promise));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Judges flow control against receivers that are generated from [traits].
 //!
 //! Few receivers put a given promise to the test, so each promise draws its own. The first 170 seeds are also judged by
-//! all promises. In all of these worlds, exactly the [known misses](misses) may break a promise, and they must.
+//! all promises. In all of these worlds, exactly the [known misses](misses) break a promise, each within its bound.
 //!
 //! `QUEUEBOX_RECEIVERS=2000` makes `promises_hold_for_further_receivers` run more seeds, and `QUEUEBOX_TRAIT=Threads` only
 //! those with this text in their description. `QUEUEBOX_SEED=17` makes `one_receiver` print the requests of one.
@@ -11,13 +11,14 @@ mod promises;
 mod run;
 mod server;
 mod settings;
+mod shared_limit;
 mod traits;
 
 use std::{collections::BTreeMap, ops::Range};
 
 use self::{
-    misses::{is_known_miss, percent_beyond_list},
-    promises::{History, Promise},
+    misses::{beyond_list, known_miss},
+    promises::{History, Miss, Promise},
     run::run,
     traits::World,
 };
@@ -41,8 +42,8 @@ fn draw(promise: Promise) -> Vec<u64> {
 #[derive(Default)]
 struct Tally {
     judged: BTreeMap<Promise, usize>,
-    /// The misses that are not listed, with their seeds.
-    new_misses: Vec<(Promise, u64)>,
+    /// The misses that are not listed or are worse than listed, with their seeds and the percentage that they reach.
+    new_misses: Vec<(Promise, u64, usize)>,
     /// The listed misses that did not happen.
     former_misses: Vec<(Promise, u64)>,
 }
@@ -58,11 +59,14 @@ impl Tally {
         for &promise in promises {
             let verdict = promise.judge(world, history);
             *self.judged.entry(promise).or_default() += usize::from(verdict.is_some());
-            let miss = verdict.and_then(Result::err).inspect(|how| println!("{promise:?}: {how}: {world:?}"));
-            match (miss, is_known_miss(promise, seed)) {
-                (Some(_), false) => self.new_misses.push((promise, seed)),
-                (None, true) => self.former_misses.push((promise, seed)),
-                _ => {}
+            let listed = known_miss(promise, seed);
+            let Some(Miss { how, reached }) = verdict.and_then(Result::err) else {
+                self.former_misses.extend(listed.map(|_| (promise, seed)));
+                continue;
+            };
+            println!("{promise:?} reaches {reached} %: {how}: {world:?}");
+            if listed.is_none_or(|least| reached < least) {
+                self.new_misses.push((promise, seed, reached));
             }
         }
     }
@@ -70,10 +74,11 @@ impl Tally {
     /// The list of misses does not reach all worlds. In the others, some promises may break in a share.
     fn excuse_known_shares(&mut self) {
         for (&promise, judged) in &self.judged {
-            let missed = self.new_misses.iter().filter(|(it, _)| *it == promise).count();
+            let missed = self.new_misses.iter().filter(|(it, ..)| *it == promise).count();
             println!("{promise:?}: {missed} misses that are not listed, in {judged} worlds");
-            if missed <= (judged * percent_beyond_list(promise)).div_ceil(100) {
-                self.new_misses.retain(|(it, _)| *it != promise);
+            let (percent_of_worlds, least) = beyond_list(promise);
+            if missed <= (judged * percent_of_worlds).div_ceil(100) {
+                self.new_misses.retain(|(it, _, reached)| *it != promise || *reached < least);
             }
         }
     }
@@ -82,7 +87,7 @@ impl Tally {
         println!("worlds that judged each promise: {:?}", self.judged);
         assert!(
             self.new_misses.is_empty() && self.former_misses.is_empty(),
-            "broken promises and their seeds: {:?}\nno longer broken, so remove them from misses.rs: {:?}",
+            "broken promises, their seeds and what they reach: {:?}\nno longer broken, so remove them from misses.rs: {:?}",
             self.new_misses,
             self.former_misses
         );

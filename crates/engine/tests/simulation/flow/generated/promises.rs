@@ -15,11 +15,17 @@ const OPEN_FOR: f64 = 10.0;
 pub struct History {
     pub requests: Vec<Request>,
     pub writes: usize,
-    pub dead_letters: usize,
 }
 
-/// `None` if the promise says nothing about the world. An error says how the promise was broken.
-pub type Verdict = Option<Result<(), String>>;
+/// `None` if the promise says nothing about the world.
+pub type Verdict = Option<Result<(), Miss>>;
+
+/// How a promise was broken.
+pub struct Miss {
+    pub how: String,
+    /// The percentage of the promise that was kept, or 0 if it has no such measure.
+    pub reached: usize,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Promise {
@@ -103,7 +109,12 @@ fn comparison_for(world: &World) -> Promise {
 }
 
 fn demand(holds: bool, otherwise: String) -> Verdict {
-    Some(if holds { Ok(()) } else { Err(otherwise) })
+    demand_share(if holds { 1.0 } else { 0.0 }, otherwise)
+}
+
+/// The promise holds if `share` is at least 1.
+fn demand_share(share: f64, how: String) -> Verdict {
+    Some(if share >= 1.0 { Ok(()) } else { Err(Miss { how, reached: (share * 100.0) as usize }) })
 }
 
 impl History {
@@ -225,10 +236,9 @@ fn small_receiver_wastes_little(world: &World, history: &History) -> Verdict {
     }
     // A quota by the minute is used up in a burst. Only refusals show its end, in each minute again.
     let has_long_quota = matches!(world.traits[0], Trait::Limited(Limit::Quota { period: 60.0, .. }, _));
-    demand(
-        delivered >= 0.8 * possible && (requests <= 1.3 * delivered || has_long_quota) && history.dead_letters == 0,
-        format!("{delivered} of {possible:.0} in {requests} requests, {} dead letters", history.dead_letters),
-    )
+    let thrift = if has_long_quota { 1.0 } else { 1.3 * delivered / requests };
+    let how = format!("{delivered} of {possible:.0} in {requests} requests");
+    demand_share(thrift.min(delivered / (0.8 * possible)), how)
 }
 
 fn receiver_that_is_down_gets_few_requests(world: &World, history: &History) -> Verdict {
@@ -251,12 +261,12 @@ fn waiting_is_free(world: &World, history: &History) -> Verdict {
 /// Compares the default with `adaptive: false`, and both with the baseline.
 fn adapting_is_never_worse(world: &World, history: &History) -> Verdict {
     let (adaptive, baseline) = (history.delivered_since(0.0), baseline(world.seed));
-    if baseline.is_none() && is_not_worse(adaptive, world.deliverable()) {
+    if baseline.is_none() && compare(adaptive, world.deliverable()) >= 1.0 {
         return Some(Ok(()));
     }
     let fixed = run(world, false).delivered_since(0.0);
-    demand(
-        is_not_worse(adaptive, fixed) && baseline.is_none_or(|baseline| is_not_worse(adaptive.min(fixed), baseline)),
+    demand_share(
+        compare(adaptive, fixed).min(baseline.map_or(1.0, |baseline| compare(adaptive.min(fixed), baseline))),
         format!("{adaptive} messages by default, {fixed} without adapting, {baseline:?} in the baseline"),
     )
 }
@@ -267,20 +277,13 @@ pub fn batch_is_never_worse(world: &World, history: &History) -> Verdict {
     // Without groups, a tenant that hangs is in every batch, and each step of a division waits for its time-out.
     if !world.has_groups && world.traits.iter().any(|it| matches!(it, Trait::Failing(Part::Tenants(_), Failure::Hang)))
     {
-        return demand(history.dead_letters == 0, format!("{} died", history.dead_letters));
+        return None;
     }
-    if history.dead_letters == 0 && is_not_worse(arrived, world.deliverable()) {
+    if compare(arrived, world.deliverable()) >= 1.0 {
         return Some(Ok(()));
     }
-    let without = run(&other, true);
-    demand(
-        is_not_worse(arrived, without.delivered_since(0.0)) && history.dead_letters <= without.dead_letters,
-        format!(
-            "{arrived} arrived and {} died, and {} arrived without batch",
-            history.dead_letters,
-            without.delivered_since(0.0)
-        ),
-    )
+    let without = run(&other, true).delivered_since(0.0);
+    demand_share(compare(arrived, without), format!("{arrived} arrived, and {without} without batch"))
 }
 
 /// What a released build has delivered with `adaptive: false`, if that was recorded for this seed.
@@ -289,7 +292,7 @@ fn baseline(seed: u64) -> Option<usize> {
     lines.flat_map(str::split_whitespace).nth(seed as usize).map(|count| count.parse().unwrap())
 }
 
-/// Whether `delivered` is at least 0.8 times `other`. A difference of a few messages is chance.
-fn is_not_worse(delivered: usize, other: usize) -> bool {
-    (delivered + 10) * 5 >= other * 4
+/// At least 1 if `delivered` is at least 0.8 times `other`. A difference of a few messages is chance.
+fn compare(delivered: usize, other: usize) -> f64 {
+    ((delivered + 10) * 5) as f64 / (other * 4) as f64
 }

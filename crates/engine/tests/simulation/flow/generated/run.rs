@@ -15,10 +15,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     promises::History,
-    server::Server,
+    server::{Request, Server},
     traits::{Failure, LENGTH, World},
 };
 use crate::{
+    database::Row,
     flow::{by_tenant, message, receivers::status, start_workers},
     worker::database,
 };
@@ -46,8 +47,7 @@ impl Destination for Receiver {
 
     async fn publish_batch(&self, deliveries: Vec<Delivery>) -> Result<(), Fault> {
         self.probe().await?;
-        // The key of a message has its sequence number, which begins at 1.
-        let number = |it: &Delivery| it.key.as_ref().unwrap().trim_end_matches("-order").parse::<usize>().unwrap() - 1;
+        let number = |it: &Delivery| number_of(it.key.as_ref().unwrap());
         let request = self.server.lock().unwrap().respond(&Vec::from_iter(deliveries.iter().map(number)), self.now());
         sleep(Duration::from_secs_f64(request.ended - request.began)).await;
         let retry_after = request.retry_after.map(Duration::from_secs_f64);
@@ -104,6 +104,22 @@ async fn simulate(world: &World, is_adaptive: bool) -> History {
     }
     workers.into_iter().for_each(|worker| worker.abort());
     let (tables, requests) = (database.lock(), std::mem::take(&mut receiver.server.lock().unwrap().requests));
-    let dead_letters = tables.rows.values().filter(|row| row.state == State::Dead).count();
-    History { requests, writes: tables.writes, dead_letters }
+    assert_nothing_is_lost(world, &requests, tables.rows.values());
+    History { requests, writes: tables.writes }
+}
+
+/// No list of misses excuses this. A world is too short to use up the attempts of a message.
+fn assert_nothing_is_lost<'a>(world: &World, requests: &[Request], rows: impl Iterator<Item = &'a Row>) {
+    let mut is_safe = vec![false; world.messages()];
+    requests.iter().filter(|it| it.failure.is_none()).for_each(|it| is_safe[it.message] = true);
+    for row in rows.filter(|row| row.state != State::Sent && row.destination.as_deref() != Some("west")) {
+        assert!(row.state != State::Dead, "the message of key {:?} is a dead letter in {world:?}", row.key);
+        is_safe[number_of(row.key.as_ref().unwrap())] = true;
+    }
+    assert_eq!(is_safe.iter().position(|it| !it), None, "this message was lost in {world:?}");
+}
+
+/// The key of a message has its sequence number, which begins at 1.
+fn number_of(key: &str) -> usize {
+    key.trim_end_matches("-order").parse::<usize>().unwrap() - 1
 }

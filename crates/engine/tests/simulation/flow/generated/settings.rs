@@ -84,7 +84,7 @@ fn judge(seeds: impl IntoIterator<Item = u64>, prints_requests: bool) {
         history.requests.iter().filter(|it| prints_requests && it.is_first).for_each(|it| println!("{it:.2?}"));
         tally.judge_history(&world, &history, Promise::ALL);
         let miss = batch_is_never_worse(&world, &history).and_then(Result::err);
-        broken.extend(miss.map(|how| format!("seed {seed}: {how}: {world:?}")));
+        broken.extend(miss.map(|miss| format!("seed {seed}: {}: {world:?}", miss.how)));
     }
     tally.excuse_known_shares();
     tally.assert_only_known_misses();
