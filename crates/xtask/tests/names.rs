@@ -10,7 +10,7 @@ use pulldown_cmark::{Event, Parser};
 /// Names of other programs, of files, of the keys of `queuebox.yml`, and of the members of messages and of the
 /// operator's responses.
 const OTHER_NAMES: &str = "--dupe-window --features --help --job --no-default-features --volumes bodySHA256 database.yml \
-    failedAttemptsDropped github.yaml limits.memory maxReceiveCount maxReplicaCount neededWorkers neverSent \
+    failedAttemptsDropped github.yaml limits.memory loginTimeout maxReceiveCount maxReplicaCount neededWorkers neverSent \
     outbox.publish packageSourceMapping payloadBase64 relay.yaml retryInterval scaleTargetRef schemaFilter stoppedAt \
     subjectAltName --version --delete-emptydir-data emptyDir setAside unreadableNamespaces outbox.event.order headerBytes \
     claimTimeoutMs database.url inbox.maxBodyBytes outbox.capture.connection outbox.retryBaseDelayMs outbox.retryMaxDelayMs";
