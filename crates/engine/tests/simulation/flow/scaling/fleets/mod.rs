@@ -33,7 +33,7 @@ use crate::{
 
 const SEEDS: u64 = 60;
 /// The round trips from a stop until the next owner has the lanes, next to its pause between two surveys.
-const ROUND_TRIPS: u32 = 10;
+const ROUND_TRIPS: u32 = 15;
 /// An owner that still reads older rows spends every other poll on them, and a poll has up to this many statements.
 const ROUND_TRIPS_OF_A_POLL: u32 = 5;
 /// A lane that still recovers from a kill is taken over as after a crash, instead of being given to its next owner.
