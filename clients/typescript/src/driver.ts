@@ -21,8 +21,10 @@ export interface Driver<Tx> {
   connections: number;
   /** Runs each statement in a transaction of its own. */
   pool: Session;
-  /** Returns the pool of `pg`, `mysql2` or Knex, in which the worker closes connections that have fallen silent. */
+  /** Returns the driver's pool, or a set of its connections, in which the worker closes those that have fallen silent. */
   innerPool?(): unknown;
+  /** Does that for a driver that hides its connections. */
+  closeSilent?(): void;
   /** Is used only on PostgreSQL. */
   listen?: Listen;
   session(tx: Tx): Session;
@@ -46,6 +48,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
     change((name, given) => session.execute(...bind(statements[name], given)), statement, parameters, timeoutMs);
 
   const closeSilent = (): void => {
+    driver.closeSilent?.();
     closeIdle(driver.innerPool?.());
     // The pool must first notice the closed sockets.
     setTimeout(() => closeLost(driver.innerPool?.(), driver.pool).catch(ignore), 10).unref();
@@ -168,6 +171,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
         } finally {
           hasEnded = true;
           stopDeadline();
+          if (claimed) claimed.isNamed = false;
           // Knex returns as soon as a handler commits, and a failed rollback would hide the handler's error.
           await working;
         }

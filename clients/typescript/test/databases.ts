@@ -32,14 +32,15 @@ async function postgresql(): Promise<TestDatabase> {
   await admin.query(`CREATE DATABASE ${database}`);
   await admin.end();
   const pools: pg.Pool[] = [];
-  const open = () => {
-    const pool = new pg.Pool({ database });
+  const open = (options: pg.PoolConfig = {}) => {
+    const pool = new pg.Pool({ database, ...options });
     pool.on("error", () => {});
     pools.push(pool);
     return pool;
   };
   after(() => Promise.all(pools.map((pool) => pool.end())));
-  const own = open();
+  // These sessions outlive a fail-over of the proxy, so the statement `gone` must not take them for those of a worker.
+  const own = open({ application_name: "test" });
   await own.query(effects);
   return {
     kind: "postgresql",

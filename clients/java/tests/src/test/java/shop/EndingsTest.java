@@ -99,6 +99,21 @@ class EndingsTest {
     }
 
     @Test
+    void handlerThatCommitsAndClosesItsConnectionKeepsItsLease() throws Exception {
+        try (var pool = Databases.create("mysql", null)) {
+            Databases.receive(pool, "k", "1");
+            String outlasted = "SELECT 1 FROM inbox WHERE attempt > 10 OR lease_expires_at > claimed_at + INTERVAL 18 SECOND";
+            var worker = InboxWorker.builder(pool, "orders").lease(Duration.ofSeconds(12)).build((message, tx) -> {
+                tx.commit();
+                tx.close();
+                Databases.eventually(() -> !query(pool, outlasted).isEmpty());
+            });
+            assertThrows(Exception.class, worker::handleDue);
+            assertEquals(List.of("dead"), query(pool, "SELECT state FROM inbox"));
+        }
+    }
+
+    @Test
     void statementsEndWithTheirAttempt() throws Exception {
         try (var pool = Databases.create("postgresql", null); var connection = pool.getConnection()) {
             Databases.receive(pool, "fails", "\"no number\"");

@@ -289,7 +289,10 @@ final class Attempt {
         if (cancellation != null) {
             throw cancellation;
         }
-        lent = new LentConnection(tx, removeName);
+        lent = new LentConnection(tx, () -> {
+            lease.hasSession = false;
+            removeName.run();
+        });
         handlerThread = Thread.currentThread();
         handlerConnection = tx;
         var limit = options.handlerTimeout();

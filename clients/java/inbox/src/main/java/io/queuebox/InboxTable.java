@@ -185,9 +185,9 @@ final class InboxTable {
         return column;
     }
 
-    boolean renew(ClaimedRow row) throws Exception {
+    boolean renew(ClaimedRow row, boolean hasSession) throws Exception {
         return connect(connection -> {
-            if (sessions.isGone(connection, row)) {
+            if (hasSession && sessions.isGone(connection, row)) {
                 throw new AttemptException(AttemptException.Kind.NOT_RENEWED,
                         "the handler's transaction has no session in the database", null);
             }
@@ -249,7 +249,7 @@ final class InboxTable {
         return values;
     }
 
-    private List<Sql> statements(String name) {
+    List<Sql> statements(String name) {
         return statements.computeIfAbsent(name, file -> Sql.read(dialect, options.schema(), file));
     }
 }

@@ -10,6 +10,9 @@ import java.util.function.Consumer;
 final class Lease {
     private static final int TICKS_PER_LEASE = 3;
 
+    /** A handler that has closed its connection cannot hang on it. */
+    volatile boolean hasSession = true;
+
     private final InboxTable inbox;
     private final Threads threads;
     private final ClaimedRow row;
@@ -76,7 +79,7 @@ final class Lease {
 
     private void renew(long begun) {
         try {
-            if (inbox.renew(row)) {
+            if (inbox.renew(row, hasSession)) {
                 setRenewed(begun);
             } else {
                 cancel.accept(takenOver());
