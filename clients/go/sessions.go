@@ -64,11 +64,8 @@ func (w *InboxWorker) nameOnPostgreSQL(ctx context.Context, tx transaction, row 
 	if !name.hasSnapshot {
 		return name, tx.execAll(ctx, setMark, fmt.Sprintf("SET LOCAL application_name = 'queuebox %s %.8s'", id, token))
 	}
-	if _, err := w.own(tx).exec(ctx, locks.text, locks.arguments(given)...); err != nil {
-		return name, err
-	}
-	// The query keeps its snapshot, which holds back VACUUM, until the next statement.
-	return name, tx.execAll(ctx, setMark)
+	// A prepared query keeps its snapshot, which holds back VACUUM, until the next statement. Without parameters, both share a round trip.
+	return name, tx.execAll(ctx, strings.NewReplacer("$1", "'"+id+"'", "$2", "'"+token+"'").Replace(locks.text), setMark)
 }
 
 // learn ends the probes. If the handler chooses its level, the worker names its transactions without a query from now on.

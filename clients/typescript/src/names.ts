@@ -11,14 +11,13 @@ export function applicationName({ id, token }: Claim): string {
 
 /** Names a transaction of PostgreSQL, and marks it with the setting `queuebox.handler`. */
 export async function nameTransaction(session: Session, claim?: Claim): Promise<void> {
-  const settings = ["SET LOCAL queuebox.handler = 'on'"];
-  if (claim?.usesApplicationName) {
-    settings.push(`SET LOCAL application_name = '${applicationName(claim)}'`);
-  } else if (claim) {
-    // This query keeps its snapshot, which holds back VACUUM, until the next statement. So the setting must follow it.
-    await session.query(...bind(postgresql.name, { id: claim.id, token: claim.token }));
+  if (claim && !claim.usesApplicationName) {
+    // With parameters, this query would keep its snapshot, which holds back VACUUM, until the next statement.
+    await session.query(postgresql.name.replace(/:(id|token)\b/g, (_, name: "id" | "token") => `'${claim[name].replace(/[^\w-]/g, "")}'`), []);
+  } else {
+    const settings = ["SET LOCAL queuebox.handler = 'on'", ...(claim ? [`SET LOCAL application_name = '${applicationName(claim)}'`] : [])];
+    for (const sql of session.alwaysPrepares ? settings : [settings.join("; ")]) await session.execute(sql, []);
   }
-  for (const sql of session.alwaysPrepares ? settings : [settings.join("; ")]) await session.execute(sql, []);
   if (claim) claim.isNamed = true;
 }
 

@@ -9,7 +9,7 @@ from traceback import format_exception_only
 from typing import Any
 from uuid import UUID
 
-from ._database import Row, Transaction
+from ._database import Row, Transaction, result_of
 from ._errors import AttemptError, DeadLetterError, causes
 from ._sql import statements
 
@@ -47,9 +47,14 @@ async def set_mark(dialect: str, tx: Transaction[Any], claim: Row, *, may_query:
         await tx.execute("SAVEPOINT queuebox_handler")
     elif may_query:
         [sql] = statements(dialect, None, "name")
-        await tx.execute(sql, claim)
         # The query keeps its snapshot, which holds back VACUUM, until the next statement.
-        await tx.execute(f"SET LOCAL application_name = '{NAME}'" if hasattr(tx.driver, "pgconn") else SET_MARK)
+        if hasattr(tx.driver, "pgconn"):
+            # Without parameters, psycopg sends both at once.
+            sql = sql.replace(":id", f"'{UUID(claim['id'])}'").replace(":token", f"'{UUID(claim['token'])}'")
+            await result_of(tx.driver.execute(f"{sql}; SET LOCAL application_name = '{NAME}'", prepare=False))
+        else:
+            await tx.execute(sql, claim)
+            await tx.execute(SET_MARK)
     else:
         await tx.execute(SET_MARK)
         await tx.execute(f"SET LOCAL application_name = 'queuebox {UUID(claim['id'])} {UUID(claim['token']).hex[:8]}'")

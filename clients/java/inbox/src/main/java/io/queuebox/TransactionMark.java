@@ -19,9 +19,12 @@ record TransactionMark(Dialect dialect, Connection tx, String value) {
         if (dialect != Dialect.POSTGRESQL) {
             return set(dialect, tx);
         } else if (mayQuery) {
-            inbox.query(tx, "name", row.claim());
-            // The query keeps its snapshot, which holds back VACUUM, until the next statement.
-            Sql.run(tx, SET_MARK);
+            // The query keeps its snapshot, which holds back VACUUM, until the next statement. The driver sends both at once.
+            var sql = inbox.statements("name").get(0);
+            try (var statement = tx.prepareStatement(sql.text() + "; " + SET_MARK)) {
+                sql.bind(statement, row.claim());
+                statement.execute();
+            }
             return new TransactionMark(dialect, tx, null);
         }
         String name = "queuebox " + row.rowId() + " " + row.token().substring(0, 8);
