@@ -7,7 +7,7 @@ use crate::{
     database::{ClaimedMessage, InboxDatabase, Isolation, OutboxConnection, Statement, Value},
     naming::IS_STRICT,
     redact::describe_error,
-    silence::{HeldConnection, HeldTransaction},
+    silence::{HeldConnection, close_if_dropped},
 };
 
 /// Makes what an executor takes. PostgreSQL gets a statement without values unprepared.
@@ -31,7 +31,7 @@ macro_rules! on_held {
     ($pool:expr, $method:ident, $query:expr) => {{
         let mut held = HeldConnection::acquire($pool, Self::DIALECT).await?;
         let outcome = Executor::$method(&mut *held.connection, $query).await;
-        held.keep();
+        held.release();
         outcome?
     }};
 }
@@ -117,13 +117,10 @@ async fn is_direct(pool: &sqlx::PgPool) -> Result<bool, BoxError> {
 /// Listens on a connection of its own, since the handlers may need all of the pool.
 #[cfg(feature = "sqlx-postgres")]
 async fn listen(pool: &sqlx::PgPool, source: &str, wake: &(dyn Fn() + Sync)) -> Result<(), BoxError> {
-    use sqlx::{
-        Acquire,
-        postgres::{PgListener, PgPoolOptions},
-    };
+    use sqlx::postgres::{PgListener, PgPoolOptions};
     use tokio::time::timeout;
 
-    use crate::{error::NoResponse, silence::close_in_place};
+    use crate::{error::NoResponse, silence::close};
 
     /// After this time without a notification it listens again, because nothing else would show a silent connection.
     const LISTENER_PATIENCE: std::time::Duration = std::time::Duration::from_secs(15);
@@ -146,8 +143,7 @@ async fn listen(pool: &sqlx::PgPool, source: &str, wake: &(dyn Fn() + Sync)) -> 
         } else if let Ok(outcome) = timeout(LISTENER_PATIENCE, listener.execute("LISTEN queuebox_inbox")).await {
             outcome?;
         } else {
-            let silent = listener.acquire().await?;
-            close_in_place::<sqlx::Postgres>(silent, &pool.connect_options(), Dialect::PostgreSql).await;
+            close(listener);
             return Err(NoResponse.into());
         }
     }
@@ -206,7 +202,7 @@ macro_rules! database {
                 }
                 let end = if is_named { format!("COMMIT; {unname}") } else { "COMMIT".to_owned() };
                 Executor::execute(connection, AssertSqlSafe(end)).await?;
-                held.keep();
+                held.release();
                 messages!(rows)
             }
 
@@ -224,7 +220,7 @@ macro_rules! database {
                 if let Ok(held) = tokio::time::timeout(POOL_PATIENCE, HeldConnection::acquire(self, Self::DIALECT)).await {
                     let mut held = held?;
                     let outcome = Executor::execute(&mut *held.connection, sql).await;
-                    held.keep();
+                    held.release();
                     return Ok(outcome.map(drop)?);
                 }
                 let mut own = sqlx::ConnectOptions::connect(&*self.connect_options()).await?;
@@ -241,11 +237,13 @@ macro_rules! database {
             }
 
             async fn begin(&self) -> Result<Self::Transaction, BoxError> {
-                Ok(self.begin_with(AssertSqlSafe(begin_marked($dialect, None))).await?)
+                let sql = AssertSqlSafe(begin_marked($dialect, None));
+                Ok(close_if_dropped(Self::DIALECT, self.begin_with(sql)).await?)
             }
 
             async fn begin_at(&self, isolation: Isolation) -> Result<Self::Transaction, BoxError> {
-                Ok(self.begin_with(AssertSqlSafe(begin_marked($dialect, Some(isolation)))).await?)
+                let sql = AssertSqlSafe(begin_marked($dialect, Some(isolation)));
+                Ok(close_if_dropped(Self::DIALECT, self.begin_with(sql)).await?)
             }
 
             async fn has_ended(
@@ -319,27 +317,11 @@ macro_rules! database {
             }
 
             async fn commit(&self, tx: Self::Transaction) -> Result<(), BoxError> {
-                // On MySQL, the worker has committed with a script.
-                if Self::DIALECT != Dialect::PostgreSql {
-                    return Ok(tx.commit().await?);
-                }
-                // The commit of sqlx consumes the transaction, whose connection could then not be closed. It gets an empty one.
-                let mut held = HeldTransaction::new(tx, self, Self::DIALECT);
-                let outcome = Executor::execute(held.connection()?, "COMMIT AND CHAIN").await;
-                let tx = held.release()?;
-                outcome?;
-                tokio::spawn(tx.commit());
-                Ok(())
+                Ok(close_if_dropped(Self::DIALECT, tx.commit()).await?)
             }
 
             async fn rollback(&self, tx: Self::Transaction) -> Result<(), BoxError> {
-                if Self::DIALECT == Dialect::Sqlite {
-                    return Ok(tx.rollback().await?);
-                }
-                // The rollback of sqlx consumes the transaction too. Any response shows that it will get one.
-                let mut held = HeldTransaction::new(tx, self, Self::DIALECT);
-                let _ = sqlx::Connection::ping(held.connection()?).await;
-                Ok(held.release()?.rollback().await?)
+                Ok(close_if_dropped(Self::DIALECT, tx.rollback()).await?)
             }
         }
 
