@@ -31,7 +31,7 @@ final class ContractWorker {
     private ContractWorker() {
     }
 
-    public static void main(String[] arguments) throws IOException {
+    public static void main(String[] arguments) throws IOException, SQLException {
         System.setProperty("java.util.logging.SimpleFormatter.format", "%5$s%n");
         var options = JsonParser.parseString(arguments[2]).getAsJsonObject();
         var pool = Databases.open(arguments[0], arguments[1]);
@@ -58,6 +58,10 @@ final class ContractWorker {
                 default -> { }
             }
         });
+        if (options.has("framework")) {
+            // In an application, the pool has usually started before the worker.
+            pool.getConnection().close();
+        }
         var outbox = new Outbox(options.has("schema") ? options.get("schema").getAsString() : null);
         try (var worker = builder.build((message, tx) -> handle(message, tx, outbox))) {
             if (options.has("handleDue")) {

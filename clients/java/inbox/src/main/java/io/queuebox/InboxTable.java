@@ -37,6 +37,7 @@ final class InboxTable {
         this.options = options;
         this.failures = failures;
         pooler = new Pooler(failures);
+        Hikari.limitLogins(options.dataSource(), options.lease());
         leaseMillis = new AtomicInteger((int) options.lease().toMillis());
     }
 
