@@ -4,7 +4,7 @@ import { fromDriver } from "./driver.js";
 import { type Gate, gateConnection } from "./gate.js";
 import type { IsolationLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
-import { begin, gatePostgres, type PostgresPool, type PostgresSql } from "./postgres.js";
+import { begin, gatePostgres, type PostgresPool, type PostgresSql, postgresPool } from "./postgres.js";
 import { dialectOf, numberParameters, poolSize, property, rawSession, type Session } from "./session.js";
 
 /** What a database of Drizzle can do, in a transaction too. */
@@ -34,7 +34,7 @@ export function fromDrizzle<Tx extends DrizzleDatabase>(database: DrizzlePool<Tx
   return fromDriver<Tx>({
     connections,
     pool,
-    innerPool: () => property(database, "$client"),
+    ...("unsafe" in postgres ? postgresPool(postgres) : { innerPool: () => postgres }),
     listen: listenBeside(property(database, "$client")),
     session: (tx) => ({ ...drizzleSession(tx), hidesDeadlocks: pool.dialect === "mysql" }),
     transaction: (work, _, level) => beginning.transaction(work, level && { isolationLevel: level }),

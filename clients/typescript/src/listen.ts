@@ -48,9 +48,9 @@ export function listenBeside(pool: unknown): Listen {
   if (typeof property(pool, "listen") === "function") return withPostgres(pool as PostgresPool);
   const Client = property(pool, "Client") as (new (options: unknown) => PgConnection) | undefined;
   if (!Client) return async () => {};
-  return withPg(async () => {
+  return withPg(async (timeoutMs) => {
     const client = new Client(property(pool, "options")).on("error", () => {});
-    await client.connect();
+    await inTime(client.connect(), timeoutMs, () => destroySocket(client));
     return client;
   });
 }
@@ -59,9 +59,9 @@ export function listenBesideKnex(driver: unknown): Listen {
   return withPg(() => (driver as KnexDriver).acquireRawConnection());
 }
 
-function withPg(connect: () => Promise<PgConnection>): Listen {
+function withPg(connect: (timeoutMs: number) => Promise<PgConnection>): Listen {
   return async (source, wake, stop, timeoutMs = DEFAULT_TIMEOUT_MS) => {
-    const client = await connect();
+    const client = await connect(timeoutMs);
     const query = (text: string): ReturnType<PgConnection["query"]> => inTime(client.query(text), timeoutMs);
     try {
       if (Number((await query(PID)).rows[0]?.pid) !== client.processID) return;

@@ -31,6 +31,7 @@ export function fromMssql<Tx extends MssqlTransaction>(pool: MssqlPool<Tx>): Inb
   return fromDriver<Tx>({
     connections: Number(property(pool, "config", "pool", "max") ?? 10),
     pool: mssqlSession(pool),
+    innerPool: () => property(pool, "pool"),
     session: mssqlSession,
     decode: (row) => decode(row, property(pool, "config", "options", "useUTC") !== false),
     async transaction(work, _, level) {

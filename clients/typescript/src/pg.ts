@@ -6,7 +6,7 @@ import { type IsolationLevel, limitIdleTime, OwnLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
 import { queryPrepared } from "./prepared.js";
 import { mentions, numberParameters, type Row, rawSession, type Value } from "./session.js";
-import { closeIdle, destroySocket } from "./silence.js";
+import { closeIdle, connect, destroySocket } from "./silence.js";
 import { type AnyStatement, change, statementsFor } from "./statements.js";
 import { ignore } from "./streams.js";
 import { deadline, inTime, NO_TIMEOUT_MS } from "./timeout.js";
@@ -44,7 +44,7 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
   const level = new OwnLevel();
   /** Runs statements of the worker outside of a handler's transaction. */
   const alone = async <Result>(timeoutMs: number, work: (client: Pick<PgPool, "query">) => Promise<Result>): Promise<Result> => {
-    const client = await pool.connect();
+    const client = await connect(pool, timeoutMs);
     client.on("error", ignore);
     const atReadCommitted = async (isStrict: boolean): Promise<Result> => {
       if (!isStrict) return work(client);
@@ -82,7 +82,7 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
   };
 
   const transaction: InboxDatabase<Tx>["transaction"] = async (work, signal, timeoutMs, claimed) => {
-    const client = await pool.connect();
+    const client = await connect(pool, timeoutMs);
     client.on("error", ignore);
     let isOpen = true;
     const close = (isBroken: boolean) => {

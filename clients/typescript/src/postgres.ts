@@ -2,12 +2,14 @@ import { Readable, Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { InboxDatabase } from "./database.js";
-import { fromDriver } from "./driver.js";
+import { type Driver, fromDriver } from "./driver.js";
 import { Gate, intercept, type Method } from "./gate.js";
 import type { IsolationLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
 import { numberParameters, property, rawSession, type Session, type Value } from "./session.js";
+import { SUSPECT_MS } from "./silence.js";
 import { endStream, gateRows, ignore } from "./streams.js";
+import { endsWithin } from "./timeout.js";
 
 /** What the `sql` of postgres.js can do, in a transaction too. */
 export interface PostgresSql {
@@ -24,12 +26,46 @@ export interface PostgresPool<Tx> extends PostgresSql {
 export function fromPostgres<Tx extends PostgresSql>(sql: PostgresPool<Tx>): InboxDatabase<Tx> {
   return fromDriver<Tx>({
     connections: sql.options.max,
-    pool: postgresSession(sql),
+    ...postgresPool(sql),
     listen: listenBeside(sql),
     session: postgresSession,
     transaction: (work, _, level) => begin(sql, work, level),
     gate: gatePostgres,
   });
+}
+
+interface PostgresQuery extends Promise<unknown> {
+  /** It has reached its connection, and no other query is in front of it. */
+  active?: boolean;
+  cancel(): unknown;
+}
+
+/** postgres.js hides its connections, but version 4, which has `signal`, closes one that does not respond to a cancellation. */
+function cancel(query: PostgresQuery): void {
+  if ("signal" in query) Promise.resolve(query.cancel()).catch(ignore);
+}
+
+/** Runs the worker's own statements, and finds silent connections by sending a query to each. */
+export function postgresPool(sql: PostgresSql & { options: { max: number } }): Pick<Driver<never>, "pool" | "closeSilent"> {
+  const running = new Set<PostgresQuery>();
+  const unsafe: PostgresSql["unsafe"] = (text, values) => {
+    const query = sql.unsafe(text, values) as PostgresQuery;
+    running.add(query);
+    return query.finally(() => running.delete(query));
+  };
+  const closeSilent = (): void => {
+    for (let left = sql.options.max - running.size; left > 0; left--) unsafe("SELECT 1", []).then(ignore, ignore);
+    const suspects = [...running];
+    // The cancellation of a query that waits could close the connection under a slow one of the application.
+    setTimeout(() => suspects.filter((query) => running.has(query) && query.active).map(cancel), SUSPECT_MS / 5).unref();
+  };
+  return { pool: postgresSession({ unsafe }), closeSilent };
+}
+
+/** The driver's rollback cannot be cancelled, so this query goes in front of it. */
+async function closeIfSilent(tx: PostgresSql): Promise<void> {
+  const query = tx.unsafe("SELECT 1", []) as PostgresQuery;
+  if (!(await endsWithin(query, SUSPECT_MS))) cancel(query);
 }
 
 /** Like `sql.begin`. After a lost connection, postgres.js 3 would write to the closed socket, which ends the process, or to its successor. */
@@ -41,6 +77,9 @@ export function begin<Tx extends PostgresSql>(sql: PostgresPool<Tx>, work: (tx: 
     try {
       await work(gated);
       if (!("rollback" in tx)) await commitBehindPooler(sql, gated);
+    } catch (error) {
+      if ("rollback" in tx && connected.isOpen) void closeIfSilent(tx);
+      throw error;
     } finally {
       if (!connected.isOpen) await new Promise(ignore);
     }

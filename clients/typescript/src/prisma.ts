@@ -1,3 +1,5 @@
+import type { EventEmitter } from "node:events";
+
 import type { InboxDatabase } from "./database.js";
 import { fromDriver, type Transactions } from "./driver.js";
 import { type Gate, refusal } from "./gate.js";
@@ -37,6 +39,7 @@ export function fromPrisma<Tx extends PrismaClient>(
   return fromDriver<Tx>({
     connections,
     pool,
+    innerPool: findPool(prisma),
     session: prismaSession,
     transaction,
     // Prisma keeps a connection only for a transaction, so the commit comes early and leaves nothing to Prisma's own.
@@ -47,6 +50,39 @@ export function fromPrisma<Tx extends PrismaClient>(
       }, maxWait, level),
     gate: gatePrisma,
   });
+}
+
+interface AdapterFactory {
+  externalPool?: unknown;
+  connect(): Promise<{ underlyingDriver?(): EventEmitter }>;
+}
+
+const pools = new WeakMap<AdapterFactory, unknown>();
+
+/** Prisma hides the pool that its adapter has made, so this watches the adapter make it. */
+function findPool(prisma: PrismaClient): () => unknown {
+  const factory = property(prisma, "_engineConfig", "adapter") as AdapterFactory | undefined;
+  if (factory && !pools.has(factory)) {
+    pools.set(factory, factory.externalPool);
+    const connect = factory.connect.bind(factory);
+    factory.connect = async () => {
+      const adapter = await connect();
+      const pool = adapter.underlyingDriver?.();
+      pools.set(factory, pool && "activeConnections" in pool ? collectConnections(pool) : pool);
+      return adapter;
+    };
+  }
+  return () => factory && pools.get(factory);
+}
+
+/** A pool of `mariadb` hides its connections in turn. */
+function collectConnections(pool: EventEmitter): Set<unknown> {
+  const connections = new Set<unknown>();
+  pool.on("acquire", (connection: { socket?: EventEmitter }) => {
+    if (!connections.has(connection)) connection.socket?.once("close", () => connections.delete(connection));
+    connections.add(connection);
+  });
+  return connections;
 }
 
 /**

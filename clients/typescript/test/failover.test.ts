@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { suite } from "node:test";
 
 import { eventually, settled, type TestDatabase } from "./databases.ts";
-import { effects, insert, keys, type Step, servers, shortLeaseMs, testEach, testFrameworks, type Worker } from "./processes.ts";
+import { effects, exists, inbox, insert, keys, type Step, servers, shortLeaseMs, testEach, testFrameworks, type Worker } from "./processes.ts";
 import { SilentProxy, silentAtCommit, silentAtNextStatement } from "./proxy.ts";
 
 const sql = (text: string): Step => ({ do: "sql", text });
@@ -12,22 +12,26 @@ const hangsInCompletion = [sql(silentAtNextStatement)];
 const hangsInCommit = [sql(silentAtCommit)];
 const hangsInRollback: Step[] = [sql(silentAtNextStatement), { do: "fail", text: "no stock", attempt: 0 }];
 
-function testAll(name: string, body: Parameters<typeof testEach>[2]): void {
-  testEach(name, servers, body);
+function testAll(name: string, body: Parameters<typeof testEach>[2], exceptions?: Parameters<typeof testEach>[3]): void {
+  testEach(name, servers, body, exceptions);
   testFrameworks(name, ["spring", "django", "sqlalchemy", "async-sqlalchemy", "psycopg", "pgx"], body);
 }
 
-/** Fails over, and inserts a message after the given number of earlier ones. */
-async function recovers(database: TestDatabase, proxy: SilentProxy, worker: Worker, earlier: number): Promise<void> {
-  await eventually("the connections are at rest", () => proxy.isQuiet);
+/** Inserts a message after the given number of earlier ones, right after a fail-over. */
+async function goesOn(database: TestDatabase, worker: Worker, earlier: number): Promise<void> {
   const from = worker.events.length;
-  proxy.failOver();
   const failedOverAt = Date.now();
   await insert(database, [{}], earlier);
   const { timeMs } = await eventually("the worker goes on", () => worker.events.slice(from).find(({ event, timeMs }) => event === "begin" && timeMs > failedOverAt));
   assert.ok(timeMs - failedOverAt < 3 * shortLeaseMs, `it went on after ${timeMs - failedOverAt} ms`);
   await settled(database, "processed");
   assert.deepEqual(await effects(database), keys(earlier + 1));
+}
+
+async function recovers(database: TestDatabase, proxy: SilentProxy, worker: Worker, earlier: number): Promise<void> {
+  await eventually("the connections are at rest", () => proxy.isQuiet);
+  proxy.failOver();
+  await goesOn(database, worker, earlier);
   await eventually("the worker has closed all silent connections", () => proxy.silent === 0);
   await worker.stop();
 }
@@ -57,11 +61,51 @@ suite("fail-over", { concurrency: 18 }, () => {
     });
   }
 
+  // JDBC reaches the MySQL of the tests through a socket factory that ignores the pool's time limit for logins.
+  testAll("44 a worker goes on and stops after a fail-over during a login", async ({ database, start }) => {
+    const proxy = await SilentProxy.add(database);
+    await insert(database, [{}]);
+    const worker = start({ maxConcurrency: 8, leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
+    await settled(database, "processed");
+    await eventually("the connections are at rest", () => proxy.isQuiet);
+    const failedOver = proxy.failOverAtLogin();
+    await insert(database, Array(8).fill({ steps: [{ do: "wait" }] }), 1);
+    await failedOver;
+    worker.send("go");
+    await goesOn(database, worker, 9);
+    await worker.stop();
+  }, { java: ["postgresql"] });
+
+  const closesAt = (at: RegExp, after?: RegExp): Parameters<typeof testEach>[2] => async ({ database, start }) => {
+    const proxy = await SilentProxy.add(database);
+    proxy.silenceAt(at, after);
+    await insert(database, [{}]);
+    const worker = start({ leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
+    await eventually("a connection falls silent", () => proxy.silent > 0);
+    await eventually("the worker has closed it", () => proxy.silent === 0);
+    await settled(database, "processed");
+    await worker.stop();
+  };
+  testEach("44 a worker closes a connection that falls silent at BEGIN", ["postgresql"], closesAt(/begin/i));
+  // The check is the message Sync alone.
+  testEach("44 a worker closes a connection that falls silent when sqlx checks it after a claim", [], closesAt(/^S.{4}$/, /SKIP LOCKED/), { rust: ["postgresql"] });
+
+  testAll("22 a handler that commits and then outlasts its lease is not taken for one that hangs", async ({ database, start }) => {
+    await insert(database, [{ steps: [sql("COMMIT"), { do: "wait" }] }]);
+    const worker = start({ maxConcurrency: 1, leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
+    await worker.waiting();
+    await exists(database, `SELECT 1 FROM inbox WHERE attempt > 0 OR lease_expires_at > claimed_at + INTERVAL '${(2 * shortLeaseMs) / 1000}' SECOND`);
+    worker.send("go");
+    await settled(database, "dead");
+    assert.deepEqual(await effects(database), ["k0"]);
+    assert.match(String(await inbox(database, "last_error")), /ended the worker's transaction/);
+  });
+
   testEach("44 a worker stops although its connections are silent", servers, async ({ database, start }) => {
     const proxy = await SilentProxy.add(database);
     await insert(database, [{ steps: hangsInHandler }]);
     const worker = start({ leaseMs: shortLeaseMs, pollIntervalMs: 1000, shutdownGraceMs: 200 });
-    await eventually("the attempt hangs", () => proxy.silent > 0 && proxy.isQuiet);
+    await eventually("the attempt hangs", () => proxy.silent > 0);
     proxy.failOver();
     await worker.stop();
     assert.deepEqual(await effects(database), []);

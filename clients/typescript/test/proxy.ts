@@ -21,6 +21,7 @@ interface Link {
   server: Socket;
   silentAt?: RegExp;
   isOpening: boolean;
+  isArmed?: boolean;
   isSilent: boolean;
   isClosed: boolean;
 }
@@ -28,6 +29,8 @@ interface Link {
 export class SilentProxy {
   readonly #links: Link[] = [];
   #hasFailedOver = false;
+  #trap: { at: RegExp; after: RegExp } | undefined;
+  #onLogin: (() => void) | undefined;
   #lastTraffic = performance.now();
 
   /** Lets the worker programs of a test reach its database through a proxy, until the test ends. */
@@ -54,9 +57,13 @@ export class SilentProxy {
     return this.#links.filter(({ isSilent, isClosed }) => isSilent && !isClosed).length;
   }
 
-  /** Says whether no connection is being opened or given back, which a driver may do without a time limit. */
+  get hasNoLogin(): boolean {
+    return this.#links.every(({ isOpening, isClosed }) => !isOpening || isClosed);
+  }
+
+  /** Says whether no connection is being opened or given back. Some drivers let nobody close it then. */
   get isQuiet(): boolean {
-    return this.#links.every(({ isOpening, isClosed }) => !isOpening || isClosed) && performance.now() - this.#lastTraffic > QUIET_MS;
+    return this.hasNoLogin && performance.now() - this.#lastTraffic > QUIET_MS;
   }
 
   /** Ends all sessions without telling their clients. New connections work. */
@@ -68,10 +75,26 @@ export class SilentProxy {
     }
   }
 
+  /** Fails over as soon as the next connection begins to log in. */
+  failOverAtLogin(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onLogin = (): void => {
+        this.#onLogin = undefined;
+        resolve(this.failOver());
+      };
+    });
+  }
+
+  /** Silences the first connection that sends `at`, together with `after` or later. */
+  silenceAt(at: RegExp, after = at): void {
+    this.#trap = { at, after };
+  }
+
   #link(client: Socket, target: NetConnectOpts): void {
     const server = connect(target);
     const link: Link = { client, server, isOpening: "port" in target, isSilent: false, isClosed: false };
     this.#links.push(link);
+    this.#onLogin?.();
     const close = (): void => {
       link.isClosed = true;
       server.end();
@@ -96,6 +119,11 @@ export class SilentProxy {
   #watch(link: Link, sent: string): void {
     if (this.#hasFailedOver) return;
     if (link.silentAt?.test(sent)) link.isSilent = true;
+    if (this.#trap?.after.test(sent)) link.isArmed = true;
+    if (link.isArmed && this.#trap?.at.test(sent)) {
+      link.isSilent = true;
+      this.#trap = undefined;
+    }
     if (sent.includes(silentAtNextStatement)) link.silentAt = /select|rollback|savepoint|show/i;
     if (sent.includes(silentAtCommit)) link.silentAt = /\bcommit\b/i;
   }

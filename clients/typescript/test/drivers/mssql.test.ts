@@ -1,5 +1,6 @@
 // No SQL Server takes part. The requests of the real package are answered here, which tests what is sent and what is made of a response.
 import assert from "node:assert/strict";
+import { PassThrough } from "node:stream";
 import { type TestContext, test } from "node:test";
 
 import mssql from "mssql";
@@ -81,6 +82,15 @@ test("an error with which the server rolls back is an ordinary failure", async (
   const sent = await handle(t, async (_, tx) => void (await tx.request().query("FAIL")));
   assert.equal(sent.at(-2), "rollback");
   assert.match(sent.at(-1) ?? "", /SET attempt = attempt \+ 1.*"handler: RequestError: refused"/s);
+});
+
+test("44 a statement without a response closes the idle connections", async (t) => {
+  t.mock.method(mssql.Request.prototype, "query", () => new Promise(() => {}));
+  const socket = new PassThrough().on("error", () => {});
+  const pool = Object.assign(new mssql.ConnectionPool({ server: "unused.example" }), { pool: { free: [{ resource: { socket } }] } });
+  const worker = new InboxWorker(fromMssql(pool), { source: "orders", leaseMs: 100 });
+  await assert.rejects(worker.handleDue(() => {}), /did not respond in time/);
+  assert.ok(socket.destroyed);
 });
 
 test("a handler that commits makes a dead letter", async (t) => {
