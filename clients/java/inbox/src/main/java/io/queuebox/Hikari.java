@@ -51,7 +51,8 @@ final class Hikari {
         try {
             var type = Class.forName("com.zaxxer.hikari.util.DriverDataSource", false, pool.getClass().getClassLoader());
             var field = type.getDeclaredField("driverProperties");
-            return pool.isWrapperFor(type) && field.trySetAccessible() ? Optional.of((Properties) field.get(pool.unwrap(type))) : Optional.empty();
+            boolean isReadable = pool.isWrapperFor(type) && field.trySetAccessible();
+            return isReadable ? Optional.of((Properties) field.get(pool.unwrap(type))) : Optional.empty();
         } catch (ReflectiveOperationException | SQLException other) {
             return Optional.empty();
         }
