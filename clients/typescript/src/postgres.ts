@@ -34,22 +34,51 @@ export function fromPostgres<Tx extends PostgresSql>(sql: PostgresPool<Tx>): Inb
   });
 }
 
+/** The time in which a working connection responds to an empty query. */
+const PROBE_MS = 1000;
+
 interface PostgresQuery extends Promise<unknown> {
   /** It has reached its connection, and no other query is in front of it. */
   active?: boolean;
+  options: { onexecute?(connection: Connection): boolean };
   cancel(): unknown;
 }
 
-/** postgres.js hides its connections, but version 4, which has `signal`, closes one that does not respond to a cancellation. */
+/** A connection of postgres.js 3. */
+interface Connection {
+  terminate(): void;
+  connect(query: null): void;
+}
+
+/** postgres.js 4 closes a connection that does not respond to a cancellation. */
 function cancel(query: PostgresQuery): void {
-  if ("signal" in query) Promise.resolve(query.cancel()).catch(ignore);
+  Promise.resolve(query.cancel()).catch(ignore);
+}
+
+/** Makes a query that closes its connection when it is cancelled. postgres.js 3 shows that only to a query without parameters. */
+function closable(sql: PostgresSql, text: string, values: Value[]): PostgresQuery {
+  const query = sql.unsafe(text, values) as PostgresQuery;
+  // Only version 4 has this. The driver sends no query before it is awaited.
+  if ("signal" in query) return query;
+  const literal = (_: string, number: number): string => `E'${String(values[number - 1]).replace(/['\\]/g, "$&$&")}'`;
+  const plain = sql.unsafe(text.replace(/\$(\d+)/g, literal), []) as PostgresQuery;
+  plain.options.onexecute = (connection) => {
+    plain.cancel = (): void => {
+      // The first call waits for the server to close the socket. The second fails on that socket, which destroys it.
+      connection.terminate();
+      connection.connect(null);
+    };
+    // No query of the application may wait behind it.
+    return false;
+  };
+  return Object.assign(plain, { cancel: ignore });
 }
 
 /** Runs the worker's own statements, and finds silent connections by sending a query to each. */
 export function postgresPool(sql: PostgresSql & { options: { max: number } }): Pick<Driver<never>, "pool" | "closeSilent"> {
   const running = new Set<PostgresQuery>();
   const unsafe: PostgresSql["unsafe"] = (text, values) => {
-    const query = sql.unsafe(text, values) as PostgresQuery;
+    const query = closable(sql, text, values);
     running.add(query);
     return query.finally(() => running.delete(query));
   };
@@ -57,7 +86,7 @@ export function postgresPool(sql: PostgresSql & { options: { max: number } }): P
     for (let left = sql.options.max - running.size; left > 0; left--) unsafe("SELECT 1", []).then(ignore, ignore);
     const suspects = [...running];
     // The cancellation of a query that waits could close the connection under a slow one of the application.
-    setTimeout(() => suspects.filter((query) => running.has(query) && query.active).map(cancel), SUSPECT_MS / 5).unref();
+    setTimeout(() => suspects.filter((query) => running.has(query) && query.active).map(cancel), PROBE_MS).unref();
   };
   return { pool: postgresSession({ unsafe }), closeSilent };
 }

@@ -12,16 +12,13 @@ import { drivers } from "./drivers.ts";
 
 const hangsInHandler = [silentAtNextStatement, "SELECT 1"];
 const hangs: Record<string, string[]> = { k1: [silentAtNextStatement], k2: [silentAtCommit] };
-/** With these, a worker goes on only if the pool can open another connection. */
-const NEED_SPARE = ["postgresql, postgres.js 3", "mysql, Prisma"];
-
 /** `left` is the number of silent connections that the driver lets nobody close. */
 async function failOver(kind: keyof typeof drivers, name: string, hanging: number, left: number): Promise<void> {
   const database = await databases[kind]();
   const proxy = await SilentProxy.add(database);
   const { inbox, run, write, transaction } = drivers[kind][name]?.(database.address, database.env) ?? assert.fail(name);
   // This leaves idle connections in the pool.
-  await Promise.all(Array.from({ length: 7 }, () => transaction(async () => {})));
+  await Promise.all(Array.from({ length: 10 }, () => transaction(async () => {})));
   await insert(database, Array(hanging).fill({}));
   const stop = new AbortController();
   const maxConcurrency = Math.min(hanging + 1, inbox.maxConcurrency);
@@ -63,14 +60,16 @@ suite("44 a worker goes on after a fail-over whose old connections stay silent",
     // The one that listens, and the one that commits.
     ["postgresql", "postgres.js", 2],
     ["postgresql", "Drizzle on postgres.js", 2],
-    ["postgresql", "postgres.js 3", Infinity],
+    // The one that listens, and those of handlers.
+    ["postgresql", "postgres.js 3", 10],
     ["mysql", "Drizzle", 0],
     ["mysql", "Knex", 0],
     ["mysql", "Kysely", 0],
     ["mysql", "Prisma", 0],
   ] as const) {
-    test(`${kind}, ${name}`, () => failOver(kind, name, 3, left));
-    if (NEED_SPARE.includes(`${kind}, ${name}`)) continue;
+    test(`${kind}, ${name}`, () => failOver(kind, name, 3, Math.min(left, 4)));
+    // The pool of `mariadb` cannot open a connection beyond its limit.
+    if (kind === "mysql" && name === "Prisma") continue;
     test(`${kind}, ${name}, with all connections in use`, () => failOver(kind, name, 9, left));
   }
 
