@@ -62,7 +62,7 @@ const pools = new WeakMap<AdapterFactory, unknown>();
 /** Prisma hides the pool that its adapter has made, so this watches the adapter make it. */
 function findPool(prisma: PrismaClient): () => unknown {
   const factory = property(prisma, "_engineConfig", "adapter") as AdapterFactory | undefined;
-  if (factory && !pools.has(factory)) {
+  if (typeof factory?.connect === "function" && !pools.has(factory)) {
     pools.set(factory, factory.externalPool);
     const connect = factory.connect.bind(factory);
     factory.connect = async () => {
