@@ -6,7 +6,10 @@
 use queuebox_testkit as testkit;
 use serde_json::{Value, json};
 
-use crate::support::{Db, PATIENCE, World};
+use crate::{
+    brokers::{Broker, BrokerKind},
+    support::{Db, Kind, OutboxRow, PATIENCE, World},
+};
 
 const ORDERS: &str = "CREATE TABLE orders (id int PRIMARY KEY, status text, total int);
                       INSERT INTO orders VALUES (7, 'new', 30);";
@@ -235,6 +238,7 @@ async fn a_table_of_debezium_is_taken_over_as_documented() {
     let [table, insert] = sql(&page);
     let role = inline_sql(&page, "CREATE ROLE").replace('…', "PASSWORD");
     shop.run("admin", &format!("{role} {table} {}", insert.repeat(50))).await;
+    shop.run("admin", &inline_sql(&page, "GRANT SELECT")).await;
     shop.run("admin", &shop.printed(&page, "queuebox takeover").await).await;
     let findings = shop.printed(&page, "queuebox doctor").await;
     assert!(findings.contains("all polls use an index"), "{findings}");
@@ -247,8 +251,45 @@ async fn a_table_of_debezium_is_taken_over_as_documented() {
     assert_eq!(requests.len(), 1, "old rows count as sent");
     assert_eq!((requests[0].header("x-topic"), requests[0].header("x-message-key")), ("OrderCreated", "7"));
     assert_eq!(requests[0].json(), json!({ "order": 7 }));
+    assert_eq!(requests[0].header("id"), requests[0].header("x-message-id"));
     assert!(page.contains("remove-after-insert"), "the page warns of rows that are deleted at once");
     world.finish().await;
+}
+
+#[tokio::test]
+async fn takeover_names_the_rights_that_it_needs_in_another_schema_on_postgres() {
+    let database = json!({ "migrate": "Manual", "outboxTableName": "published", "postgres": { "schema": "cap" } });
+    let shop = Managed::with_login("relay").await.change(|world| world.relay(json!({ "database": database })));
+    shop.create_role("relay").await;
+    shop.run("admin", "CREATE SCHEMA cap CREATE TABLE published (topic text, payload text)").await;
+    let takeover = ["takeover", "--sent", "none"];
+    let (is_ok, _, refusal) = shop.world.command(&takeover).await;
+    assert!(!is_ok && refusal.contains("as its owner: "), "{refusal}");
+    shop.run("admin", refusal.split_once("as its owner: ").unwrap().1).await;
+    shop.run("admin", &shop.world.printed(&takeover).await).await;
+    shop.run("admin", "INSERT INTO cap.published VALUES ('t', '1')").await;
+    shop.world.start().await;
+    shop.world.receiver.wait_for(1, PATIENCE).await;
+    shop.world.finish().await;
+}
+
+/// The expected keys are what `JsonConverter` of Kafka Connect 4.1 writes. Equal bytes have the same partition.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keys_keep_the_form_of_the_json_converter_as_documented_on_kafka() {
+    let page = read_page("replace-debezium.md");
+    let templates = page.split("`keyTemplate: '").skip(1).map(|rest| rest.split_once("'`").unwrap().0);
+    let mut keys = Vec::new();
+    for template in templates {
+        let line = Broker::shared(BrokerKind::Kafka).await.line().await;
+        let mut destination = line.as_destination();
+        destination["kafka"]["keyTemplate"] = template.into();
+        let world = World::on(Kind::Sqlite).await.destination("out", destination).routes(&[("**", &["out"])]);
+        world.start().await;
+        world.db.insert(OutboxRow::new("order", 1).key("7")).await;
+        keys.extend(line.wait_arrived("the record", |arrived| !arrived.is_empty()).await.remove(0).key);
+        world.finish().await;
+    }
+    assert_eq!(keys, [r#""7""#, r#"{"schema":{"type":"string","optional":false},"payload":"7"}"#]);
 }
 
 /// First with the printed table, and then with a view of the application's own.

@@ -4,7 +4,7 @@ use clap::Args;
 use queuebox_catalog::open_store;
 use queuebox_core::{
     FaultCode,
-    ports::schema::{SCRIPT_WARNING, Takeover},
+    ports::schema::{SCRIPT_NOTE, SCRIPT_WARNING, Takeover},
 };
 
 use crate::{
@@ -23,13 +23,17 @@ pub struct Options {
     #[arg(long, value_name = "ROWS", value_parser = condition)]
     sent: String,
 
-    /// The column that gives the order of the rows in the table. Default: their time of creation.
+    /// The column that gives the order of the waiting rows. Default: one that counts up, or else their time of creation.
     #[arg(long, value_name = "COLUMN")]
     order_by: Option<String>,
 
     /// The topic of all messages, if the table has no column for it.
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
+
+    /// The key of all messages, if the table has no column for it. They are then delivered in one order.
+    #[arg(long, value_name = "KEY", conflicts_with = "key_header")]
+    key: Option<String>,
 
     /// The header that has the key of each message, if the table has no column for it.
     #[arg(long, value_name = "HEADER")]
@@ -39,8 +43,8 @@ pub struct Options {
 fn condition(rows: &str) -> Result<String, String> {
     match rows.trim() {
         "" => Err("use all, none, or an SQL condition".to_owned()),
-        rows if rows.eq_ignore_ascii_case("all") => Ok("1 = 1".to_owned()),
-        rows if rows.eq_ignore_ascii_case("none") => Ok("1 = 0".to_owned()),
+        rows if rows.eq_ignore_ascii_case("all") => Ok(Takeover::ALL.to_owned()),
+        rows if rows.eq_ignore_ascii_case("none") => Ok(Takeover::NONE.to_owned()),
         rows => Ok(rows.to_owned()),
     }
 }
@@ -57,6 +61,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         sent: options.sent.clone(),
         order_by: options.order_by.clone(),
         topic: options.topic.clone(),
+        key: options.key.clone(),
         key_header: options.key_header.clone(),
         forwards: forwards(&loaded.relay),
     };
@@ -69,12 +74,17 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     store.close().await;
     clash.map_or(Ok(()), Err)?;
     let script = script?;
-    for warning in script.lines().filter_map(|line| line.strip_prefix(SCRIPT_WARNING)) {
-        eprintln!("warning: {warning}");
+    for line in script.lines() {
+        if let Some(note) = line.strip_prefix(SCRIPT_NOTE) {
+            eprintln!("note: {note}");
+        } else if let Some(warning) = line.strip_prefix(SCRIPT_WARNING) {
+            eprintln!("warning: {warning}");
+        }
     }
-    match script.as_str() {
-        "" => eprintln!("Nothing to run: the tables are complete."),
-        script => outln!("{script}"),
+    if script.lines().all(|line| line.is_empty() || line.starts_with("--")) {
+        eprintln!("Nothing to run: the tables are complete.");
+    } else {
+        outln!("{script}");
     }
     Ok(())
 }

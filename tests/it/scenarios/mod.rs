@@ -165,6 +165,8 @@ mod standard_webhooks;
 #[cfg(feature = "all")]
 pub mod start;
 #[cfg(feature = "all")]
+mod takeover;
+#[cfg(feature = "all")]
 mod tenants;
 #[cfg(feature = "all")]
 mod time;

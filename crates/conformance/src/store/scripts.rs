@@ -138,7 +138,7 @@ impl Transcript {
                 self.add(format!("{title}: doctor, fix of {}", finding.check), finding.fix.unwrap_or_default());
             }
         }
-        let plain = Takeover { sent: "done = 1".into(), ..Takeover::default() };
+        let plain = Takeover { sent: "payload IS NULL".into(), ..Takeover::default() };
         let with_options = Takeover { topic: Some("orders".into()), key_header: Some("x-key".into()), ..plain.clone() };
         let script = match store.takeover(&plain).await {
             Ok(script) => Ok(script),

@@ -43,6 +43,80 @@ fn row_id(row: &OutboxRow) -> Option<String> {
     headers::last(&headers::parse(&row.headers).unwrap(), "x-row-id").map(str::to_owned)
 }
 
+/// The table of [`a_stopped_script_is_printed_again`], and how a database differs for that test.
+#[derive(Debug, Clone, Copy)]
+pub struct Interruption<'a> {
+    /// Creates `events` with the columns `n`, `payload`, `headers`, `done` and `created_at`. QueueBox's id has another name.
+    pub table: &'a str,
+    /// Does what the end of a session does.
+    pub abort: &'a str,
+    /// Lists the columns, indexes and triggers of all tables.
+    pub catalog: &'a str,
+}
+
+/// Splits a script into its statements. The last one of PostgreSQL only gathers statistics, and is left out.
+fn statements(script: &str) -> Vec<String> {
+    let mut statements = Vec::new();
+    let mut statement = String::new();
+    for line in script.lines().filter(|line| !line.starts_with("--") && !line.starts_with("ANALYZE")) {
+        statement += &format!("{line}\n");
+        if line.ends_with(';') && statement.matches("$$").count().is_multiple_of(2) {
+            statements.push(std::mem::take(&mut statement));
+        }
+    }
+    statements
+}
+
+/// A script with wrong options stops after each of its statements. Workers refuse the table then, and the corrected script
+/// gives what it gives at a first try.
+pub async fn a_stopped_script_is_printed_again<H: StoreHarness>(w: &World<H>, case: Interruption<'_>) {
+    let script = async |sent: &str, topic: &str, header: &str| {
+        let takeover = Takeover {
+            sent: sent.into(),
+            topic: Some(topic.into()),
+            key_header: Some(header.into()),
+            ..Takeover::default()
+        };
+        w.store.takeover(&takeover).await.unwrap()
+    };
+    let insert = async |n: u32, done: u32| {
+        let values = format!(r#"{n}, '{n}', '{{"k": "7"}}', {done}, '2025-01-0{n} 08:00:00'"#);
+        w.h.execute(&format!("INSERT INTO events (n, payload, headers, done, created_at) VALUES ({values})")).await;
+    };
+    let reset = async || {
+        for table in ["events", "inbox", "queuebox_worker", "queuebox_lane", "queuebox_pause"] {
+            w.h.execute(&format!("DROP TABLE IF EXISTS {table}")).await;
+        }
+        w.h.execute(case.table).await;
+        for (n, done) in [(1, 1), (3, 0), (2, 0)] {
+            insert(n, done).await;
+        }
+    };
+    let finish = async || {
+        insert(4, 0).await;
+        w.h.execute(&script("done = 1", "t", "k").await).await;
+        insert(5, 0).await;
+        w.store.check().await.unwrap();
+        let queue = w.queue(&w.owner().await, "7").await;
+        let waiting: Vec<String> = queue.iter().map(|row| format!("{} {}", row.topic, json(&row.payload))).collect();
+        assert_eq!(waiting, ["t 2", "t 3", "t 4", "t 5"]);
+        assert_eq!(w.h.query("SELECT topic FROM events WHERE state = 'sent'").await, [[Some("t".to_owned())]]);
+        w.h.query(case.catalog).await
+    };
+    reset().await;
+    let wrong = statements(&script("done = 0", "wrong", "other").await);
+    let at_first_try = finish().await;
+    assert!(wrong.len() > 10 && at_first_try.len() > 10, "{wrong:?} {at_first_try:?}");
+    for count in 1..wrong.len() {
+        reset().await;
+        w.h.execute(&(wrong[..count].concat() + case.abort)).await;
+        let last = &wrong[count - 1];
+        let refusal = w.store.check().await.expect_err(last);
+        assert!(refusal.detail.contains("queuebox takeover"), "{refusal} after {last}");
+        assert_eq!(finish().await, at_first_try, "after {last}");
+    }
+}
+
 /// After the script, waiting rows keep their order, and everything that a worker does with a table works.
 pub async fn is_taken_over<H: StoreHarness>(w: &World<H>, case: Case<'_>) {
     let refusal = w.store.check().await.unwrap_err();
@@ -86,6 +160,13 @@ pub async fn is_taken_over<H: StoreHarness>(w: &World<H>, case: Case<'_>) {
         dead.iter().map(|row| (row.id, row.key.as_deref())).collect::<Vec<_>>(),
         [(queue[1].id, Some(case.key))]
     );
+
+    let sent = HistoryFilter { states: vec![State::Sent], ..HistoryFilter::default() };
+    let sent = w.store.page(Scope::Outbox, &sent, Direction::NewestFirst, None, 10).await.unwrap();
+    let published = sent.iter().find(|row| row.id != queue[0].id).unwrap().id;
+    w.store.requeue(Scope::Outbox, &[published], &[State::Sent]).await.unwrap();
+    assert_eq!(json(&w.load(&fence, published).await.payload), 0, "a row from before the takeover can be replayed");
+    assert!(w.settle(&fence, &[w.settle_of(&fence, published, Outcome::Sent).await]).await.is_empty());
 
     let pruned = super::cleanup::pass(&*w.store, Scope::Outbox, State::Sent, PruneRule::Beyond(0)).await;
     assert_eq!((pruned, w.count("events").await), (2, 2), "the old row and the delivered one");

@@ -114,20 +114,32 @@ pub enum HazardKind {
 /// How the rows of an application's own outbox table are taken over.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Takeover {
-    /// An SQL condition for the rows that were delivered already. It is printed, never run.
+    /// An SQL condition for the rows that were delivered already. The store counts the rows that match it.
     pub sent: String,
-    /// The column that gives the order of the rows. `None` = their time of creation.
+    /// The column that gives the order of the rows. `None` = one that counts up, or else their time of creation.
     pub order_by: Option<String>,
     /// The topic of all messages, for a table without such a column.
     pub topic: Option<String>,
+    /// The key of all messages, for a table without such a column.
+    pub key: Option<String>,
     /// The header that has the key, for a table without such a column.
     pub key_header: Option<String>,
     /// The Relay forwards received messages, so the table must hold their topics and keys.
     pub forwards: bool,
 }
 
+impl Takeover {
+    /// The condition of `--sent all`.
+    pub const ALL: &str = "1 = 1";
+    /// The condition of `--sent none`.
+    pub const NONE: &str = "1 = 0";
+}
+
 /// Begins a line of a script that users must see, even if they don't read the rest.
 pub const SCRIPT_WARNING: &str = "-- Warning: ";
+
+/// Begins such a line that says what the script will do.
+pub const SCRIPT_NOTE: &str = "-- Note: ";
 
 /// The schema of one database.
 #[async_trait]

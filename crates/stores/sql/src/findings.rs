@@ -49,6 +49,7 @@ pub fn unusable_tables<D: Driver>(error: &Error<D>) -> Finding {
         Error::Misconfigured { code: FaultCode::IncompleteSchema, .. } => {
             "run the statements as the owner of the tables"
         }
+        Error::Misconfigured { code: FaultCode::Other("takeover"), .. } => "run \"queuebox takeover\"",
         _ => "run \"queuebox migrate\", or start with database.migrate: Auto",
     };
     failure("tables", detail, fix)

@@ -16,7 +16,7 @@
 //!
 //! Invariants:
 //! - Nothing that came from a user is ever put into SQL unless it passed [`names::Names::check`]; values are always bound.
-//!   Only [`trigger`] quotes other names, which it has found in the catalog.
+//!   Only [`trigger`] quotes other names, which it has found in the catalog, and [`takeover`] runs the condition of `--sent`.
 //! - Code that needs `sqlx::AssertSqlSafe` calls [`statement`] instead.
 
 pub mod adaptations;

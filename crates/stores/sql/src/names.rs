@@ -257,7 +257,8 @@ impl Names {
         keys
     }
 
-    pub(crate) fn quoted(&self, name: &str) -> String {
+    /// Quotes the name of a column.
+    pub fn quoted(&self, name: &str) -> String {
         self.quote.apply(name)
     }
 

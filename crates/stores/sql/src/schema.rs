@@ -91,6 +91,17 @@ impl<C> Tables<C> {
         }
     }
 
+    /// Forgets a column that a script drops, and returns whether the table has it.
+    pub fn remove_column(&mut self, table: &str, name: &str) -> bool {
+        let name = self.fold(name);
+        self.columns.get_mut(table).and_then(|columns| columns.remove(&name)).is_some()
+    }
+
+    /// Forgets an index that a script drops, and returns whether the table has it.
+    pub fn remove_index(&mut self, table: &str, index: &str) -> bool {
+        self.indexes.remove(&(table.to_owned(), index.to_owned())).is_some()
+    }
+
     /// Whether a table is there.
     pub fn has(&self, table: &str) -> bool {
         self.columns.contains_key(table)

@@ -16,15 +16,18 @@ use queuebox_sql::{
         changes::Change,
         outbox::{KEY, LATER, PARENT_SEQUENCE, PENDING},
     },
-    takeover::{self, Script},
+    takeover::{
+        self, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
+        census::{self, Group, Scan},
+    },
 };
 use sqlx::{Row as _, SqliteConnection};
 
-use crate::{SqliteStore, classify, read};
+use crate::{SqliteStore, classify, read, row_reader::RowReader};
 
 const COLUMNS: &str = "
 SELECT lower(name), upper(type), \"notnull\" AND dflt_value IS NULL AND NOT (pk = 1 AND upper(type) = 'INTEGER'), dflt_value,
-       NOT \"notnull\"
+       NOT \"notnull\", upper(type) = 'INTEGER' AND pk = 1 AND sum(pk) OVER () = 1
   FROM pragma_table_xinfo(?1)";
 
 const NOW: &str = "strftime('%Y-%m-%dT%H:%M:%f000Z', 'now')";
@@ -59,6 +62,8 @@ pub(crate) struct Column {
     is_required: bool,
     default: Option<String>,
     is_nullable: bool,
+    /// It is the `INTEGER PRIMARY KEY`, which SQLite counts up.
+    is_rowid: bool,
 }
 
 /// The type of a column, by its name in the file.
@@ -68,13 +73,37 @@ pub(crate) fn type_of<'c>(columns: &'c [Column], name: &str) -> Option<&'c str> 
 
 /// Returns the template that adds a column to the table of an application. The trigger gives numbers and times their values.
 fn addition(takeover: &Takeover, column: &tables::Column) -> String {
-    let topic = takeover::topic_definition(takeover, column, "TEXT");
+    let constant = takeover::constant_definition(takeover, column, Dialect::Sqlite);
     let definition = match column.name {
         "sequence" => "INTEGER",
         time if TIMES.contains(&time) => "TEXT",
-        _ => topic.as_deref().unwrap_or(column.addition(Dialect::Sqlite)),
+        _ => constant.as_deref().unwrap_or(column.addition(Dialect::Sqlite)),
     };
     OUTBOX.addition_as(Dialect::Sqlite, column, definition)
+}
+
+/// Any other column may hold times, whatever its type.
+fn own_columns(outbox: &[Column]) -> OwnColumns<'_> {
+    let ordinal = |column: &Column| {
+        if column.is_rowid {
+            Ordinal::Counter
+        } else if column.type_name.contains("INT") {
+            Ordinal::Integer
+        } else {
+            Ordinal::Time
+        }
+    };
+    let columns = outbox.iter().map(|column| (column.name.as_str(), ordinal(column))).collect();
+    OwnColumns { columns, is_same: str::eq_ignore_ascii_case }
+}
+
+impl Scan for SqliteStore {
+    async fn scan(&self, sql: String) -> Result<Vec<Group>, Fault> {
+        let mut session = self.read(None).await?;
+        let rows = sqlx::query(queuebox_sql::statement(sql)).fetch_all(session.connection()).await;
+        session.commit().await?;
+        rows.map_err(|error| classify(&error))?.iter().map(|row| Group::read(&mut RowReader::at(row, 0))).collect()
+    }
 }
 
 impl SqliteStore {
@@ -87,16 +116,17 @@ impl SqliteStore {
         connection: &mut SqliteConnection,
         table: &str,
     ) -> Result<Vec<Column>, sqlx::Error> {
-        let rows: Vec<(String, String, bool, Option<String>, bool)> =
+        let rows: Vec<(String, String, bool, Option<String>, bool, bool)> =
             sqlx::query_as(COLUMNS).bind(table).fetch_all(connection).await?;
         Ok(rows
             .into_iter()
-            .map(|(name, type_name, is_required, default, is_nullable)| Column {
+            .map(|(name, type_name, is_required, default, is_nullable, is_rowid)| Column {
                 name,
                 type_name,
                 is_required,
                 default,
                 is_nullable,
+                is_rowid,
             })
             .collect())
     }
@@ -127,11 +157,6 @@ impl SqliteStore {
 
     fn column<'a>(&self, outbox: &'a [Column], column: &str) -> Option<&'a Column> {
         outbox.iter().find(|own| own.name.eq_ignore_ascii_case(self.names().outbox_column(column)))
-    }
-
-    /// The application's own id, where that is not QueueBox's.
-    pub(crate) fn row_id<'a>(&self, outbox: &'a [Column]) -> Option<&'a Column> {
-        outbox.iter().find(|column| column.name == takeover::ROW_ID && takeover::has_own_id(self.names()))
     }
 
     /// Any column takes any value, but one that is declared as an integer hardly has UUIDs.
@@ -198,20 +223,17 @@ impl SqliteStore {
         self.demand_types(&outbox)?;
         let changes = self.required_changes(&actual);
         let statements = |change: &Change| self.statements(*change);
-        let mut script = Script::default();
         if self.is_in_use(&outbox) {
             session.commit().await?;
-            script.section("What the tables lack. Their rows stay as they are.", changes.iter().flat_map(statements));
-            return Ok(script.text());
+            return census::complete(self, self.names(), takeover, changes.iter().flat_map(statements).collect()).await;
         }
         let wrong = self.unusable_columns(session.connection(), &outbox, takeover).await.map_err(failed)?;
         session.commit().await?;
         if !wrong.is_empty() {
             return Err(refuse(wrong.join("\n")));
         }
-        let exists = |name: &str| outbox.iter().any(|column| column.name.eq_ignore_ascii_case(name));
-        let counts_up = self.row_id(&outbox).is_some_and(|id| id.type_name.contains("INT"));
-        let order = takeover::order(takeover, self.names(), exists, counts_up).map_err(refuse)?;
+        let own = own_columns(&outbox);
+        let order = own.order(self.names(), takeover.order_by.as_deref()).map_err(refuse)?;
         let render = |templates: Vec<String>| templates.into_iter().map(|sql| self.names().render(&sql, &[]));
         let lacking = OUTBOX.columns.iter().filter(|column| column.role == Role::Required && !has(column.name));
         let columns: Vec<String> = lacking.chain([&PARENT_SEQUENCE]).map(|column| addition(takeover, column)).collect();
@@ -232,9 +254,19 @@ impl SqliteStore {
             self.names().outbox()
         );
 
+        let created_at = own.creation_time(self.names());
+        let mut script = census::begin(self, self.names(), takeover, has("state"), created_at).await?;
+        script.note(
+            "the script rewrites each row, because SQLite cannot change a default; inserts wait until it has ended",
+        );
+        script.check_order(self.names(), takeover, has);
         script.check_key_header(self, takeover).await;
-        script.section("Inserts wait until this has ended.", ["BEGIN IMMEDIATE".to_owned()]);
+        script.section(
+            "Run this so that it ends at the first error, as with sqlite3 -bail. It has then changed nothing.",
+            [format!("PRAGMA busy_timeout = {}", LOCK_TIMEOUT_SECONDS * 1_000), "BEGIN IMMEDIATE".to_owned()],
+        );
         script.section("The columns that QueueBox needs.", render(columns));
+        script.mark_published(self.names(), takeover, |sql| sql);
         script.numbering(&order, render(vec![numbering]));
         script.section("Ids and times, for old rows and for new ones.", render(vec![fill, trigger]));
         let new_keys = format!(
@@ -242,7 +274,6 @@ impl SqliteStore {
             self.names().outbox()
         );
         script.keys(takeover, &[KEY_FROM_HEADER, &new_keys], |sql| self.names().render(sql, &[]));
-        script.marking(self.names(), takeover, |sql| sql);
         script.section(
             "Indexes.",
             self.index_statements(OUTBOX.indexes.iter().map(|index| Change::AddIndex(&OUTBOX, index))),
@@ -253,12 +284,7 @@ impl SqliteStore {
         script.section("", ["COMMIT".to_owned()]);
         let required =
             outbox.iter().filter(|column| column.is_required && !takeover::is_filled(self.names(), &column.name));
-        script.unsent_columns(
-            self.names(),
-            &self.find_optional(&outbox, &[]).unwrap_or_default(),
-            outbox.iter().map(|column| column.name.as_str()),
-            str::eq_ignore_ascii_case,
-        );
+        script.unsent_columns(self.names(), &self.find_optional(&outbox, &[]).unwrap_or_default(), &own);
         script.required_columns(&required.map(|column| column.name.clone()).collect::<Vec<_>>());
         Ok(script.text())
     }

@@ -9,13 +9,14 @@ use queuebox_sql::{
     schema::Tables,
 };
 
+use super::takeover::UNFINISHED;
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
 
 /// Columns of the tables that there are: table, column, collation, type, length of a text, default, whether it allows NULL,
-/// what else there is to say.
+/// what else there is to say, comment.
 const COLUMNS: &str = "
 SELECT c.table_name, c.column_name, c.collation_name, c.column_type, CAST(c.character_maximum_length AS SIGNED),
-       NULLIF(c.column_default, 'NULL'), c.is_nullable = 'YES', c.extra
+       NULLIF(c.column_default, 'NULL'), c.is_nullable = 'YES', c.extra, c.column_comment
   FROM information_schema.columns c WHERE c.table_schema = DATABASE() AND c.table_name IN (?, ?, ?, ?, ?, ?, ?)";
 
 /// Columns of the indexes that there are: table, index, column, whether it is unique over whole values, whether it is the first.
@@ -77,11 +78,13 @@ impl Column {
 /// The tables as the database has them. Columns are in lower case: their names differ in no other way.
 #[derive(Debug, Default)]
 pub(crate) struct ActualSchema {
-    tables: Tables<Column>,
+    pub(super) tables: Tables<Column>,
     /// The first column of each index of the outbox, by its name.
     pub first_columns: BTreeMap<String, String>,
     /// The outbox has partitions.
     pub is_partitioned: bool,
+    /// The columns that the script of a takeover adds, with spaces between them, if that script has not ended.
+    pub(super) unfinished_takeover: Option<String>,
 }
 
 impl Deref for ActualSchema {
@@ -142,9 +145,11 @@ impl MysqlStore {
                 counts_up: extra.contains("auto_increment"),
                 is_generated: extra.contains(" GENERATED"),
             };
-            if let Some(table) = table_of(&table) {
-                actual.tables.add_column(table, &name, column);
+            let Some(table) = table_of(&table) else { continue };
+            if table == "outbox" && name == UNFINISHED {
+                actual.unfinished_takeover = Some(cells.text()?.unwrap_or_default());
             }
+            actual.tables.add_column(table, &name, column);
         }
         for row in &self.db.rows(&INDEXES.into(), args()).await? {
             let mut cells = RowReader::of(row);
@@ -174,7 +179,16 @@ impl MysqlStore {
         rows.iter().map(|row| applied(&mut RowReader::of(row)).map(Some)).collect()
     }
 
+    /// Refuses tables that are not QueueBox's, or not yet.
     pub(super) fn refuse_foreign(&self, actual: &ActualSchema) -> Result<(), Error> {
+        if actual.unfinished_takeover.is_some() {
+            let detail = format!(
+                "the takeover of table {:?} is half done, because its script did not end; run \"queuebox takeover\" again, \
+                 and then the script that it prints",
+                self.names.outbox()
+            );
+            return Err(Error::Misconfigured { code: FaultCode::Other("takeover"), detail });
+        }
         Ok(actual.refuse_foreign(&self.names, "", "database", "mysql.database")?)
     }
 

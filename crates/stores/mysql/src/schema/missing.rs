@@ -104,7 +104,7 @@ impl MysqlStore {
 /// Returns the template that makes a required change, unless the database can do without the change.
 fn statement(actual: &ActualSchema, change: Change) -> Option<String> {
     match change {
-        Change::CreateTable(table) => Some(creation(table)),
+        Change::CreateTable(table) => Some(creation(table, CATALOG.base())),
         Change::AddColumn(table, column) => Some(addition(table, column)),
         Change::AddUnique(table, unique) => unique_index(actual, table, unique),
         // The indexes of a table are added in one statement, which `indexes.rs` prints.
@@ -112,11 +112,11 @@ fn statement(actual: &ActualSchema, change: Change) -> Option<String> {
     }
 }
 
-/// Returns the template that creates a table of the base version.
-fn creation(table: &Table) -> String {
+/// Returns the template that creates a table as it is at `version`.
+pub(super) fn creation(table: &Table, version: u32) -> String {
     // MySQL allows the name of a CHECK once in a database, and makes one from the name of the table if there is none.
     let may_be_taken = |name: &str| table.holds_messages() && name.starts_with("ck_");
-    table.creation(Dialect::Mysql, CATALOG.base(), |name| (!may_be_taken(name)).then(|| name.to_owned()))
+    table.creation(Dialect::Mysql, version, |name| (!may_be_taken(name)).then(|| name.to_owned()))
 }
 
 /// Returns the template that adds a column.

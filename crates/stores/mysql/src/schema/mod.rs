@@ -197,7 +197,7 @@ impl Schema for MysqlStore {
     }
 
     async fn takeover(&self, takeover: &queuebox_core::ports::schema::Takeover) -> Result<String, Fault> {
-        Ok(self.takeover_script(takeover).await?)
+        self.takeover_script(takeover).await
     }
 
     async fn published_tables(&self, search: Search) -> Result<Vec<PublishedTable>, Fault> {

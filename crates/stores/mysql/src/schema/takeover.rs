@@ -1,18 +1,26 @@
 //! The script of `queuebox takeover`.
 //!
-//! No transaction can hold it, so the table is locked until each row has its number and state.
+//! No transaction can hold it. So its first change of the outbox also adds the column [`UNFINISHED`], whose comment lists all
+//! new columns, and its last statement drops that column. Workers refuse a table that has it, and the next script begins by
+//! dropping what it lists.
 
-use queuebox_core::{FaultCode, ports::schema::Takeover};
+use queuebox_core::{Fault, ports::schema::Takeover};
 use queuebox_sql::{
     Dialect,
     columns::ATTRIBUTES,
     constraints, optional,
-    tables::{Column, OUTBOX, Role, changes::Change},
-    takeover::{self, Script},
+    tables::{Column, OUTBOX, Role, changes::Change, outbox::UNIQUE_ID},
+    takeover::{
+        self, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
+        census::{self, Group, Scan},
+    },
 };
 
-use super::{CATALOG, actual::ActualSchema};
-use crate::{MysqlStore, db::Args, error::Error};
+use super::{CATALOG, actual::ActualSchema, missing};
+use crate::{MysqlStore, db::Args, row_reader::RowReader};
+
+/// The column that marks an outbox whose script has not ended. It is virtual, so dropping it writes nothing.
+pub(super) const UNFINISHED: &str = "queuebox_takeover";
 
 /// Whether one of some rows has an id that QueueBox cannot use.
 const OTHER_IDS: &str = "
@@ -26,97 +34,158 @@ const KEY_FROM_HEADER: &str = r#"CASE WHEN NOT JSON_VALID({o.headers}) THEN NULL
     WHEN JSON_TYPE(JSON_EXTRACT({o.headers}, '$."{header}"')) <> 'NULL'
     THEN LEFT(JSON_UNQUOTE(JSON_EXTRACT({o.headers}, '$."{header}"')), 255) END"#;
 
+/// Returns the templates that number the waiting rows. The server numbers the others while it copies the table.
+fn numbering(order: &[String]) -> Vec<String> {
+    let quoted: Vec<String> = order.iter().map(|name| format!("`{name}`")).collect();
+    let by = if order.is_empty() { String::new() } else { format!(" ORDER BY {}", quoted.join(", ")) };
+    vec![
+        "SET @place = 0".to_owned(),
+        format!("UPDATE {{outbox}} SET {{o.sequence}} = (@place := @place + 1) WHERE {{o.state}} <> 'sent'{by}"),
+        "ALTER TABLE {outbox} MODIFY {o.sequence} BIGINT NOT NULL AUTO_INCREMENT, ADD INDEX ({o.sequence})".to_owned(),
+    ]
+}
+
+fn refuse(detail: String) -> Fault {
+    Fault::misconfigured("takeover", detail)
+}
+
+/// A column that counts up must be `sequence`, so none is left to order the rows.
+fn own_columns(actual: &ActualSchema) -> OwnColumns<'_> {
+    let ordinal = |base_type: &str| match base_type {
+        "datetime" | "timestamp" => Ordinal::Time,
+        integer if integer.ends_with("int") => Ordinal::Integer,
+        _ => Ordinal::Other,
+    };
+    let columns = actual.outbox_columns().map(|(name, column)| (name, ordinal(column.base_type()))).collect();
+    OwnColumns { columns, is_same: str::eq_ignore_ascii_case }
+}
+
+impl Scan for MysqlStore {
+    async fn scan(&self, sql: String) -> Result<Vec<Group>, Fault> {
+        let mut conn = self.db.conn().await?;
+        conn.lift_limits().await?;
+        conn.batch(&format!(
+            "SET SESSION lock_wait_timeout = {LOCK_TIMEOUT_SECONDS} /*!80000 , max_execution_time = 0 */"
+        ))
+        .await?;
+        let rows = conn.rows_once(&sql, Args::new()).await?;
+        rows.iter().map(|row| Ok(Group::read(&mut RowReader::of(row))?)).collect()
+    }
+}
+
 impl MysqlStore {
-    pub(super) async fn takeover_script(&self, takeover: &Takeover) -> Result<String, Error> {
+    pub(super) async fn takeover_script(&self, takeover: &Takeover) -> Result<String, Fault> {
         self.prepare().await?;
-        let actual = self.read_schema().await?;
+        let mut actual = self.read_schema().await?;
+        let undoing = self.undo_unfinished(&mut actual);
         let has = |column: &str| actual.has_column(&self.names, "outbox", column);
-        let refuse = |detail| Error::Misconfigured { code: FaultCode::Other("takeover"), detail };
         takeover::demand_message(takeover, &self.names, actual.has("outbox"), has).map_err(refuse)?;
         actual.refuse_foreign_inbox(&self.names)?;
         actual.demand_types(&self.names)?;
         let render = |templates: Vec<String>| self.rendered(&templates);
-        let is_in_use = takeover::is_in_use(has);
-        let mut new_columns = Vec::new();
-        let mut others = Vec::new();
         let mut changes = self.required_changes(&actual);
-        if !is_in_use {
-            changes.extend(optional::additions(&actual, &self.names));
+        // The index of ids is added together with the other indexes.
+        changes.retain(|change| !matches!(change, Change::AddUnique(table, _) if **table == OUTBOX));
+        let mut indexes = Vec::from_iter(self.missing_outbox_indexes(&actual));
+        if !has("dead_created_at") {
+            indexes.extend(self.later_indexes(&OUTBOX));
         }
-        let is_plain = |column: &Column| matches!(column.role, Role::Required | Role::Optional(_));
+        if takeover::is_in_use(has) {
+            let missing = render([self.script(&actual, &changes), indexes].concat());
+            return census::complete(self, &self.names, takeover, missing).await;
+        }
+        self.demand_usable(&actual, takeover).await?;
+        let own = own_columns(&actual);
+        let order = own.order(&self.names, takeover.order_by.as_deref()).map_err(refuse)?;
+        // A new table is created with its optional columns.
+        changes.extend(optional::additions(&actual, &self.names).into_iter().filter(|it| actual.has(it.table().key)));
+        let mut new_columns = Vec::new();
+        let mut helpers = Vec::new();
+        let mut other_tables = Vec::new();
         for change in changes {
             match change {
-                // These columns are added while the table is locked.
-                Change::AddColumn(table, column) if *table == OUTBOX && is_plain(column) && !is_in_use => {
-                    new_columns.push(column);
-                }
-                // The index of ids is added together with the other indexes.
-                Change::AddUnique(table, _) if *table == OUTBOX => {}
-                _ => others.push(change),
+                // Each table takes one statement, so that a script that stops leaves none half made.
+                Change::CreateTable(table) => other_tables.push(missing::creation(table, CATALOG.newest())),
+                Change::AddColumn(table, column) if *table == OUTBOX => match column.role {
+                    Role::Helper { .. } => helpers.extend(self.script(&actual, &[change])),
+                    _ => new_columns.push(column),
+                },
+                _ => other_tables.extend(self.script(&actual, &[change])),
             }
         }
-        let mut rest = self.script(&actual, &others);
-        rest.extend(self.missing_outbox_indexes(&actual));
-        if !has("dead_created_at") {
-            rest.extend(self.later_indexes(&OUTBOX));
+
+        let created_at = own.creation_time(&self.names);
+        let mut script = census::begin(self, &self.names, takeover, has("state"), created_at).await?;
+        script.note("the script rewrites the table; inserts wait until it unlocks the table");
+        script.check_order(&self.names, takeover, has);
+        script.hazard(self.local_times(&self.local_columns(&actual)).await?);
+        script.check_key_header(self, takeover).await;
+        script.section(
+            "Run this in one session that ends at the first error, as a user who may change the table.\n\
+             If it stops, print it again.",
+            [format!("SET SESSION lock_wait_timeout = {LOCK_TIMEOUT_SECONDS}")],
+        );
+        script.section("The other tables of QueueBox.", render(other_tables));
+        script.section("", render(vec!["LOCK TABLES {outbox} WRITE".to_owned()]));
+        script.section("Drop what an earlier script has added, which did not end.", render(Vec::from_iter(undoing)));
+        script.section(
+            "The columns that QueueBox needs.",
+            render(vec![self.add_columns(&actual, takeover, &new_columns)]),
+        );
+        if has("state") {
+            script.mark_published(&self.names, takeover, |sql| sql);
+        } else {
+            script.mark_waiting(&self.names, takeover);
         }
-        let mut script = Script::default();
-        if is_in_use {
-            script.section("What the tables lack. Their rows stay as they are.", render(rest));
-            return Ok(script.text());
+        if !has("sequence") {
+            script.numbering(&order, render(numbering(&order)));
         }
+        script.section("Ids and defaults.", render(self.defaults(&actual)));
+        let new_keys = format!("ALTER TABLE {{outbox}} ALTER COLUMN {{o.key}} SET DEFAULT ({KEY_FROM_HEADER})");
+        let old_keys = format!("UPDATE {{outbox}} SET {{o.key}} = {KEY_FROM_HEADER} WHERE {{o.state}} <> 'sent'");
+        script.keys(takeover, &[&new_keys, &old_keys], |sql| self.names.render(sql, &[]));
+        script.section("", ["UNLOCK TABLES".to_owned()]);
+        script.section("Indexes.", render([helpers, indexes].concat()));
+        let finish = format!("ALTER TABLE {{outbox}} DROP COLUMN {UNFINISHED}");
+        script.section("Workers accept the table from here on.", render(vec![finish]));
+        let required = actual.outbox_columns().filter(|(name, column)| {
+            let is_filled = column.has_default || column.counts_up || column.is_generated;
+            !column.is_nullable && !is_filled && !takeover::is_filled(&self.names, name)
+        });
+        script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
+        script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
+        Ok(script.text())
+    }
+
+    /// Takes what an unfinished script has added out of `actual`, and returns the template that drops it from the table.
+    fn undo_unfinished(&self, actual: &mut ActualSchema) -> Option<String> {
+        let added = actual.unfinished_takeover.take()?;
+        let mut drops = Vec::new();
+        for index in OUTBOX.indexes.iter().map(|index| index.name).chain([UNIQUE_ID.name]) {
+            if actual.tables.remove_index("outbox", index) {
+                drops.push(format!("DROP INDEX {index}"));
+            }
+        }
+        for column in added.split(' ').chain([UNFINISHED]) {
+            if actual.tables.remove_column("outbox", column) {
+                drops.push(format!("DROP COLUMN {}", self.names.quoted(column)));
+            }
+        }
+        Some(format!("ALTER TABLE {{outbox}}\n    {}", drops.join(",\n    ")))
+    }
+
+    /// Refuses a table in which workers could not keep their records.
+    async fn demand_usable(&self, actual: &ActualSchema, takeover: &Takeover) -> Result<(), Fault> {
         let other_ids = self.names.render(OTHER_IDS, &[]);
-        let has_other_ids = has("id") && !self.db.rows_once(&other_ids, Args::new()).await?.is_empty();
-        self.demand_own_bookkeeping(&actual, has_other_ids).map_err(refuse)?;
+        let has_other_ids = actual.has_column(&self.names, "outbox", "id")
+            && !self.db.rows_once(&other_ids, Args::new()).await?.is_empty();
+        self.demand_own_bookkeeping(actual, has_other_ids).map_err(refuse)?;
         let mut definitions = Vec::new();
         for table in constraints::adopted(|column| actual.has_column(&self.names, "inbox", column)) {
             let show = self.names.render(&format!("SHOW CREATE TABLE {{{table}}}"), &[]);
             definitions.push((*table, self.shown(&show, 1).await.unwrap_or_default()));
         }
-        actual.adaptations(&self.names).demand_room(takeover, &self.names, &definitions).map_err(refuse)?;
-        let exists = |name: &str| actual.outbox_columns().any(|(own, _)| own.eq_ignore_ascii_case(name));
-        let counts_up = actual.row_id(&self.names).is_some_and(|id| id.base_type().ends_with("int"));
-        let order = takeover::order(takeover, &self.names, exists, counts_up).map_err(refuse)?;
-
-        script.hazard(self.local_times(&self.local_columns(&actual)).await?);
-        script.check_key_header(self, takeover).await;
-        let begin = "Run this in one session, as a user who may change the table. Inserts wait until it is unlocked.";
-        script.section(begin, render(vec!["LOCK TABLES {outbox} WRITE".to_owned()]));
-        script.section(
-            "The columns that QueueBox needs.",
-            render(vec![self.add_columns(&actual, takeover, &new_columns)]),
-        );
-        if !has("sequence") {
-            let quoted: Vec<String> = order.iter().map(|name| format!("`{name}`")).collect();
-            let by = if order.is_empty() { String::new() } else { format!(" ORDER BY {}", quoted.join(", ")) };
-            let statements = vec![
-                "SET @place = 0".to_owned(),
-                format!("UPDATE {{outbox}} SET {{o.sequence}} = (@place := @place + 1){by}"),
-                "ALTER TABLE {outbox} MODIFY {o.sequence} BIGINT NOT NULL AUTO_INCREMENT, ADD INDEX ({o.sequence})"
-                    .to_owned(),
-            ];
-            script.numbering(&order, render(statements));
-        }
-        script.section("Ids and defaults.", render(self.defaults(&actual)));
-        let new_keys = format!("ALTER TABLE {{outbox}} ALTER COLUMN {{o.key}} SET DEFAULT ({KEY_FROM_HEADER})");
-        let old_keys = format!("UPDATE {{outbox}} SET {{o.key}} = {KEY_FROM_HEADER}");
-        script.keys(takeover, &[&new_keys, &old_keys], |sql| self.names.render(sql, &[]));
-        script.marking(&self.names, takeover, |sql| sql);
-        script.section("", ["UNLOCK TABLES".to_owned()]);
-        script.section("The other tables of QueueBox, and indexes.", render(rest));
-        let required = actual.outbox_columns().filter(|(name, column)| {
-            let is_filled = column.has_default || column.counts_up || column.is_generated;
-            !column.is_nullable && !is_filled && !takeover::is_filled(&self.names, name)
-        });
-        let optional = self.find_optional(&actual).unwrap_or_default();
-        script.unsent_columns(
-            &self.names,
-            &optional,
-            actual.outbox_columns().map(|(name, _)| name),
-            str::eq_ignore_ascii_case,
-        );
-        script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
-        Ok(script.text())
+        actual.adaptations(&self.names).demand_room(takeover, &self.names, &definitions).map_err(refuse)
     }
 
     /// Columns of the application whose type would do, but not their values.
@@ -157,25 +226,37 @@ impl MysqlStore {
         if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
     }
 
-    /// Returns one template that adds `columns` to the table of an application.
-    fn add_columns(&self, actual: &ActualSchema, takeover: &Takeover, columns: &[&Column]) -> String {
+    /// Returns one template that adds `columns` and [`UNFINISHED`] to the table of an application.
+    fn add_columns(&self, actual: &ActualSchema, takeover: &Takeover, columns: &[&'static Column]) -> String {
         let addition = |column: &&Column| {
-            let topic = takeover::topic_definition(takeover, column, "VARCHAR(255) CHARACTER SET utf8mb4");
-            let definition = topic.unwrap_or_else(|| self.definition_for_takeover(actual, column));
-            format!("ADD COLUMN {} {definition}", OUTBOX.reference(column))
+            format!(
+                "ADD COLUMN {} {}",
+                OUTBOX.reference(column),
+                self.definition_for_takeover(actual, takeover, column)
+            )
         };
-        let additions: Vec<String> = columns.iter().map(addition).collect();
+        let mut additions: Vec<String> = columns.iter().map(addition).collect();
+        let is_new_helper = |column: &&Column| {
+            matches!(column.role, Role::Helper { .. }) && !actual.has_column(&self.names, "outbox", column.name)
+        };
+        let helpers = OUTBOX.columns_at(Dialect::Mysql, CATALOG.newest()).filter(is_new_helper);
+        let added: Vec<&str> =
+            columns.iter().copied().chain(helpers).map(|it| self.names.column("outbox", it.name)).collect();
+        additions.push(format!("ADD COLUMN {UNFINISHED} INT AS (NULL) VIRTUAL COMMENT '{}'", added.join(" ")));
         format!("ALTER TABLE {{outbox}}\n    {}", additions.join(",\n    "))
     }
 
     /// Returns the definition of a column in a table that has rows, and whose collation may not be binary.
-    fn definition_for_takeover(&self, actual: &ActualSchema, column: &Column) -> String {
-        let usual = column.addition(Dialect::Mysql);
+    fn definition_for_takeover(&self, actual: &ActualSchema, takeover: &Takeover, column: &Column) -> String {
+        let usual = takeover::constant_definition(takeover, column, Dialect::Mysql)
+            .unwrap_or_else(|| column.addition(Dialect::Mysql).to_owned());
         let id_collation = actual.column(&self.names, "outbox", "id").and_then(|id| id.collation.as_deref());
         match (column.name, id_collation) {
             // Id and sequence get their values later. With a binary log, the server refuses to add a column with `DEFAULT (UUID())`.
             ("id", _) => ID.to_owned(),
             ("sequence", _) => "BIGINT".to_owned(),
+            // Old rows begin as sent, so that only the waiting ones are updated.
+            ("state", _) => usual.replace("'pending'", "'sent'"),
             // The index of this column is searched for ids.
             ("parent_id", Some(collation)) => format!("CHAR(36) COLLATE {collation}"),
             // QueueBox's own table has this collation as its default.
@@ -183,7 +264,7 @@ impl MysqlStore {
                 let binary = if self.tables.get().layout.is_mariadb { "utf8mb4_nopad_bin" } else { "utf8mb4_0900_bin" };
                 format!("{usual} COLLATE {binary}")
             }
-            _ => usual.to_owned(),
+            _ => usual,
         }
     }
 
@@ -200,7 +281,7 @@ impl MysqlStore {
                 statements.push(format!("ALTER TABLE {{outbox}} ALTER COLUMN {{o.{name}}} SET DEFAULT {default}"));
             }
             if column.is_nullable {
-                statements.push(format!("UPDATE {{outbox}} SET {{o.{name}}} = {default} WHERE {{o.{name}}} IS NULL"));
+                statements.push(takeover::fill_nulls(name, default));
             }
         }
         if actual

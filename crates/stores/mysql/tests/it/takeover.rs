@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use queuebox_conformance::store::{
     StoreHarness, World,
-    takeover::{Case, is_taken_over, script},
+    takeover::{self, Case, Interruption, is_taken_over, script},
 };
 use queuebox_mysql::MysqlStore;
 use queuebox_testkit::MySql;
@@ -70,9 +70,34 @@ async fn what_cannot_work_is_refused_by_name_with_the_way_out(server: MySql) {
     }
 }
 
+async fn a_stopped_script_is_printed_again(server: MySql) {
+    let case = Interruption {
+        table: "CREATE TABLE events (n INT PRIMARY KEY, payload JSON, headers JSON, done INT, created_at DATETIME)",
+        abort: "UNLOCK TABLES",
+        catalog: "SELECT CAST(CONCAT_WS(' ', table_name, column_name, column_type, column_default, extra) AS CHAR)
+                    FROM information_schema.columns WHERE table_schema = DATABASE()
+                  UNION SELECT CAST(CONCAT_WS(' ', table_name, index_name, seq_in_index, column_name, non_unique) AS CHAR)
+                    FROM information_schema.statistics WHERE table_schema = DATABASE() ORDER BY 1",
+    };
+    let w = world(server, "(n INT)", &[("topic", "topic"), ("key", "key")]).await;
+    takeover::a_stopped_script_is_printed_again(&w, case).await;
+}
+
+async fn published_rows_are_not_updated(server: MySql) {
+    let table = "(id CHAR(36) PRIMARY KEY, kind TEXT, entity TEXT, payload JSON, done INT, attempt INT,
+                  touched DATETIME NULL ON UPDATE CURRENT_TIMESTAMP)";
+    let w = world(server, table, &[]).await;
+    w.h.execute("INSERT INTO events (id, done) VALUES (UUID(), 1), (UUID(), 0), (UUID(), NULL)").await;
+    w.h.execute(&script(&w, None).await.unwrap()).await;
+    let rows = w.h.query("SELECT CONCAT(state, IF(touched IS NULL, '', ' updated')) FROM events ORDER BY done").await;
+    assert_eq!(rows.concat(), ["pending updated", "pending updated", "sent"].map(|text| Some(text.to_owned())));
+}
+
 on_both!(
     shared: a_text_id_and_a_collation_that_ignores_case,
     an_auto_increment_id_and_an_integer_key,
     a_partitioned_table,
+    a_stopped_script_is_printed_again,
+    published_rows_are_not_updated,
     what_cannot_work_is_refused_by_name_with_the_way_out,
 );

@@ -13,7 +13,7 @@ use queuebox_sql::{
 use super::{
     CATALOG,
     actual::{ActualSchema, Column},
-    indexes, triggers,
+    indexes, takeover, triggers,
 };
 use crate::{PostgresStore, error::Error};
 
@@ -39,6 +39,16 @@ fn creates_table(change: &Change) -> bool {
     matches!(change, Change::CreateTable(_))
 }
 
+/// A new column `sequence` numbers the rows as they are stored. This writes those that `order` puts elsewhere.
+fn numbering(order: &[String]) -> String {
+    format!(
+        "UPDATE {{outbox}} o SET {{o.sequence}} = n.place FROM (SELECT {{o.sequence}} AS stored, \
+         row_number() OVER (ORDER BY {}{{o.sequence}}) AS place FROM {{outbox}}) n \
+         WHERE o.{{o.sequence}} = n.stored AND n.stored <> n.place",
+        takeover::sorted_by(order)
+    )
+}
+
 impl PostgresStore {
     /// Returns the version of the tables, or an error if this release cannot work on them.
     pub(crate) async fn verify(&self, actual: &ActualSchema) -> Result<u32, Error> {
@@ -55,13 +65,12 @@ impl PostgresStore {
         let place = format!("schema {:?}", self.schema_of(actual));
         actual.demand_tables(&self.names, &place)?;
         let changes = self.required_changes(actual)?;
-        let has_creation_times = actual.has_column(&self.names, "outbox", "created_at");
+        let order = takeover::own_columns(actual).order(&self.names, None).unwrap_or_default();
         let mut statements = Vec::new();
         for change in &changes {
             statements.extend(match *change {
-                Change::AddColumn(_, column) if column.name == "sequence" && has_creation_times => {
-                    let numbering = super::takeover::numbering(&["{o.created_at}".to_owned()]);
-                    self.sequence_column(actual, column, &format!("; {numbering}"))
+                Change::AddColumn(_, column) if column.name == "sequence" && !order.is_empty() => {
+                    self.sequence_column(actual, column, &format!("; {}", numbering(&order)))
                 }
                 _ => self.statements(actual, *change),
             });
@@ -164,13 +173,19 @@ impl PostgresStore {
         if !actual.is_partitioned("outbox") {
             return vec![OUTBOX.addition(Dialect::Postgres, column) + then];
         }
+        let addition =
+            |next: &str| OUTBOX.addition_as(Dialect::Postgres, column, &format!("BIGINT NOT NULL DEFAULT {next}"));
+        self.with_shared_counter(|next| addition(next) + then)
+    }
+
+    /// Returns the templates that give partitions one counter. `attach` makes its argument the default of `sequence`.
+    pub(super) fn with_shared_counter(&self, attach: impl Fn(&str) -> String) -> Vec<String> {
         // Before PostgreSQL 17, partitions share no identity column. Without the grant, the inserts of applications would fail.
         let counter = format!("{{schema}}\"{:.50}_sequence_seq\"", self.names.outbox());
-        let definition = format!("BIGINT NOT NULL DEFAULT nextval('{counter}')");
         vec![
             format!("CREATE SEQUENCE {counter} AS BIGINT CACHE 1"),
             format!("GRANT USAGE ON SEQUENCE {counter} TO PUBLIC"),
-            OUTBOX.addition_as(Dialect::Postgres, column, &definition) + then,
+            attach(&format!("nextval('{counter}')")),
             format!("ALTER SEQUENCE {counter} OWNED BY {{outbox}}.{{o.sequence}}"),
         ]
     }

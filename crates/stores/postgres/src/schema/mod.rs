@@ -204,7 +204,7 @@ impl Schema for PostgresStore {
     }
 
     async fn takeover(&self, takeover: &queuebox_core::ports::schema::Takeover) -> Result<String, Fault> {
-        Ok(self.takeover_script(takeover).await?)
+        self.takeover_script(takeover).await
     }
 
     async fn published_tables(&self, search: Search) -> Result<Vec<PublishedTable>, Fault> {

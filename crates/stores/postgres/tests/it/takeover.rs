@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use queuebox_conformance::store::{
     StoreHarness, World,
-    takeover::{Case, is_taken_over, script},
+    takeover::{self, Case, Interruption, is_taken_over, script},
 };
 use queuebox_core::{
     Uuid,
@@ -174,4 +174,83 @@ async fn doctor_names_the_index_that_a_statement_lacks() {
         let finding = plans().await;
         assert!(finding.detail.contains("new messages (no index on outbox.sequence)"), "{finding:?}");
     }
+}
+
+#[tokio::test]
+async fn a_stopped_script_is_printed_again() {
+    let case = Interruption {
+        table: "CREATE TABLE events (n int PRIMARY KEY, payload jsonb, headers jsonb, done int, created_at timestamptz)",
+        abort: "ROLLBACK",
+        catalog: "SELECT concat_ws(' ', table_name, column_name, data_type, column_default, is_identity)
+                    FROM information_schema.columns WHERE table_schema = 'public'
+                  UNION SELECT indexdef FROM pg_indexes WHERE schemaname = 'public'
+                  UNION SELECT pg_get_triggerdef(oid) FROM pg_trigger ORDER BY 1",
+    };
+    takeover::a_stopped_script_is_printed_again(&world("", &[("topic", "topic"), ("key", "key")]).await, case).await;
+}
+
+#[tokio::test]
+async fn published_rows_are_not_written_and_a_rewrite_is_announced() {
+    for (id, is_rewritten) in [(UUID, false), ("n int", true)] {
+        let table = format!("CREATE TABLE events ({id}, kind text, entity text, payload jsonb, done int, attempt int)");
+        let rows = "INSERT INTO events (payload, done) VALUES ('0', 1), ('1', 0), ('2', NULL)";
+        let guard = "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''written''; END';
+                     CREATE TRIGGER guard BEFORE UPDATE ON events FOR EACH ROW WHEN (OLD.done = 1) EXECUTE FUNCTION refuse()";
+        let w = world(&format!("{table}; {rows}; {guard}"), &[]).await;
+        let file = async || w.h.column_of("SELECT pg_relation_filenode('events')::text").await;
+        let before = file().await;
+        let script = script(&w, None).await.unwrap();
+        w.h.execute(&script).await;
+        assert_eq!(file().await != before, is_rewritten);
+        assert_eq!(script.contains("the script rewrites the table"), is_rewritten, "{script}");
+        assert_eq!(
+            w.h.column_of("SELECT state::text FROM events ORDER BY payload").await,
+            ["sent", "pending", "pending"]
+        );
+    }
+}
+
+/// `now()` is the start of a transaction, so the later insert can have the earlier time.
+#[tokio::test]
+async fn a_column_that_counts_up_wins_over_a_time() {
+    for counter in ["bigserial", "int GENERATED ALWAYS AS IDENTITY"] {
+        let columns =
+            format!("{UUID}, place {counter}, kind text, entity text, payload jsonb, done int, created_at timestamptz");
+        let rows = "INSERT INTO events (payload, created_at) VALUES ('1', '2025-02-01'), ('2', '2025-01-01');
+                    UPDATE events SET done = 0 WHERE payload = '1'";
+        let table = format!("DROP TABLE IF EXISTS events; CREATE TABLE events ({columns}); {rows}");
+        let w = world(&table, &[]).await;
+        let order = async || w.h.column_of("SELECT payload::text FROM events ORDER BY sequence").await;
+        w.h.execute(w.store.check().await.unwrap_err().detail.split_once('\n').unwrap().1).await;
+        assert_eq!(order().await, ["1", "2"], "by the statements of a refused start");
+        for (order_by, expected) in [(None, ["1", "2"]), (Some("created_at"), ["2", "1"])] {
+            w.h.execute(&table).await;
+            w.h.execute(&script(&w, order_by).await.unwrap()).await;
+            assert_eq!(order().await, expected);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_published_table_without_a_primary_key_can_be_updated() {
+    let partitions = "PARTITION BY LIST (done); CREATE TABLE rest PARTITION OF events DEFAULT";
+    for layout in ["", partitions] {
+        let table = format!("CREATE TABLE events (id uuid, kind text, entity text, payload jsonb, done int) {layout}");
+        let rows = "INSERT INTO events VALUES (gen_random_uuid(), 't', 'k', '1', 0)";
+        let w = world(&format!("{table}; {rows}; CREATE PUBLICATION debezium FOR ALL TABLES"), &[]).await;
+        w.h.execute(&script(&w, None).await.unwrap()).await;
+        assert_eq!(w.h.execute("DELETE FROM events WHERE state = 'pending'").await, 1);
+    }
+}
+
+#[tokio::test]
+async fn a_table_with_heirs_needs_a_counter_that_they_share() {
+    let tables =
+        "CREATE TABLE events (kind text, entity text, payload jsonb, done int); CREATE TABLE heir () INHERITS (events)";
+    let w = world(tables, &[("sequence", "place")]).await;
+    assert!(script(&w, None).await.unwrap_err().detail.contains("add a bigserial column"));
+    w.h.execute("ALTER TABLE events ADD place bigserial").await;
+    w.h.execute(&script(&w, None).await.unwrap()).await;
+    w.h.execute("INSERT INTO heir (payload) VALUES ('1')").await;
+    assert_eq!(w.h.column_of("SELECT state || place FROM events").await, ["pending1"]);
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use queuebox_conformance::store::{
     Setup, StoreHarness, World,
-    takeover::{Case, is_taken_over, script},
+    takeover::{self, Case, Interruption, is_taken_over, script},
 };
 use queuebox_core::ports::schema::{Level, Schema as _};
 use queuebox_sql::{Names, Quote, TableNames};
@@ -12,12 +12,12 @@ use queuebox_sqlite::{SqliteConfig, open};
 
 use crate::harness::SqliteHarness;
 
-/// A file with the table `events`, whose second waiting row was stored first, and a store on it.
+/// A file with the table `events`, whose second waiting row has the earlier time, and a store on it.
 async fn world(mapping: &[(&str, &str)]) -> World<SqliteHarness> {
     let h = SqliteHarness::start(Setup { empty: true, ..Setup::default() }).await;
     h.execute(
         "CREATE TABLE events (id INTEGER PRIMARY KEY, topic TEXT, entity INTEGER, payload TEXT, done INT, created_at TEXT);
-         INSERT INTO events VALUES (1, 't', 7, '0', 1, '2025-01-01'), (2, 't', 7, '2', 0, '2025-03-01'), (3, 't', 7, '1', 0, '2025-02-01')",
+         INSERT INTO events VALUES (1, 't', 7, '0', 1, '2025-01-01'), (2, 't', 7, '1', 0, '2025-03-01'), (3, 't', 7, '2', 0, '2025-02-01')",
     )
     .await;
     let mut names = TableNames { outbox_table_name: "events".into(), ..TableNames::default() };
@@ -71,4 +71,16 @@ async fn a_content_type_of_the_application_stays_its_own() {
     assert!(w.store.lack("outbox", "content_type").is_some());
     assert!(w.store.lack("outbox", "payload_bytes").unwrap().contains(r#"also writes and erases "content_type""#));
     assert_eq!(w.store.lack("outbox", "first_due_at"), None);
+}
+
+#[tokio::test]
+async fn a_stopped_script_is_printed_again() {
+    let case = Interruption {
+        table: "CREATE TABLE events (n INT PRIMARY KEY, payload TEXT, headers TEXT, done INT, created_at TEXT)",
+        // Each script has a connection of its own.
+        abort: "",
+        catalog: "SELECT sql FROM sqlite_schema ORDER BY 1",
+    };
+    let w = world(&[("key", "key"), ("createdAt", "queuebox_created_at")]).await;
+    takeover::a_stopped_script_is_printed_again(&w, case).await;
 }

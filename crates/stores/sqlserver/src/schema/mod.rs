@@ -231,7 +231,7 @@ impl Schema for SqlServerStore {
     }
 
     async fn takeover(&self, takeover: &queuebox_core::ports::schema::Takeover) -> Result<String, Fault> {
-        Ok(self.takeover_script(takeover).await?)
+        self.takeover_script(takeover).await
     }
 
     async fn examine(&self) -> Result<Vec<Finding>, Fault> {

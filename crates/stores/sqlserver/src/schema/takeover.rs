@@ -1,16 +1,18 @@
 //! The script of `queuebox takeover`.
 
-use queuebox_core::{FaultCode, ports::schema::Takeover};
+use queuebox_core::{Fault, ports::schema::Takeover};
 use queuebox_sql::{
     Dialect, constraints, optional,
     tables::{OUTBOX, changes::Change},
-    takeover::{self, Script},
+    takeover::{
+        self, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
+        census::{self, Group, Scan},
+    },
 };
 
 use super::ActualSchema;
 use crate::{
     SqlServerStore,
-    error::Error,
     values::{Args, RowReader},
 };
 
@@ -27,22 +29,46 @@ pub(super) fn deferred(sql: String) -> String {
     format!("EXEC (N'{}')", sql.replace('\'', "''"))
 }
 
+fn own_columns(actual: &ActualSchema) -> OwnColumns<'_> {
+    let mut columns = Vec::new();
+    for (name, column) in actual.outbox_columns() {
+        let ordinal = if column.is_identity {
+            Ordinal::Counter
+        } else if column.type_name.contains("datetime") {
+            Ordinal::Time
+        } else {
+            Ordinal::Other
+        };
+        columns.push((name, ordinal));
+    }
+    OwnColumns { columns, is_same: str::eq_ignore_ascii_case }
+}
+
+impl Scan for SqlServerStore {
+    async fn scan(&self, sql: String) -> Result<Vec<Group>, Fault> {
+        let mut conn = self.db.conn().await?;
+        conn.lift_limits();
+        let rows = conn.results(&sql, &Args::new()).await?.pop().unwrap_or_default();
+        rows.into_iter().map(|row| Ok(Group::read(&mut RowReader::of(row))?)).collect()
+    }
+}
+
 impl SqlServerStore {
-    pub(super) async fn takeover_script(&self, takeover: &Takeover) -> Result<String, Error> {
+    pub(super) async fn takeover_script(&self, takeover: &Takeover) -> Result<String, Fault> {
         self.prepare().await?;
         let actual = self.read_schema().await?;
         let column = |name: &str| actual.column(&self.names, "outbox", name);
         let has = |name: &str| column(name).is_some();
-        let refuse = |detail| Error::Misconfigured { code: FaultCode::Other("takeover"), detail };
+        let refuse = |detail: String| Fault::misconfigured("takeover", detail);
         takeover::demand_message(takeover, &self.names, actual.has("outbox"), has).map_err(refuse)?;
         actual.refuse_foreign_inbox(&self.names)?;
         let mut missing = Vec::new();
         for change in self.required_changes(&actual)? {
             if let Change::AddColumn(table, column) = change
                 && *table == OUTBOX
-                && let Some(topic) = takeover::topic_definition(takeover, column, "NVARCHAR(255)")
+                && let Some(constant) = takeover::constant_definition(takeover, column, Dialect::SqlServer)
             {
-                missing.push(table.addition_as(Dialect::SqlServer, column, &topic));
+                missing.push(table.addition_as(Dialect::SqlServer, column, &constant));
             } else {
                 missing.extend(self.statements(change));
             }
@@ -51,10 +77,8 @@ impl SqlServerStore {
         let indexes: Vec<String> =
             indexes.flat_map(|(table, index)| self.statements(Change::AddIndex(table, index))).collect();
         let render = |templates: Vec<String>| templates.into_iter().map(|sql| deferred(self.templates.render(&sql)));
-        let mut script = Script::default();
         if takeover::is_in_use(has) {
-            script.section("What the tables lack. Their rows stay as they are.", render([missing, indexes].concat()));
-            return Ok(script.text());
+            return census::complete(self, &self.names, takeover, render([missing, indexes].concat()).collect()).await;
         }
         if has("state") {
             return Err(refuse(takeover::state_in_use(&self.names)));
@@ -84,27 +108,31 @@ impl SqlServerStore {
                 "outbox column {name:?} has no limit on its length, so no index can have it; run: {change}"
             )));
         }
-        let exists = |name: &str| actual.outbox_columns().any(|(own, _)| own.eq_ignore_ascii_case(name));
-        let counts_up = actual.outbox_columns().any(|(name, id)| name == takeover::ROW_ID && id.is_identity);
-        let order = takeover::order(takeover, &self.names, exists, counts_up).map_err(refuse)?;
+        let own = own_columns(&actual);
+        let order = own.order(&self.names, takeover.order_by.as_deref()).map_err(refuse)?;
         // A new table is created with its optional columns.
         let additions = optional::additions(&actual, &self.names).into_iter().filter(|it| actual.has(it.table().key));
         missing.extend(additions.flat_map(|change| self.statements(change)));
 
+        let mut script = census::begin(self, &self.names, takeover, false, own.creation_time(&self.names)).await?;
+        script.note("the script rewrites each row; inserts wait until it has ended");
+        script.check_order(&self.names, takeover, has);
         script.hazard(self.local_times().await?);
         script.check_key_header(self, takeover).await;
-        let begin = ["SET XACT_ABORT ON", "SET QUOTED_IDENTIFIER ON", "BEGIN TRANSACTION"];
+        let lock_timeout = format!("SET LOCK_TIMEOUT {}", LOCK_TIMEOUT_SECONDS * 1_000);
+        let begin = ["SET XACT_ABORT ON", "SET QUOTED_IDENTIFIER ON", &lock_timeout, "BEGIN TRANSACTION"];
         script.section(
-            "Run this as a user who may change the tables. Inserts wait until it has ended.",
+            "Run this as a user who may change the tables. If it fails, it has changed nothing.",
             begin.map(str::to_owned),
         );
         script.section("The columns that QueueBox needs, and its other tables.", render(missing));
+        script.mark_published(&self.names, takeover, deferred);
         if !has("sequence") {
             let by: String = order.iter().map(|name| format!("[{name}], ")).collect();
             // Each row got a number of its own with the column, so the join finds one place for it.
             let numbering = format!(
                 "UPDATE o SET {{o.sequence}} = n.place FROM {{outbox}} o JOIN (SELECT {{o.sequence}} AS stored, \
-                 ROW_NUMBER() OVER (ORDER BY {by}{{o.sequence}}) AS place FROM {{outbox}}) n \
+                 ROW_NUMBER() OVER (ORDER BY {by}{{o.sequence}}) AS place FROM {{outbox}} WHERE {{o.state}} <> N'sent') n \
                  ON n.stored = o.{{o.sequence}} WHERE n.stored <> n.place"
             );
             script.numbering(&order, render(vec![numbering]));
@@ -118,19 +146,12 @@ SET NOCOUNT ON;
             self.names.outbox()
         );
         script.keys(takeover, &[KEY_FROM_HEADER, &new_keys], |sql| deferred(self.templates.render(sql)));
-        script.marking(&self.names, takeover, deferred);
         script.section("Indexes.", render(indexes));
         script.section("", ["COMMIT TRANSACTION".to_owned()]);
         let required = actual.outbox_columns().filter(|(name, column)| {
             !column.is_nullable && !column.has_default && !takeover::is_filled(&self.names, name)
         });
-        let optional = self.find_optional(&actual).unwrap_or_default();
-        script.unsent_columns(
-            &self.names,
-            &optional,
-            actual.outbox_columns().map(|(name, _)| name),
-            str::eq_ignore_ascii_case,
-        );
+        script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
         script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(script.text())
     }
@@ -144,7 +165,7 @@ SET NOCOUNT ON;
                 statements.push(format!("ALTER TABLE {{outbox}} ADD DEFAULT {default} FOR {{o.{name}}}"));
             }
             if column.is_nullable {
-                statements.push(format!("UPDATE {{outbox}} SET {{o.{name}}} = {default} WHERE {{o.{name}}} IS NULL"));
+                statements.push(takeover::fill_nulls(name, default));
             }
         }
         statements

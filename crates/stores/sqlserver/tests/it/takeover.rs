@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use queuebox_conformance::store::{
     Setup, StoreHarness, World,
-    takeover::{Case, is_taken_over},
+    takeover::{self, Case, Interruption, is_taken_over},
 };
 use queuebox_sqlserver::SqlServerStore;
 
 use crate::harness::SqlServerHarness;
 
-/// The table `events`, whose second waiting row was stored first.
+/// The table `events`, whose second waiting row has the earlier time.
 async fn takes_over(id: &str, key_type: &str, key: &str, row_id: &str) {
     let h = SqlServerHarness::start(Setup { empty: true, ..Setup::default() }).await;
     h.execute(&format!(
@@ -19,7 +19,7 @@ async fn takes_over(id: &str, key_type: &str, key: &str, row_id: &str) {
     ))
     .await;
     let columns = "INSERT INTO events (topic, entity, payload, done, created_at) VALUES";
-    for (payload, done, month) in [(0, 1, 1), (2, 0, 3), (1, 0, 2)] {
+    for (payload, done, month) in [(0, 1, 1), (1, 0, 3), (2, 0, 2)] {
         h.execute(&format!("{columns} ('t', '{key}', '{payload}', {done}, '2025-0{month}-01')")).await;
     }
     let mut config = h.config();
@@ -42,4 +42,19 @@ async fn an_integer_id_and_keys_of_several_types() {
     {
         Box::pin(takes_over("BIGINT IDENTITY", key_type, key, "4")).await;
     }
+}
+
+#[tokio::test]
+#[ignore = "needs QUEUEBOX_TEST_SQLSERVER_URL"]
+async fn a_stopped_script_is_printed_again() {
+    let h = SqlServerHarness::start(Setup { empty: true, ..Setup::default() }).await;
+    let mut config = h.config();
+    config.names.outbox_table_name = "events".into();
+    let case = Interruption {
+        table: "CREATE TABLE events (n INT PRIMARY KEY, payload NVARCHAR(MAX), headers NVARCHAR(MAX), done INT, created_at DATETIME2)",
+        abort: "IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION",
+        catalog: "SELECT CONCAT(t.name, N' ', c.name) FROM sys.tables t JOIN sys.columns c ON c.object_id = t.object_id ORDER BY 1",
+    };
+    let w = World { store: Arc::new(SqlServerStore::open(config).unwrap()), h };
+    Box::pin(takeover::a_stopped_script_is_printed_again(&w, case)).await;
 }

@@ -28,7 +28,14 @@ async fn a_takeover_defers_what_names_new_columns() {
     let takeover = queuebox_core::ports::schema::Takeover { sent: "done = 'y'".into(), ..Default::default() };
     let (_, store) = Database::version_14().without(&["sequence", "state", "destination", "parent_id"]).open(renamed);
     let script = store.takeover(&takeover).await.unwrap();
-    let parts = ["BEGIN TRANSACTION", "ADD [sequence]", "ORDER BY [created_at], [sequence]", "done = ''y''", "COMMIT"];
+    let parts = [
+        "LOCK_TIMEOUT",
+        "BEGIN TRANSACTION",
+        "ADD [sequence]",
+        "done = ''y''",
+        "ORDER BY [created_at], [sequence]",
+        "COMMIT",
+    ];
     assert!(parts.map(|part| script.find(part).expect(part)).is_sorted(), "{script}");
     assert!(!script.lines().any(|line| line.starts_with("UPDATE") || line.starts_with("WITH")), "{script}");
     for index in ["idx_outbox_dead_created", "idx_outbox_dead_key"] {

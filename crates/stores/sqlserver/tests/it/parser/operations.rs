@@ -221,6 +221,7 @@ pub async fn printed_scripts(store: &SqlServerStore) -> Vec<String> {
     let with_options = Takeover { topic: Some("t".into()), key_header: Some("key".into()), ..plain.clone() };
     scripts.extend(store.takeover(&plain).await);
     scripts.extend(store.takeover(&with_options).await);
+    scripts.extend(store.takeover(&Takeover { key: Some("all".into()), key_header: None, ..with_options }).await);
     scripts.extend(store.migration_statements(MigrateOptions::default()).await.map(as_script).unwrap_or_default());
     for purpose in [Purpose::Worker, Purpose::App, Purpose::Pull] {
         scripts.extend(store.grants("relay", purpose));

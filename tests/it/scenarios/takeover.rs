@@ -1,0 +1,194 @@
+//! What `queuebox takeover` says about the rows of a table, and the life of that table after the switch.
+
+use queuebox_testkit::{Process, workspace_root};
+use serde_json::{Value, json};
+
+use crate::{
+    docs::blocks,
+    support::{Kind, PATIENCE, World, on_every_database, on_servers},
+};
+
+const PUBLISHED: &str = "published_at IS NOT NULL";
+
+/// The table of a relay that sends in the order of `seq`, and then sets `published_at`. The payloads 1 to 3 are published, and 4
+/// to 23 wait. A later row has an earlier time, and the oldest waiting one is 200 days old.
+async fn with_old_relay(kind: Kind) -> World {
+    let (counter, time) = match kind {
+        Kind::Postgres => ("bigserial PRIMARY KEY", "timestamptz"),
+        Kind::Mysql => ("BIGINT AUTO_INCREMENT PRIMARY KEY", "DATETIME(6)"),
+        _ => ("INTEGER PRIMARY KEY AUTOINCREMENT", "TEXT"),
+    };
+    let mapping = if kind == Kind::Mysql { json!({ "sequence": "seq" }) } else { json!({}) };
+    let database = json!({ "migrate": "Manual", "outboxTableName": "events", "columnMapping": { "outbox": mapping } });
+    let world = World::on(kind).await.relay(json!({ "database": database }));
+    let db = &world.db;
+    db.execute(&format!(
+        "CREATE TABLE events (seq {counter}, topic VARCHAR(99), payload TEXT, created_at {time}, published_at {time})"
+    ))
+    .await;
+    let row = |n: i64| format!("('t', '{n}', {})", db.in_seconds(-(177 + n) * 86_400 - 60));
+    let rows: Vec<String> = (1..=23).map(row).collect();
+    db.execute(&format!("INSERT INTO events (topic, payload, created_at) VALUES {}", rows.join(", "))).await;
+    db.execute("UPDATE events SET published_at = created_at WHERE seq <= 3").await;
+    world
+}
+
+async fn take_over(world: &World) {
+    world.db.execute(&world.printed(&["takeover", "--sent", PUBLISHED, "--key", "all"]).await).await;
+}
+
+/// The first block of the manual in this language.
+fn documented(language: &str) -> String {
+    let page = std::fs::read_to_string(workspace_root().join("docs/reference/own-tables.md")).unwrap();
+    blocks(&page).into_iter().find(|(info, _)| *info == language).unwrap().1
+}
+
+fn received(world: &World) -> Vec<Value> {
+    world.receiver.requests().iter().map(|request| request.json()).collect()
+}
+
+async fn takeover_says_what_will_be_sent(kind: Kind) {
+    let world = with_old_relay(kind).await;
+    let said = async |sent: &str| {
+        let (is_ok, _, log) = world.command(&["takeover", "--sent", sent, "--key", "all"]).await;
+        assert!(is_ok, "{log}");
+        log
+    };
+    let log = said(PUBLISHED).await;
+    assert!(log.contains("count as published: 3\n"), "{log}");
+    assert!(log.contains("will be sent: 20, and the oldest of them is 200d old\n"), "{log}");
+    for sent in [PUBLISHED, "all", "none", "events.seq <= 3 AND topic <> '{outbox} ?1' --if sent"] {
+        // On MySQL, a comment needs a space.
+        let log = said(&sent.replace("--if", if kind == Kind::Mysql { "-- if" } else { "--if" })).await;
+        assert!(!log.contains("warning:"), "{log}");
+    }
+    assert!(said("'published_at' IS NOT NULL").await.contains("warning: --sent matches all rows"));
+    assert!(said("published_at < created_at").await.contains("warning: --sent matches no row"));
+
+    for invalid in ["publishedAt IS NOT NULL", "published_at IS NOT", "state = 'sent'"] {
+        let (is_ok, script, log) = world.command(&["takeover", "--sent", invalid]).await;
+        assert!(!is_ok && script.is_empty() && log.contains("cannot evaluate --sent"), "{log}");
+    }
+    let (_, _, log) = world.command(&["takeover", "--sent", PUBLISHED]).await;
+    assert!(log.contains("warning: the table has no key") && log.contains("--key all"), "{log}");
+}
+
+async fn a_table_runs_in_order_and_is_given_back_as_documented(kind: Kind) {
+    let give_back = documented("sql");
+    let world = with_old_relay(kind).await;
+    let db = &world.db;
+    let insert = async |n: u32| db.execute(&format!("INSERT INTO events (topic, payload) VALUES ('t', '{n}')")).await;
+    take_over(&world).await;
+    insert(24).await;
+    let worker = world.start().await;
+    db.wait_states("events", &[("sent", 24)]).await;
+    assert_eq!(received(&world), Vec::from_iter(4..=24));
+    worker.process.terminate(PATIENCE).await;
+
+    insert(25).await;
+    db.execute(&give_back).await;
+    insert(26).await;
+    let of_old_relay = db.rows("SELECT seq FROM events WHERE published_at IS NULL ORDER BY seq").await;
+    assert_eq!(of_old_relay, [25, 26].map(|n| json!({ "seq": n })));
+    db.execute("UPDATE events SET published_at = created_at WHERE payload = '25'").await;
+
+    // A second takeover marks nothing unasked, and ignores nothing.
+    for sent in ["all", PUBLISHED] {
+        let (is_ok, script, log) = world.command(&["takeover", "--sent", sent]).await;
+        assert!(!is_ok && script.is_empty() && log.contains("use --sent none"), "{log}");
+    }
+    assert_eq!(world.printed(&["takeover", "--sent", "none"]).await, "");
+    let (_, _, refusal) = world.command(&["takeover", "--sent", PUBLISHED]).await;
+    db.execute(refusal.split_once("run:\n").unwrap().1).await;
+    assert_eq!(world.printed(&["takeover", "--sent", PUBLISHED]).await, "");
+    world.start().await;
+    db.wait_states("events", &[("sent", 26)]).await;
+    assert_eq!(received(&world)[21..], [26]);
+    world.finish().await;
+}
+
+async fn rows_that_a_wrong_condition_has_marked_can_be_replayed(kind: Kind) {
+    let world = with_old_relay(kind).await;
+    world.db.execute(&world.printed(&["takeover", "--sent", "seq <= 22"]).await).await;
+    let (is_ok, _, log) = world.command(&["takeover", "--sent", PUBLISHED]).await;
+    assert!(
+        is_ok && log.contains("19 rows that don't match --sent") && log.contains("replay --state sent --id"),
+        "{log}"
+    );
+    let row = world.db.row("SELECT id FROM events WHERE seq = 4").await;
+    world.printed(&["dead-letters", "replay", "--state", "sent", "--id", row["id"].as_str().unwrap()]).await;
+    world.start().await;
+    world.db.wait_states("events", &[("sent", 23)]).await;
+    assert!(received(&world).contains(&json!(4)) && received(&world).len() == 2);
+    world.finish().await;
+}
+
+async fn published_rows_age_from_the_takeover_unless_they_have_updated_at(kind: Kind) {
+    for (column, kept) in [("updated_at", 20), ("queuebox_updated_at", 22)] {
+        let world = with_old_relay(kind).await.relay(json!({
+            "database": { "columnMapping": { "outbox": { "updatedAt": column } } },
+            "retention": { "outbox": { "maxAge": "7d" } },
+        }));
+        let db = &world.db;
+        db.execute("ALTER TABLE events RENAME COLUMN created_at TO updated_at").await;
+        take_over(&world).await;
+        // The deletion of this row shows that a clean-up has run.
+        db.execute(&format!("UPDATE events SET {column} = {} WHERE seq = 1", db.in_seconds(-8 * 86_400))).await;
+        world.start().await;
+        db.wait_states("events", &[("sent", kept)]).await;
+        world.finish().await;
+    }
+}
+
+on_every_database!(
+    takeover_says_what_will_be_sent,
+    a_table_runs_in_order_and_is_given_back_as_documented,
+    rows_that_a_wrong_condition_has_marked_can_be_replayed,
+    published_rows_age_from_the_takeover_unless_they_have_updated_at,
+);
+
+async fn a_script_gives_up_behind_an_open_transaction(kind: Kind) {
+    let world = with_old_relay(kind).await;
+    let script = world.printed(&["takeover", "--sent", PUBLISHED]).await;
+    let mut reader = world.db.begin().await;
+    reader.execute("SELECT 1 FROM events").await;
+    let session = world.db.again().await;
+    let failure = tokio::time::timeout(PATIENCE, session.try_execute(&script)).await.unwrap().unwrap_err();
+    assert!(failure.to_string().contains("timeout"), "{failure}");
+    session.close().await;
+    reader.rollback().await;
+    take_over(&world).await;
+    world.db.wait_states("events", &[("sent", 3), ("pending", 20)]).await;
+}
+
+on_servers!(a_script_gives_up_behind_an_open_transaction);
+
+#[tokio::test]
+async fn the_filter_for_alembic_excludes_all_that_the_script_changes_on_sqlite() {
+    const CHECK: &str = "
+import sys
+print([name for name in sys.argv[1:] if include_object(None, name, 'table', True, None)])";
+    let world = with_old_relay(Kind::Sqlite).await;
+    world.db.execute("CREATE TABLE orders (id INT)").await;
+    take_over(&world).await;
+    let mut python = Process::program("python3").arg("-c").arg(documented("python") + CHECK);
+    for table in world.db.rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'").await
+    {
+        python = python.arg(table["name"].as_str().unwrap());
+    }
+    let (_, out, log) = python.run(PATIENCE).await;
+    assert_eq!(out.trim(), "['orders']", "{log}");
+}
+
+#[tokio::test]
+async fn each_command_names_a_takeover_that_is_half_done_on_mysql() {
+    let world = World::on(Kind::Mysql).await;
+    world.db.execute("CREATE TABLE outbox (topic TEXT, payload TEXT)").await;
+    let script = world.printed(&["takeover", "--sent", "all"]).await;
+    world.db.execute(script.split_once("-- Workers accept the table").unwrap().0).await;
+    for command in ["run", "migrate", "doctor"] {
+        let (is_ok, out, log) = world.command(&[command]).await;
+        let said = out + &log;
+        assert!(!is_ok && said.contains("is half done") && !said.contains("\"queuebox migrate"), "{said}");
+    }
+}
