@@ -164,6 +164,25 @@ async fn a_script_gives_up_behind_an_open_transaction(kind: Kind) {
 on_servers!(a_script_gives_up_behind_an_open_transaction);
 
 #[tokio::test]
+async fn the_span_context_of_debezium_is_sent_as_a_trace_on_sqlite() {
+    const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+    let mapping = json!({ "outbox": { "traceParent": "tracingspancontext" } });
+    let world = with_old_relay(Kind::Sqlite).await.relay(json!({ "database": { "columnMapping": mapping } }));
+    let comment = "#Mon Jan 06 08:00:00 UTC 2025\n";
+    world.db.execute(&format!("ALTER TABLE events ADD tracingspancontext TEXT DEFAULT '{comment}'")).await;
+    world
+        .db
+        .execute(&format!("UPDATE events SET tracingspancontext = '{comment}traceparent={TRACE}\n' WHERE seq = 4"))
+        .await;
+    take_over(&world).await;
+    world.start().await;
+    world.db.wait_states("events", &[("sent", 23)]).await;
+    let requests = world.receiver.requests();
+    assert_eq!([requests[0].header("traceparent"), requests[1].header("traceparent")], [TRACE, ""]);
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn the_filter_for_alembic_excludes_all_that_the_script_changes_on_sqlite() {
     const CHECK: &str = "
 import sys

@@ -255,7 +255,11 @@ impl Publisher {
             step: Step::Deliver,
             peer: &self.name,
             kind: self.destination.port.kind(),
-            parent: row.trace_parent.as_deref().or_else(|| headers::last(&headers, "traceparent")),
+            parent: row
+                .trace_parent
+                .as_deref()
+                .and_then(trace_context)
+                .or_else(|| headers::last(&headers, "traceparent")),
             message_id: row.id,
             topic: Some(&row.topic),
             attempt: row.attempt,
@@ -302,7 +306,7 @@ impl Publisher {
         if let Some(parent) = row.parent_id {
             headers::set(&mut headers, copies::ORIGINAL_ID, parent.to_string());
         }
-        if let Some(trace) = row.trace_parent {
+        if let Some(trace) = row.trace_parent.as_deref().and_then(trace_context) {
             headers::set(&mut headers, "traceparent", trace);
         }
         let named = || self.destination.settings.header_templates.iter().map(|(name, _)| name);
@@ -448,4 +452,11 @@ fn status_class<T>(kind: &str, outcome: &Result<T, Fault>) -> Option<&'static st
         5 => "5xx",
         _ => "other",
     })
+}
+
+/// Returns the header `traceparent` for the column `trace_parent`. Debezium's tables have lines of Java properties there,
+/// which no header can hold.
+fn trace_context(column: &str) -> Option<&str> {
+    let context = column.lines().find_map(|line| line.strip_prefix("traceparent=")).unwrap_or(column);
+    Some(context).filter(|context| !context.contains(char::is_control))
 }
