@@ -1188,6 +1188,14 @@ spec:
                       key }}.
                     maxLength: 16384
                     type: string
+                  partitioner:
+                    description: |-
+                      Hash by which a key chooses its partition: Murmur2, as in Java's producer and Debezium, or Crc32, as in librdkafka.
+                      Default Murmur2.
+                    enum:
+                    - Murmur2
+                    - Crc32
+                    type: string
                   sasl:
                     description: Login.
                     x-kubernetes-validations:

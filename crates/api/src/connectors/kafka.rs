@@ -8,7 +8,7 @@ use queuebox_core::{
     record_key::KeyFormat,
     settings::{
         Compression, KeyFallback, OffsetReset,
-        kafka::{DestinationSettings, SourceSettings},
+        kafka::{DestinationSettings, Partitioner, SourceSettings},
     },
     template::{Column, Template, TemplateContext, Vocabulary},
 };
@@ -52,6 +52,9 @@ pub struct KafkaDestinationSpec {
     /// Form of the record key: Text, Int32 or Int64 (big-endian, as Java writes them), or Bytes, which decodes a key that
     /// begins with "base64:". Default Text.
     pub key_format: Option<KeyFormat>,
+    /// Hash by which a key chooses its partition: Murmur2, as in Java's producer and Debezium, or Crc32, as in librdkafka.
+    /// Default Murmur2.
+    pub partitioner: Option<Partitioner>,
     /// Compression of the records: none, gzip, snappy, lz4 or zstd. Default none.
     pub compression: Option<Compression>,
     /// Longest time of one attempt, at least 2s. Default 30s.
@@ -104,6 +107,7 @@ impl DestinationDefinition for KafkaDestination {
                 allow_auto_create_topics,
                 key: key?,
                 key_format,
+                partitioner: spec.partitioner.unwrap_or_default(),
                 compression,
                 timeout,
             },

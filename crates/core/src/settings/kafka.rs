@@ -2,11 +2,25 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
 use super::{Compression, OffsetReset};
 use crate::{
     record_key::KeyFormat,
     template::{Address, Template},
 };
+
+/// The hash by which a key chooses its partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[schemars(description = "")]
+pub enum Partitioner {
+    /// The default of Java's producer.
+    #[default]
+    Murmur2,
+    /// The default of librdkafka.
+    Crc32,
+}
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct DestinationSettings {
@@ -18,6 +32,7 @@ pub struct DestinationSettings {
     pub key: Template,
     /// How the text of the key becomes bytes.
     pub key_format: KeyFormat,
+    pub partitioner: Partitioner,
     pub compression: Compression,
     /// The time limit of one attempt, from the call to the acknowledgement. It is at least 2 seconds.
     pub timeout: Duration,

@@ -146,7 +146,9 @@ impl KafkaDestination {
         if fault.is_outage {
             let refreshing = Box::pin(self.partitions.refresh(&producers, &record.topic));
             let _ = tokio::time::timeout_at(began + delivery.time_left.min(budget + ASK_MAX), refreshing).await;
-            if let Some((code, problem)) = self.partitions.of(record).as_ref().and_then(Partition::problem) {
+            if let Some((code, problem)) =
+                self.partitions.of(record, self.config.settings.partitioner).as_ref().and_then(Partition::problem)
+            {
                 (fault.code, fault.detail) = (code.into(), format!("{fault}; {problem}"));
             }
         }
@@ -349,7 +351,11 @@ impl Destination for KafkaDestination {
 
     fn part_of(&self, delivery: &Delivery) -> Option<String> {
         let record = Record::of(&self.config, self.declared.as_deref(), delivery).ok()?;
-        Some(format!("{} {:?}", record.topic, self.partitions.of(&record).map(|it| it.id)))
+        Some(format!(
+            "{} {:?}",
+            record.topic,
+            self.partitions.of(&record, self.config.settings.partitioner).map(|it| it.id)
+        ))
     }
 
     async fn probe(&self) -> Result<(), Fault> {

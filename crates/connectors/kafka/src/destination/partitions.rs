@@ -4,6 +4,7 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use queuebox_core::settings::kafka::Partitioner;
 use tokio::time::Instant;
 
 use super::{producer::Producers, record::Record};
@@ -56,16 +57,24 @@ impl Partitions {
     }
 
     /// `None` if the topic is not known, or if the record has no key and so may go anywhere.
-    pub fn of(&self, record: &Record<'_>) -> Option<Partition> {
+    pub fn of(&self, record: &Record<'_>, partitioner: Partitioner) -> Option<Partition> {
         let topics = self.topics.lock();
         let (_, partitions) = topics.get(&*record.topic)?;
-        let hash = murmur2(record.key.as_ref()?).cast_signed() & i32::MAX;
-        let id = hash.checked_rem(partitions.len().try_into().ok()?)?;
+        let key = record.key.as_ref()?;
+        let hash = match partitioner {
+            Partitioner::Murmur2 => murmur2(key) & 0x7fff_ffff,
+            Partitioner::Crc32 => crc32(key),
+        };
+        let id = i32::try_from(hash.checked_rem(partitions.len().try_into().ok()?)?).ok()?;
         partitions.iter().find(|partition| partition.id == id).copied()
     }
 }
 
-/// The hash by which the producer chooses the partition of a key.
+fn crc32(key: &[u8]) -> u32 {
+    let shift = |hash: u32| if hash & 1 == 1 { (hash >> 1) ^ 0xedb8_8320 } else { hash >> 1 };
+    !key.iter().fold(u32::MAX, |hash, byte| (0..8).fold(hash ^ u32::from(*byte), |hash, _| shift(hash)))
+}
+
 fn murmur2(key: &[u8]) -> u32 {
     let mix = |value: u32| value.wrapping_mul(0x5bd1_e995);
     let seed = 0x9747_b28c ^ u32::try_from(key.len()).unwrap_or_default();
@@ -83,5 +92,10 @@ mod tests {
     fn keys_have_the_hashes_of_the_java_client() {
         let hashes = ["21", "abc", "foobar"].map(|key| super::murmur2(key.as_bytes()).cast_signed());
         assert_eq!(hashes, [-973_932_308, 479_470_107, -790_332_482]);
+    }
+
+    #[test]
+    fn keys_have_the_checksums_of_zlib() {
+        assert_eq!(["123456789", "k0"].map(|key| super::crc32(key.as_bytes())), [0xcbf4_3926, 0xe109_903f]);
     }
 }

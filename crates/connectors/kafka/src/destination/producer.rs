@@ -11,6 +11,7 @@ use std::{
 };
 
 use parking_lot::{Mutex, RwLock};
+use queuebox_core::settings::kafka::Partitioner;
 use rdkafka::{
     ClientContext, Offset,
     admin::{AdminClient, AdminOptions, ResourceSpecifier},
@@ -226,6 +227,10 @@ impl Producers {
             Compression::Lz4 => "lz4",
             Compression::Zstd => "zstd",
         };
+        let partitioner = match config.settings.partitioner {
+            Partitioner::Murmur2 => "murmur2_random",
+            Partitioner::Crc32 => "consistent_random",
+        };
         native
             .set("acks", "all")
             .set("enable.idempotence", "true")
@@ -234,8 +239,7 @@ impl Producers {
             // Time limit of a record, including the library's own retries.
             .set("delivery.timeout.ms", timeout_ms.to_string())
             .set("request.timeout.ms", timeout_ms.to_string())
-            // Java's partitioner, so that a key uses the same partition as with other producers.
-            .set("partitioner", "murmur2_random")
+            .set("partitioner", partitioner)
             // How long a topic may be unknown before its records fail. A topic that brokers create on demand needs a
             // moment.
             .set("topic.metadata.propagation.max.ms", (timeout_ms / 2).min(5_000).to_string())

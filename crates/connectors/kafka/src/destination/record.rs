@@ -105,6 +105,7 @@ mod tests {
                 topic: Address::Template(Template::parse(topic, Vocabulary::Address).unwrap()),
                 key: Template::parse("{{ key }}", Vocabulary::Address).unwrap(),
                 key_format: Default::default(),
+                partitioner: Default::default(),
                 timeout: Duration::from_secs(30),
             },
             cluster: Cluster::default(),

@@ -1,16 +1,22 @@
 //! Tests that only Kafka needs, as a destination: keys, partitions, topics by template.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::join_all;
 use queuebox_conformance::destination::{bounded, delivery, until};
 use queuebox_core::{
     Class,
     ports::Destination,
+    settings::kafka::Partitioner,
     template::{Template, Vocabulary},
 };
 use queuebox_kafka::KafkaDestination;
 use queuebox_testkit::{ProxyMode, unique};
+use rdkafka::producer::{FutureProducer, FutureRecord};
 
 use crate::support::{destination, plain, world};
 
@@ -82,6 +88,26 @@ async fn a_key_keeps_its_partition_and_its_order() {
     // What org.apache.kafka.common.utils.Utils.toPositive(murmur2("k0".getBytes())) % 6 and the like give.
     let places: Vec<i32> = ["k0", "k1", "k2"].iter().map(|key| by_key[*key].0).collect();
     assert_eq!(places, [java_partition(b"k0"), java_partition(b"k1"), java_partition(b"k2")]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_crc32_a_key_keeps_the_partition_that_librdkafka_gave_it() {
+    let world = world().await;
+    let direct = world.direct();
+    let topic = direct.new_topic(6, &[]).await;
+    let old_relay: FutureProducer = direct.config().create().unwrap();
+    let mut config = destination(world.cluster(), &topic, TIMEOUT);
+    config.settings.partitioner = Partitioner::Crc32;
+    let kafka = KafkaDestination::new(config);
+    for n in 0..30 {
+        let message = delivery(n);
+        let record = FutureRecord::to(&topic).key(message.key.as_ref().unwrap()).payload("old");
+        old_relay.send(record, TIMEOUT).await.unwrap();
+        bounded("publish", kafka.publish(message)).await.unwrap();
+    }
+    let records = direct.read(&topic).await;
+    let places: HashSet<_> = records.iter().map(|record| (&record.key, record.partition)).collect();
+    assert_eq!((records.len(), places.len()), (60, 30));
 }
 
 /// The default partitioner of Java clients for 6 partitions, from its published definition (MurmurHash2, seed 0x9747b28c).

@@ -458,6 +458,7 @@ pub fn destination(cluster: Cluster, topic: &str, timeout: Duration) -> Destinat
             compression: Compression::None,
             key: Template::parse("{{ key }}", Vocabulary::Address).unwrap(),
             key_format: Default::default(),
+            partitioner: Default::default(),
             timeout,
         },
         headers: Vec::new(),
