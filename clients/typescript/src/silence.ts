@@ -4,7 +4,7 @@ import type { Duplex } from "node:stream";
 
 import { property, type Session } from "./session.js";
 import { ignore } from "./streams.js";
-import { inTime, startDeadline } from "./timeout.js";
+import { endsWithin, startDeadline } from "./timeout.js";
 
 /** The time that a login, or a statement that looks for silence, still gets once the worker suspects a fail-over. */
 export const SUSPECT_MS = 5000;
@@ -69,7 +69,7 @@ const SESSIONS = {
 
 const enlarged = new WeakSet<object>();
 
-/** Lets a pool of `pg`, `mysql2` or Knex open one connection more during `work`, because all that it has may hang. */
+/** Lets a pool of `pg`, `mysql2` or Knex open one connection more for `work`, because all that it has may hang. */
 async function withSpare<Result>(pool: unknown, work: () => Promise<Result>): Promise<Result> {
   const ofMysql = property(property(pool, "pool") ?? pool, "config");
   const limits = (ofMysql ?? property(pool, "options") ?? pool) as { max: number; connectionLimit: number };
@@ -77,19 +77,18 @@ async function withSpare<Result>(pool: unknown, work: () => Promise<Result>): Pr
   if (!limits[name] || enlarged.has(limits)) return work();
   enlarged.add(limits);
   limits[name]++;
-  try {
-    return await work();
-  } finally {
-    limits[name]--;
-    enlarged.delete(limits);
-  }
+  const working = work();
+  await endsWithin(working, SUSPECT_MS);
+  limits[name]--;
+  enlarged.delete(limits);
+  return working;
 }
 
 /** Closes the connections whose sessions are gone. An ORM does not tell on which connection a statement hangs. */
 export async function closeLost(pool: unknown, session: Session): Promise<void> {
   const connected = connectionsOf(pool).filter((connection) => sessionId(connection) > 0);
   if (connected.length === 0) return;
-  const rows = await withSpare(pool, () => inTime(session.query(session.dialect === "mysql" ? SESSIONS.mysql : SESSIONS.postgresql, []), SUSPECT_MS));
+  const rows = await withSpare(pool, () => session.query(session.dialect === "mysql" ? SESSIONS.mysql : SESSIONS.postgresql, []));
   const ids = rows.map((row) => Object.values(row).map(Number));
   // A pooler makes up the ids that the driver knows.
   if (!connectionsOf(pool).some((connection) => sessionId(connection) === ids[0]?.[1])) return;
