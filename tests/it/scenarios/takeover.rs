@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     docs::blocks,
-    support::{Kind, PATIENCE, World, on_every_database, on_servers},
+    support::{Kind, PATIENCE, World, on_databases, on_every_database, on_servers},
 };
 
 const PUBLISHED: &str = "published_at IS NOT NULL";
@@ -162,6 +162,37 @@ async fn a_script_gives_up_behind_an_open_transaction(kind: Kind) {
 }
 
 on_servers!(a_script_gives_up_behind_an_open_transaction);
+
+async fn a_script_that_runs_on_after_an_error_is_not_accepted(kind: Kind) {
+    let refusals: &[&str] = match kind {
+        Kind::Mysql => &["SIGNAL SQLSTATE '45000'"],
+        _ => &["SELECT RAISE(ABORT, 'no')", "SELECT RAISE(ROLLBACK, 'no')", "SELECT RAISE(IGNORE)"],
+    };
+    let world = with_old_relay(kind).await;
+    let db = &world.db;
+    let print = async || world.printed(&["takeover", "--sent", PUBLISHED]).await;
+    for refusal in refusals {
+        db.execute(&format!("CREATE TRIGGER guard BEFORE UPDATE ON events FOR EACH ROW BEGIN {refusal}; END")).await;
+        let errors = db.execute_past_errors(&print().await).await;
+        let (is_ok, said, _) = world.command(&["doctor"]).await;
+        assert!(!errors.is_empty() && !is_ok && said.contains("queuebox takeover"), "{refusal}: {said}");
+        db.execute("DROP TRIGGER guard").await;
+        db.execute("INSERT INTO events (topic, payload, published_at) VALUES ('t', '0', '2025-01-01')").await;
+        db.execute("DELETE FROM events WHERE payload = '0'").await;
+    }
+    let script = print().await;
+    assert_eq!(db.execute_past_errors(&script).await, [""; 0]);
+    db.wait_states("events", &[("sent", 3), ("pending", 20)]).await;
+
+    // The script fails on a table in use, and must not touch its rows then.
+    db.execute("UPDATE events SET state = CASE WHEN seq = 1 THEN 'pending' ELSE 'sent' END").await;
+    let rows = async || db.rows("SELECT id, state FROM events ORDER BY seq").await;
+    let before = rows().await;
+    db.execute_past_errors(&script).await;
+    assert_eq!(rows().await, before);
+}
+
+on_databases!(a_script_that_runs_on_after_an_error_is_not_accepted: on_sqlite = Sqlite, on_mysql = Mysql);
 
 #[tokio::test]
 async fn the_span_context_of_debezium_is_sent_as_a_trace_on_sqlite() {

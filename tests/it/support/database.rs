@@ -136,6 +136,21 @@ impl Db {
         }
     }
 
+    /// Runs a script in a new session as a client that goes on after an error, and returns the errors.
+    pub async fn execute_past_errors(&self, script: &str) -> Vec<String> {
+        let db = self.again().await;
+        let mut session = db.pool.begin().await.unwrap();
+        // The transaction only reserves a connection.
+        session.connection.execute("COMMIT", &[]).await.unwrap();
+        let mut errors = Vec::new();
+        for statement in script.split_inclusive(";\n") {
+            errors.extend(session.connection.execute(statement, &[]).await.err().map(|error| format!("{error:#}")));
+        }
+        session.rollback().await.ok();
+        db.close().await;
+        errors
+    }
+
     /// Rows of a query as objects by column name.
     pub async fn rows(&self, sql: &str) -> Vec<Value> {
         let sql = match self.kind {

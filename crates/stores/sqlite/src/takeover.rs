@@ -1,6 +1,8 @@
 //! Outbox tables of applications: their types, their indexes, and the script of `queuebox takeover`.
 //!
 //! SQLite adds only columns with a constant default, so a trigger gives each new row its id, number and times.
+//!
+//! A failed statement leaves the transaction open, and `sqlite3` goes on to the commit. So the script [checks](Checks) its steps.
 
 use queuebox_core::{
     Fault,
@@ -17,13 +19,13 @@ use queuebox_sql::{
         outbox::{KEY, LATER, PARENT_SEQUENCE, PENDING},
     },
     takeover::{
-        self, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
+        self, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns, Script,
         census::{self, Group, Scan},
     },
 };
 use sqlx::{Row as _, SqliteConnection};
 
-use crate::{SqliteStore, classify, read, row_reader::RowReader};
+use crate::{SqliteStore, actual::ActualSchema, classify, read, row_reader::RowReader};
 
 const COLUMNS: &str = "
 SELECT lower(name), upper(type), \"notnull\" AND dflt_value IS NULL AND NOT (pk = 1 AND upper(type) = 'INTEGER'), dflt_value,
@@ -40,8 +42,12 @@ const NEXT_NUMBER: &str = "coalesce(NEW.parent_sequence, max(NEW.rowid, \
     (SELECT coalesce(max({o.sequence}), 0) + 1 FROM {outbox} WHERE {o.state} = 'pending'), \
     (SELECT coalesce(max({o.sequence}), 0) + 1 FROM {outbox} WHERE {o.state} = 'processing')))";
 
-const KEY_FROM_HEADER: &str = r#"UPDATE {outbox} SET {o.key} = substr(json_extract({o.headers}, '$."{header}"'), 1, 255)
- WHERE {o.key} IS NULL AND {o.parent_id} IS NULL AND json_valid({o.headers})"#;
+const KEY_FROM_HEADER: &str = r#"substr(json_extract({o.headers}, '$."{header}"'), 1, 255)"#;
+
+const LACKS_KEY: &str = "{o.key} IS NULL AND {o.parent_id} IS NULL AND json_valid({o.headers})";
+
+const PASSED_CHECKS: &str = "CREATE TEMP TABLE IF NOT EXISTS queuebox_takeover \
+    (is_done CONSTRAINT \"a step has failed, so the script changes nothing\" CHECK (is_done))";
 
 const TIMES: [&str; 3] = ["scheduled_at", "created_at", "updated_at"];
 
@@ -95,6 +101,37 @@ fn own_columns(outbox: &[Column]) -> OwnColumns<'_> {
     };
     let columns = outbox.iter().map(|column| (column.name.as_str(), ordinal(column))).collect();
     OwnColumns { columns, is_same: str::eq_ignore_ascii_case }
+}
+
+/// Counts the checks of a script. Each one that passes leaves a row in a temporary table.
+#[derive(Default)]
+struct Checks(usize);
+
+impl Checks {
+    /// Adds a check that `condition` holds. The savepoint begins a transaction if an error has ended the first one.
+    fn add(&mut self, script: &mut Script, condition: &str) {
+        self.0 += 1;
+        let record = format!("INSERT INTO temp.queuebox_takeover SELECT {}", condition.trim());
+        script.section("", ["SAVEPOINT step".to_owned(), PASSED_CHECKS.to_owned(), record]);
+    }
+
+    /// Ends the script. Its last check names no column of the outbox, because a statement that is invalid rolls nothing back.
+    fn commit(self, script: &mut Script) {
+        let verdict = format!(
+            "INSERT OR ROLLBACK INTO temp.queuebox_takeover SELECT count(*) = {} FROM temp.queuebox_takeover",
+            self.0
+        );
+        let statements = [PASSED_CHECKS, &verdict, "DROP TABLE temp.queuebox_takeover", "COMMIT"];
+        script.section("Commit only if all checks have passed.", statements.map(str::to_owned));
+    }
+}
+
+/// Returns the condition that the file has all tables, indexes and triggers that `statements` create.
+fn are_created(statements: &[String]) -> String {
+    let is_name = |word: &&str| !["UNIQUE", "INDEX", "TABLE", "TRIGGER", "IF", "NOT", "EXISTS"].contains(word);
+    let names = statements.iter().filter_map(|sql| sql.split_once("CREATE ")?.1.split_whitespace().find(is_name));
+    let names: Vec<String> = names.map(|name| format!("('{}')", name.trim_matches('"'))).collect();
+    format!("min(column1 COLLATE NOCASE IN (SELECT name FROM sqlite_schema)) FROM (VALUES {})", names.join(", "))
 }
 
 impl Scan for SqliteStore {
@@ -221,11 +258,10 @@ impl SqliteStore {
         let actual = self.read_schema(session.connection()).await.map_err(failed)?;
         actual.refuse_foreign_inbox(self.names())?;
         self.demand_types(&outbox)?;
-        let changes = self.required_changes(&actual);
-        let statements = |change: &Change| self.statements(*change);
         if self.is_in_use(&outbox) {
             session.commit().await?;
-            return census::complete(self, self.names(), takeover, changes.iter().flat_map(statements).collect()).await;
+            let missing = self.required_changes(&actual).into_iter().flat_map(|change| self.statements(change));
+            return census::complete(self, self.names(), takeover, missing.collect()).await;
         }
         let wrong = self.unusable_columns(session.connection(), &outbox, takeover).await.map_err(failed)?;
         session.commit().await?;
@@ -234,59 +270,94 @@ impl SqliteStore {
         }
         let own = own_columns(&outbox);
         let order = own.order(self.names(), takeover.order_by.as_deref()).map_err(refuse)?;
-        let render = |templates: Vec<String>| templates.into_iter().map(|sql| self.names().render(&sql, &[]));
-        let lacking = OUTBOX.columns.iter().filter(|column| column.role == Role::Required && !has(column.name));
-        let columns: Vec<String> = lacking.chain([&PARENT_SEQUENCE]).map(|column| addition(takeover, column)).collect();
-        let others =
-            changes.iter().filter(|change| !matches!(change, Change::AddColumn(table, _) if **table == OUTBOX));
-        let by: String = order.iter().map(|name| format!("{}, ", Quote::Double.apply(name))).collect();
-        let numbering = format!(
-            "UPDATE {{outbox}} AS o SET {{o.sequence}} = n.place \
-             FROM (SELECT rowid AS stored, row_number() OVER (ORDER BY {by}rowid) AS place FROM {{outbox}}) AS n WHERE o.rowid = n.stored"
-        );
-        let values =
-            [("id", NEW_ID), ("attempt", "0"), ("crashes", "0")].into_iter().chain(TIMES.map(|time| (time, NOW)));
-        let values: Vec<String> =
-            values.map(|(column, value)| format!("{{o.{column}}} = coalesce({{o.{column}}}, {value})")).collect();
-        let fill = format!("UPDATE {{outbox}} SET\n    {}", values.join(",\n    "));
-        let trigger = format!(
-            "CREATE TRIGGER queuebox_{} AFTER INSERT ON {{outbox}} BEGIN {fill},\n    {{o.sequence}} = {NEXT_NUMBER}\n WHERE rowid = NEW.rowid; END",
-            self.names().outbox()
-        );
-
-        let created_at = own.creation_time(self.names());
-        let mut script = census::begin(self, self.names(), takeover, has("state"), created_at).await?;
+        let mut script =
+            census::begin(self, self.names(), takeover, has("state"), own.creation_time(self.names())).await?;
         script.note(
             "the script rewrites each row, because SQLite cannot change a default; inserts wait until it has ended",
         );
         script.check_order(self.names(), takeover, has);
         script.check_key_header(self, takeover).await;
-        script.section(
-            "Run this so that it ends at the first error, as with sqlite3 -bail. It has then changed nothing.",
-            [format!("PRAGMA busy_timeout = {}", LOCK_TIMEOUT_SECONDS * 1_000), "BEGIN IMMEDIATE".to_owned()],
-        );
-        script.section("The columns that QueueBox needs.", render(columns));
-        script.mark_published(self.names(), takeover, |sql| sql);
-        script.numbering(&order, render(vec![numbering]));
-        script.section("Ids and times, for old rows and for new ones.", render(vec![fill, trigger]));
-        let new_keys = format!(
-            "CREATE TRIGGER queuebox_key_{} AFTER INSERT ON {{outbox}} BEGIN {KEY_FROM_HEADER} AND rowid = NEW.rowid; END",
-            self.names().outbox()
-        );
-        script.keys(takeover, &[KEY_FROM_HEADER, &new_keys], |sql| self.names().render(sql, &[]));
-        script.section(
-            "Indexes.",
-            self.index_statements(OUTBOX.indexes.iter().map(|index| Change::AddIndex(&OUTBOX, index))),
-        );
-        script.section("The other tables of QueueBox.", others.flat_map(statements));
-        let additions = optional::additions(&actual, self.names());
-        script.section("The columns that some features need.", additions.iter().flat_map(statements));
-        script.section("", ["COMMIT".to_owned()]);
+        self.add_steps(&mut script, takeover, &outbox, &actual, &order);
         let required =
             outbox.iter().filter(|column| column.is_required && !takeover::is_filled(self.names(), &column.name));
         script.unsent_columns(self.names(), &self.find_optional(&outbox, &[]).unwrap_or_default(), &own);
         script.required_columns(&required.map(|column| column.name.clone()).collect::<Vec<_>>());
         Ok(script.text())
+    }
+
+    /// Adds the statements of a first takeover to `script`.
+    fn add_steps(
+        &self,
+        script: &mut Script,
+        takeover: &Takeover,
+        outbox: &[Column],
+        actual: &ActualSchema,
+        order: &[String],
+    ) {
+        let names = self.names();
+        let table = names.outbox();
+        let render = |template: &str| names.render(template, &[]);
+        let has_columns = |count: usize| format!("count(*) = {count} FROM pragma_table_xinfo('{table}')");
+        let no_row = |condition: &str| render(&format!("count(*) = 0 FROM {{outbox}} WHERE {condition}"));
+        let mut checks = Checks::default();
+        script.section(
+            "Run this in one session. If it fails, it has changed nothing.",
+            [format!("PRAGMA busy_timeout = {}", LOCK_TIMEOUT_SECONDS * 1_000), "BEGIN IMMEDIATE".to_owned()],
+        );
+        checks.add(script, &has_columns(outbox.len()));
+
+        let is_lacking = |it: &&tables::Column| it.role == Role::Required && self.column(outbox, it.name).is_none();
+        let lacking = OUTBOX.columns.iter().filter(is_lacking).chain([&PARENT_SEQUENCE]);
+        let columns: Vec<String> = lacking.map(|column| render(&addition(takeover, column))).collect();
+        script.section("The columns that QueueBox needs.", columns.clone());
+        script.mark_published(names, takeover, |sql| sql);
+        let unmarked = no_row("{o.state} IS NOT 'sent' AND");
+        checks.add(script, &format!("{} {} = 1", unmarked.trim(), census::is_published(takeover)));
+
+        let by: String = order.iter().map(|name| format!("{}, ", Quote::Double.apply(name))).collect();
+        let numbering = format!(
+            "UPDATE {{outbox}} AS o SET {{o.sequence}} = n.place \
+             FROM (SELECT rowid AS stored, row_number() OVER (ORDER BY {by}rowid) AS place FROM {{outbox}}) AS n WHERE o.rowid = n.stored"
+        );
+        script.numbering(order, [render(&numbering)]);
+        checks.add(script, &no_row("{o.sequence} IS NULL"));
+
+        let values =
+            [("id", NEW_ID), ("attempt", "0"), ("crashes", "0")].into_iter().chain(TIMES.map(|time| (time, NOW)));
+        let (values, nulls): (Vec<String>, Vec<String>) = values
+            .map(|(it, value)| (format!("{{o.{it}}} = coalesce({{o.{it}}}, {value})"), format!("{{o.{it}}} IS NULL")))
+            .unzip();
+        let fill = format!("UPDATE {{outbox}} SET\n    {}", values.join(",\n    "));
+        let mut creations = vec![render(&format!(
+            "CREATE TRIGGER queuebox_{table} AFTER INSERT ON {{outbox}} BEGIN {fill},\n    {{o.sequence}} = {NEXT_NUMBER}\n WHERE rowid = NEW.rowid; END"
+        ))];
+        script.section("Ids and times, for new rows and for old ones.", [creations[0].clone(), render(&fill)]);
+        checks.add(script, &no_row(&nulls.join(" OR ")));
+
+        if let Some(header) = &takeover.key_header {
+            let old_keys = format!("UPDATE {{outbox}} SET {{o.key}} = {KEY_FROM_HEADER}\n WHERE {LACKS_KEY}");
+            let new_keys = format!(
+                "CREATE TRIGGER queuebox_key_{table} AFTER INSERT ON {{outbox}} BEGIN {old_keys} AND rowid = NEW.rowid; END"
+            );
+            script.keys(takeover, &[&new_keys, &old_keys], render);
+            let key = KEY_FROM_HEADER.replace("{header}", header);
+            checks.add(script, &no_row(&format!("CASE WHEN {LACKS_KEY} THEN {key} END IS NOT NULL")));
+            creations.push(new_keys);
+        }
+
+        let statements = |change: &Change| self.statements(*change);
+        let is_outbox_column = |change: &&Change| matches!(change, Change::AddColumn(table, _) if **table == OUTBOX);
+        let indexes = self.index_statements(OUTBOX.indexes.iter().map(|index| Change::AddIndex(&OUTBOX, index)));
+        let changes = self.required_changes(actual);
+        let others: Vec<String> = changes.iter().filter(|it| !is_outbox_column(it)).flat_map(statements).collect();
+        let additions = optional::additions(actual, names);
+        script.section("Indexes.", indexes.clone());
+        script.section("The other tables of QueueBox.", others.clone());
+        script.section("The columns that some features need.", additions.iter().flat_map(statements));
+        let added = columns.len() + additions.iter().filter(is_outbox_column).count();
+        checks.add(script, &has_columns(outbox.len() + added));
+        checks.add(script, &are_created(&[creations, indexes, others].concat()));
+        checks.commit(script);
     }
 
     /// Columns of the application with values that QueueBox cannot use. Types say little here, so rows are looked at.

@@ -2,7 +2,7 @@
 //!
 //! No transaction can hold it. So its first change of the outbox also adds the column [`UNFINISHED`], whose comment lists all
 //! new columns, and its last statement drops that column. Workers refuse a table that has it, and the next script begins by
-//! dropping what it lists.
+//! dropping what it lists. Some clients go on after an error, so an error makes the session read-only.
 
 use queuebox_core::{Fault, ports::schema::Takeover};
 use queuebox_sql::{
@@ -121,10 +121,15 @@ impl MysqlStore {
         script.hazard(self.local_times(&self.local_columns(&actual)).await?);
         script.check_key_header(self, takeover).await;
         script.section(
-            "Run this in one session that ends at the first error, as a user who may change the table.\n\
-             If it stops, print it again.",
-            [format!("SET SESSION lock_wait_timeout = {LOCK_TIMEOUT_SECONDS}")],
+            "Run this in one session, as a user who may change the table. If it fails, print it again.\n\
+             An error makes the session read-only, so that no later step runs.",
+            [
+                format!("SET SESSION lock_wait_timeout = {LOCK_TIMEOUT_SECONDS}, autocommit = 1"),
+                "SET SESSION TRANSACTION READ WRITE".to_owned(),
+                "SET @takeover = 1".to_owned(),
+            ],
         );
+        script.guard = Some(self.read_only_after_error());
         script.section("The other tables of QueueBox.", render(other_tables));
         script.section("", render(vec!["LOCK TABLES {outbox} WRITE".to_owned()]));
         script.section("Drop what an earlier script has added, which did not end.", render(Vec::from_iter(undoing)));
@@ -147,6 +152,7 @@ impl MysqlStore {
         script.section("", ["UNLOCK TABLES".to_owned()]);
         script.section("Indexes.", render([helpers, indexes].concat()));
         let finish = format!("ALTER TABLE {{outbox}} DROP COLUMN {UNFINISHED}");
+        script.guard = None;
         script.section("Workers accept the table from here on.", render(vec![finish]));
         let required = actual.outbox_columns().filter(|(name, column)| {
             let is_filled = column.has_default || column.counts_up || column.is_generated;
@@ -155,6 +161,13 @@ impl MysqlStore {
         script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
         script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(script.text())
+    }
+
+    /// Returns the statement that makes the session read-only if the one before it has failed. A client that has connected
+    /// again has lost `@takeover`, and the error too.
+    fn read_only_after_error(&self) -> String {
+        let setting = if self.tables.get().layout.is_mariadb { "tx_read_only" } else { "transaction_read_only" };
+        format!("SET SESSION {setting} = @@{setting} OR @@error_count > 0 OR @takeover IS NULL")
     }
 
     /// Takes what an unfinished script has added out of `actual`, and returns the template that drops it from the table.

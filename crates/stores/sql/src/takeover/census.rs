@@ -49,7 +49,7 @@ struct Census {
 }
 
 /// Returns an expression that is 1 for a row that matches `--sent`, and otherwise 0.
-pub(super) fn is_published(takeover: &Takeover) -> String {
+pub fn is_published(takeover: &Takeover) -> String {
     // The condition is the user's text, not a template. It may end in a comment.
     format!("CASE WHEN (\n    {}\n) THEN 1 ELSE 0 END", takeover.sent)
 }

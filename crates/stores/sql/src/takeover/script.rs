@@ -15,34 +15,39 @@ pub const LOCK_TIMEOUT_SECONDS: u32 = 5;
 
 /// An SQL script for users to read and run.
 #[derive(Debug, Default)]
-pub struct Script(String);
+pub struct Script {
+    text: String,
+    /// A statement that follows each statement of the next sections.
+    pub guard: Option<String>,
+}
 
 impl Script {
     /// Adds statements under a heading, if there are any.
     pub fn section(&mut self, heading: &str, statements: impl IntoIterator<Item = String>) {
-        let statements: Vec<String> = statements.into_iter().map(|sql| format!("{};\n", sql.trim())).collect();
+        let guard = self.guard.as_ref().map(|sql| format!("{sql};\n")).unwrap_or_default();
+        let statements: Vec<String> = statements.into_iter().map(|sql| format!("{};\n{guard}", sql.trim())).collect();
         if !statements.is_empty() {
             self.comment(heading);
-            self.0.push_str(&statements.concat());
+            self.text.push_str(&statements.concat());
         }
     }
 
     /// Adds a paragraph of comments.
     pub fn comment(&mut self, text: &str) {
-        self.0.push('\n');
+        self.text.push('\n');
         // Names in it come from the database, and may have line ends.
         for line in text.split(['\n', '\r']).filter(|line| !line.is_empty()) {
-            self.0.push_str(&format!("-- {line}\n"));
+            self.text.push_str(&format!("-- {line}\n"));
         }
     }
 
     /// Adds a line that users see before they run the script.
     pub fn note(&mut self, text: &str) {
-        self.0.push_str(&format!("\n{SCRIPT_NOTE}{}\n", text.replace(['\n', '\r'], " ")));
+        self.text.push_str(&format!("\n{SCRIPT_NOTE}{}\n", text.replace(['\n', '\r'], " ")));
     }
 
     pub(super) fn warn(&mut self, text: &str) {
-        self.0.push_str(&format!("\n{SCRIPT_WARNING}{}\n", text.replace(['\n', '\r'], " ")));
+        self.text.push_str(&format!("\n{SCRIPT_WARNING}{}\n", text.replace(['\n', '\r'], " ")));
     }
 
     /// Warns of something that the script leaves as it is.
@@ -146,7 +151,7 @@ impl Script {
 
     /// The whole script.
     pub fn text(self) -> String {
-        self.0.trim().to_owned()
+        self.text.trim().to_owned()
     }
 }
 
