@@ -261,7 +261,9 @@ async fn a_header_gives_old_and_new_rows_their_key(kind: Kind) {
     );
     world.db.execute(&insert).await;
     take_over_with(&world, &option).await.unwrap();
-    assert!(take_over_with(&world, &option).await.unwrap_err().contains("has a column \"key\""));
+    let again = async |header| command(&world, &["takeover", "--sent", "none", "--key-header", header]).await;
+    assert_eq!(again("group.id").await.unwrap(), "");
+    assert!(again("group").await.unwrap_err().contains("--key-header: table \"events\" is taken over already"));
     world.db.execute(&insert).await;
     let world = with_two_destinations(world);
     world.start().await;

@@ -101,6 +101,7 @@ async fn a_table_runs_in_order_and_is_given_back_as_documented(kind: Kind) {
     let (_, _, refusal) = world.command(&["takeover", "--sent", PUBLISHED]).await;
     db.execute(refusal.split_once("run:\n").unwrap().1).await;
     assert_eq!(world.printed(&["takeover", "--sent", PUBLISHED]).await, "");
+    assert_eq!(world.printed(&["takeover", "--sent", PUBLISHED, "--key", "all"]).await, "");
     world.start().await;
     db.wait_states("events", &[("sent", 26)]).await;
     assert_eq!(received(&world)[21..], [26]);
@@ -193,6 +194,35 @@ async fn a_script_that_runs_on_after_an_error_is_not_accepted(kind: Kind) {
 }
 
 on_databases!(a_script_that_runs_on_after_an_error_is_not_accepted: on_sqlite = Sqlite, on_mysql = Mysql);
+
+async fn a_table_in_use_ignores_no_option(kind: Kind) {
+    let world = with_old_relay(kind).await;
+    world.db.execute("ALTER TABLE events DROP COLUMN topic").await;
+    let first = ["takeover", "--sent", PUBLISHED, "--topic", "t"];
+    world.db.execute(&world.printed(&first).await).await;
+    let refuses = async |world: &World, option: &str| {
+        let (is_ok, script, log) = world.command(&["takeover", "--sent", "none", option, "all"]).await;
+        let refusal = format!("{option}: table \"events\" is taken over already");
+        assert!(!is_ok && script.is_empty() && log.contains(&refusal), "{script}{log}");
+    };
+    let mapped = |world: World, key: &str, topic: &str| {
+        world.relay(json!({ "database": { "columnMapping": { "outbox": { "key": key, "topic": topic } } } }))
+    };
+    let world = mapped(world, "queuebox_key", "topic");
+    refuses(&world, "--key").await;
+    refuses(&world, "--key-header").await;
+    let world = mapped(world, "key", "queuebox_topic");
+    refuses(&world, "--topic").await;
+    let world = mapped(world, "key", "topic");
+    for option in ["--key", "--key-header", "--topic"] {
+        refuses(&world, option).await;
+    }
+    assert_eq!(world.printed(&first).await, "");
+    let (_, _, log) = world.command(&["takeover", "--sent", "none", "--order-by", "created_at"]).await;
+    assert!(log.contains("warning: --order-by has no effect"), "{log}");
+}
+
+on_every_database!(a_table_in_use_ignores_no_option);
 
 #[tokio::test]
 async fn the_span_context_of_debezium_is_sent_as_a_trace_on_sqlite() {

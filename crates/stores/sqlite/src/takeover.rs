@@ -19,7 +19,7 @@ use queuebox_sql::{
         outbox::{KEY, LATER, PARENT_SEQUENCE, PENDING},
     },
     takeover::{
-        self, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns, Script,
+        self, Filling, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns, Script,
         census::{self, Group, Scan},
     },
 };
@@ -259,9 +259,10 @@ impl SqliteStore {
         actual.refuse_foreign_inbox(self.names())?;
         self.demand_types(&outbox)?;
         if self.is_in_use(&outbox) {
+            let filling = self.filling(session.connection(), &outbox).await.map_err(failed)?;
             session.commit().await?;
             let missing = self.required_changes(&actual).into_iter().flat_map(|change| self.statements(change));
-            return census::complete(self, self.names(), takeover, missing.collect()).await;
+            return census::complete(self, self.names(), takeover, &filling, missing.collect()).await;
         }
         let wrong = self.unusable_columns(session.connection(), &outbox, takeover).await.map_err(failed)?;
         session.commit().await?;
@@ -283,6 +284,15 @@ impl SqliteStore {
         script.unsent_columns(self.names(), &self.find_optional(&outbox, &[]).unwrap_or_default(), &own);
         script.required_columns(&required.map(|column| column.name.clone()).collect::<Vec<_>>());
         Ok(script.text())
+    }
+
+    async fn filling(&self, connection: &mut SqliteConnection, outbox: &[Column]) -> Result<Filling, sqlx::Error> {
+        let trigger = sqlx::query_scalar("SELECT sql FROM sqlite_schema WHERE name = ?1 COLLATE NOCASE");
+        let trigger =
+            trigger.bind(format!("queuebox_key_{}", self.names().outbox())).fetch_optional(connection).await?;
+        let default = |name| self.column(outbox, name)?.default.clone();
+        let key_copy = self.column(outbox, "key").and(trigger);
+        Ok(Filling { topic_default: default("topic"), key_default: default("key"), key_copy })
     }
 
     /// Adds the statements of a first takeover to `script`.

@@ -11,7 +11,7 @@ use queuebox_sql::{
     constraints, optional,
     tables::{Column, OUTBOX, Role, changes::Change, outbox::UNIQUE_ID},
     takeover::{
-        self, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
+        self, Filling, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
         census::{self, Group, Scan},
     },
 };
@@ -92,7 +92,10 @@ impl MysqlStore {
         }
         if takeover::is_in_use(has) {
             let missing = render([self.script(&actual, &changes), indexes].concat());
-            return census::complete(self, &self.names, takeover, missing).await;
+            let default = |name| Some(format!("'{}'", actual.column(&self.names, "outbox", name)?.default.as_ref()?));
+            let filling =
+                Filling { topic_default: default("topic"), key_default: default("key"), key_copy: default("key") };
+            return census::complete(self, &self.names, takeover, &filling, missing).await;
         }
         self.demand_usable(&actual, takeover).await?;
         let own = own_columns(&actual);

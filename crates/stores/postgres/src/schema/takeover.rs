@@ -11,7 +11,7 @@ use queuebox_sql::{
         changes::{Change, compare},
     },
     takeover::{
-        self, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
+        self, Filling, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
         census::{self, Group, Scan},
     },
 };
@@ -46,6 +46,10 @@ END $$",
     WHEN (NEW.{o.key} IS NULL AND NEW.{o.parent_id} IS NULL) EXECUTE FUNCTION {outbox_key}()",
     "UPDATE {outbox} SET {o.key} = NULL WHERE {o.state} <> 'sent'",
 ];
+
+const KEY_TRIGGER: &str = "
+SELECT p.prosrc FROM pg_trigger g JOIN pg_proc p ON p.oid = g.tgfoid
+ WHERE g.tgrelid = to_regclass('{outbox}') AND g.tgname = 'queuebox_key' AND g.tgenabled <> 'D'";
 
 /// The outbox and its partitions, where a publication refuses each update because nothing identifies a row.
 const WITHOUT_IDENTITY: &str = "
@@ -123,7 +127,8 @@ impl PostgresStore {
         let render = |templates: Vec<String>| self.rendered(&actual, &templates);
         if is_in_use {
             let missing = changes.iter().flat_map(statements).chain(completion).chain(indexes);
-            return census::complete(self, &names, takeover, render(missing.collect())).await;
+            let missing = render(missing.collect());
+            return census::complete(self, &names, takeover, &self.filling(&actual).await?, missing).await;
         }
         self.demand_usable(&actual, takeover).await?;
         let own = own_columns(&actual);
@@ -191,6 +196,16 @@ impl PostgresStore {
         script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
         script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(script.text())
+    }
+
+    async fn filling(&self, actual: &ActualSchema) -> Result<Filling, Error> {
+        let column = |name| actual.column(&self.names, "outbox", name);
+        let triggers = self.db.rows(&self.sql(KEY_TRIGGER), Args::new()).await?;
+        Ok(Filling {
+            topic_default: column("topic").and_then(|topic| topic.default.clone()),
+            key_default: column("key").and_then(|key| key.default.clone()),
+            key_copy: column("key").and(triggers.first()).map(|row| RowReader::of(row).next()).transpose()?,
+        })
     }
 
     /// Returns the templates of one change of the outbox. Old rows get the values of a published row.

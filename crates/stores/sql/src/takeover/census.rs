@@ -2,7 +2,7 @@
 
 use queuebox_core::{Fault, ports::schema::Takeover};
 
-use super::Script;
+use super::{Filling, Script};
 use crate::{Dialect, Names, portable::Portable, rows::Cells};
 
 const IS_OPEN: &str = "{o.state} IN ('pending', 'processing')";
@@ -100,13 +100,20 @@ pub async fn begin<S: Scan>(
 ///
 /// # Errors
 /// Waiting rows match `--sent`. Only the user knows whether another program has published them since the takeover.
+/// Or an option differs from those of the takeover.
 pub async fn complete<S: Scan>(
     store: &S,
     names: &Names,
     takeover: &Takeover,
+    filling: &Filling,
     statements: Vec<String>,
 ) -> Result<String, Fault> {
+    filling.demand_options(takeover, names).map_err(|detail| Fault::misconfigured("takeover", detail))?;
     let mut script = Script::default();
+    if takeover.order_by.is_some() {
+        script
+            .warn("--order-by has no effect, because the table is taken over already, and its rows have their numbers");
+    }
     if takeover.sent != Takeover::NONE {
         let Census { to_mark, finished, .. } = count(store, names, takeover, true, None).await?;
         if to_mark.rows > 0 {

@@ -101,7 +101,8 @@ fn demand_options(takeover: &Takeover, names: &Names, has_column: impl Fn(&str) 
         {
             return Err(format!("{option}: invalid value {value:?}: use up to 255 letters, digits and _ - . : /"));
         }
-        if has_column(column) {
+        // For a table in use, `Filling` decides.
+        if has_column(column) && !is_in_use(&has_column) {
             let (table, name) = (names.outbox(), names.outbox_column(column));
             return Err(format!(
                 "{option}: table {table:?} has a column {name:?}; remove the option, or set \
@@ -110,6 +111,47 @@ fn demand_options(takeover: &Takeover, names: &Names, has_column: impl Fn(&str) 
         }
     }
     Ok(())
+}
+
+/// How the database fills the topic and the key of an outbox that is in use. Each is SQL, as the catalog has it.
+#[derive(Debug)]
+pub struct Filling {
+    pub topic_default: Option<String>,
+    pub key_default: Option<String>,
+    /// The trigger or default that copies a header to the column `key`.
+    pub key_copy: Option<String>,
+}
+
+impl Filling {
+    /// Accepts `--topic`, `--key` and `--key-header` only as a repetition of the first takeover.
+    ///
+    /// # Errors
+    /// An option asks for something that the table doesn't do.
+    fn demand_options(&self, takeover: &Takeover, names: &Names) -> Result<(), String> {
+        let is_constant =
+            |sql: &str, value: &str| sql.trim_start_matches(['(', 'N']).starts_with(&format!("'{value}'"));
+        let copies = |sql: &str, header: &str| {
+            sql.contains(&format!("$.\"{header}\"")) || sql.contains(&format!("->> '{header}'"))
+        };
+        for (option, value, column, sql) in [
+            ("--topic", &takeover.topic, "topic", &self.topic_default),
+            ("--key", &takeover.key, "key", &self.key_default),
+            ("--key-header", &takeover.key_header, "key", &self.key_copy),
+        ] {
+            let Some(value) = value else { continue };
+            let sql = sql.as_deref().unwrap_or_default();
+            let is_applied = if option == "--key-header" { copies(sql, value) } else { is_constant(sql, value) };
+            if !is_applied {
+                return Err(format!(
+                    "{option}: table {:?} is taken over already, and not with {option} {value}; remove the option. To set \
+                     the {column} of new rows, let your application, a default or a trigger fill the column {:?}",
+                    names.outbox(),
+                    names.outbox_column(column)
+                ));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Returns the definition that makes `--topic` or `--key` the default of its column, or `None` for another column.

@@ -5,7 +5,7 @@ use queuebox_sql::{
     Dialect, constraints, optional,
     tables::{OUTBOX, changes::Change},
     takeover::{
-        self, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
+        self, Filling, LOCK_TIMEOUT_SECONDS, Ordinal, OwnColumns,
         census::{self, Group, Scan},
     },
 };
@@ -18,6 +18,13 @@ use crate::{
 
 /// Only a user with `VIEW DEFINITION` sees the conditions.
 const CHECKS: &str = "SELECT c.definition FROM sys.check_constraints c WHERE c.parent_object_id = OBJECT_ID(?1)";
+
+/// The default of a column. This and the next one need `VIEW DEFINITION` too.
+const DEFAULT: &str = "
+SELECT d.definition FROM sys.default_constraints d JOIN sys.columns c ON c.default_object_id = d.object_id
+ WHERE c.object_id = OBJECT_ID(N'{outbox}') AND c.name = ?1";
+
+const KEY_TRIGGER: &str = "SELECT OBJECT_DEFINITION(t.object_id) FROM sys.triggers t WHERE t.parent_id = OBJECT_ID(N'{outbox}') AND t.name = ?1";
 
 /// A computed column would refuse the rows that QueueBox inserts.
 const KEY_FROM_HEADER: &str = r#"UPDATE {outbox}
@@ -78,7 +85,8 @@ impl SqlServerStore {
             indexes.flat_map(|(table, index)| self.statements(Change::AddIndex(table, index))).collect();
         let render = |templates: Vec<String>| templates.into_iter().map(|sql| deferred(self.templates.render(&sql)));
         if takeover::is_in_use(has) {
-            return census::complete(self, &self.names, takeover, render([missing, indexes].concat()).collect()).await;
+            let missing = render([missing, indexes].concat()).collect();
+            return census::complete(self, &self.names, takeover, &self.filling(has("key")).await?, missing).await;
         }
         if has("state") {
             return Err(refuse(takeover::state_in_use(&self.names)));
@@ -154,6 +162,25 @@ SET NOCOUNT ON;
         script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
         script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(script.text())
+    }
+
+    /// Runs a query for the definition of the object `name`.
+    async fn definition(&self, query: &'static str, name: String) -> Result<Option<String>, Fault> {
+        let Some(row) = self.db.rows(&self.sql(query), Args::new().text(name)).await?.pop() else { return Ok(None) };
+        Ok(RowReader::of(row).next::<Option<String>>()?)
+    }
+
+    async fn default_of(&self, column: &str) -> Result<Option<String>, Fault> {
+        self.definition(DEFAULT, self.names.outbox_column(column).to_owned()).await
+    }
+
+    async fn filling(&self, has_key: bool) -> Result<Filling, Fault> {
+        let trigger = self.definition(KEY_TRIGGER, format!("queuebox_key_{}", self.names.outbox())).await?;
+        Ok(Filling {
+            topic_default: self.default_of("topic").await?,
+            key_default: self.default_of("key").await?,
+            key_copy: trigger.filter(|_| has_key),
+        })
     }
 
     fn defaults(&self, actual: &ActualSchema) -> Vec<String> {

@@ -96,6 +96,7 @@ impl Database {
         match sql {
             _ if sql.contains("@@VERSION") => Answer::rows(vec![server.into()]),
             _ if sql.contains("sys.index_columns") => Answer::rows(self.indexes()),
+            _ if sql.contains("SELECT d.definition FROM") => Answer::rows(vec![vec![text("(N'all')")]]),
             _ if sql.contains("sys.columns") => Answer::rows(self.columns()),
             _ if sql.starts_with("SELECT version") => Answer::rows(vec![history.into()]),
             _ if sql.contains("FROM [dbo].flyway_schema_history") => Answer::rows(vec![vec![Number(14)]]),

@@ -9,7 +9,7 @@ use queuebox_core::{
         endpoints::EndpointTable,
         history::{Direction, HistoryCursor, HistoryFilter},
         pauses::Pauses,
-        schema::{Level, MigrateOptions, Purpose, Schema},
+        schema::{Level, MigrateOptions, Purpose, Schema, Takeover},
     },
     tables::newest_version,
 };
@@ -25,7 +25,7 @@ use crate::harness::received;
 
 #[tokio::test]
 async fn a_takeover_defers_what_names_new_columns() {
-    let takeover = queuebox_core::ports::schema::Takeover { sent: "done = 'y'".into(), ..Default::default() };
+    let takeover = Takeover { sent: "done = 'y'".into(), ..Default::default() };
     let (_, store) = Database::version_14().without(&["sequence", "state", "destination", "parent_id"]).open(renamed);
     let script = store.takeover(&takeover).await.unwrap();
     let parts = [
@@ -45,6 +45,14 @@ async fn a_takeover_defers_what_names_new_columns() {
     let (_, store) = Database::version_14().with("outbox", "payload", "image").open(renamed);
     let fault = store.check().await.unwrap_err();
     assert!(fault.detail.contains("\"payload\" has type image"), "{fault}");
+}
+
+#[tokio::test]
+async fn a_table_in_use_accepts_only_the_key_that_is_its_default() {
+    let (_, store) = Database::version_14().open(renamed);
+    let with_key = |key: &str| Takeover { sent: Takeover::NONE.into(), key: Some(key.into()), ..Takeover::default() };
+    store.takeover(&with_key("all")).await.unwrap();
+    assert!(store.takeover(&with_key("one")).await.unwrap_err().detail.contains("is taken over already"));
 }
 
 #[tokio::test]
@@ -255,7 +263,7 @@ async fn a_printed_upgrade_defers_its_statements_and_limits_their_waits() {
 
 #[tokio::test]
 async fn a_key_that_no_index_can_have_is_refused_before_the_takeover() {
-    let takeover = queuebox_core::ports::schema::Takeover { sent: "1 = 1".into(), ..Default::default() };
+    let takeover = Takeover { sent: "1 = 1".into(), ..Default::default() };
     let table = Database::version_14().without(&["sequence", "state", "destination", "parent_id"]);
     let (_mock, store) = table.with("outbox", "key", "nvarchar max").open(renamed);
     let fault = store.takeover(&takeover).await.unwrap_err();
