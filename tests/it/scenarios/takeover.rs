@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     docs::blocks,
-    support::{Kind, PATIENCE, World, on_databases, on_every_database, on_servers},
+    support::{Kind, PATIENCE, World, on_databases, on_every_database, on_postgres, on_servers},
 };
 
 const PUBLISHED: &str = "published_at IS NOT NULL";
@@ -223,6 +223,16 @@ async fn a_table_in_use_ignores_no_option(kind: Kind) {
 }
 
 on_every_database!(a_table_in_use_ignores_no_option);
+
+async fn a_sequence_with_a_constant_default_is_refused(kind: Kind) {
+    let world = with_old_relay(kind).await;
+    world.db.execute("ALTER TABLE events ADD place INT NOT NULL DEFAULT 1").await;
+    let world = world.relay(json!({ "database": { "columnMapping": { "outbox": { "sequence": "place" } } } }));
+    let (is_ok, _, log) = world.command(&["takeover", "--sent", PUBLISHED]).await;
+    assert!(!is_ok && log.contains("sequence: queuebox_sequence"), "{log}");
+}
+
+on_every_database!(a_sequence_with_a_constant_default_is_refused);
 
 #[tokio::test]
 async fn the_span_context_of_debezium_is_sent_as_a_trace_on_sqlite() {

@@ -88,6 +88,11 @@ impl Column {
         matches!(self.type_name.as_str(), "smallint" | "integer" | "bigint")
     }
 
+    /// Each insert draws its value from a counter.
+    pub fn counts_up(&self) -> bool {
+        self.is_identity || self.default.as_ref().is_some_and(|it| it.trim_start_matches('(').starts_with("nextval("))
+    }
+
     /// An insert need not name it.
     pub fn is_filled(&self) -> bool {
         self.is_identity || self.default.is_some()

@@ -69,9 +69,8 @@ const HEIRS: &str = "SELECT FROM pg_inherits WHERE inhparent = to_regclass('{out
 /// Describes the columns of the outbox for the choice of an order.
 pub(super) fn own_columns(actual: &ActualSchema) -> OwnColumns<'_> {
     let ordinal = |column: &Column| {
-        let draws_numbers = column.is_identity || column.default.as_ref().is_some_and(|it| it.starts_with("nextval("));
         if column.is_integer() {
-            if draws_numbers { Ordinal::Counter } else { Ordinal::Integer }
+            if column.counts_up() { Ordinal::Counter } else { Ordinal::Integer }
         } else if column.is_time() {
             Ordinal::Time
         } else {
@@ -282,7 +281,7 @@ UPDATE {{outbox}} o SET {{o.sequence}} = w.place FROM waiting w WHERE o.tableoid
         if column("state").is_some_and(|state| !state.default.as_ref().is_some_and(|it| it.starts_with("'pending'"))) {
             return Err(takeover::state_in_use(&self.names));
         }
-        if column("sequence").is_some_and(|sequence| !sequence.is_filled()) {
+        if column("sequence").is_some_and(|sequence| !sequence.counts_up()) {
             return Err(takeover::sequence_in_use(&self.names));
         }
         Ok(())

@@ -91,9 +91,7 @@ impl SqlServerStore {
         if has("state") {
             return Err(refuse(takeover::state_in_use(&self.names)));
         }
-        if column("sequence").is_some_and(|sequence| !sequence.has_default) {
-            return Err(refuse(takeover::sequence_in_use(&self.names)));
-        }
+        self.demand_counter(&actual).await?;
         let mut definitions = Vec::new();
         for table in constraints::adopted(|column| actual.has_column(&self.names, "inbox", column)) {
             let name = self.templates.render(&format!("{{{table}}}"));
@@ -162,6 +160,23 @@ SET NOCOUNT ON;
         script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
         script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(script.text())
+    }
+
+    /// Refuses a column `sequence` that the server doesn't count up.
+    async fn demand_counter(&self, actual: &ActualSchema) -> Result<(), Fault> {
+        let Some(sequence) = actual.column(&self.names, "outbox", "sequence").filter(|it| !it.is_identity) else {
+            return Ok(());
+        };
+        // Babelfish writes `nextval`.
+        let counts_up = |sql: &str| ["next value for", "nextval("].iter().any(|it| sql.to_lowercase().contains(it));
+        let detail = match self.default_of("sequence").await? {
+            Some(default) if counts_up(&default) => return Ok(()),
+            None if sequence.has_default => {
+                "cannot read the defaults of the outbox; grant this user VIEW DEFINITION on it".to_owned()
+            }
+            _ => takeover::sequence_in_use(&self.names),
+        };
+        Err(Fault::misconfigured("takeover", detail))
     }
 
     /// Runs a query for the definition of the object `name`.

@@ -56,6 +56,17 @@ async fn a_table_in_use_accepts_only_the_key_that_is_its_default() {
 }
 
 #[tokio::test]
+async fn a_takeover_refuses_a_sequence_with_a_constant_default() {
+    let takeover = Takeover { sent: Takeover::NONE.into(), ..Takeover::default() };
+    for (definition, is_refused) in [("bigint default", true), ("bigint identity", false)] {
+        let own = Database::version_14().without(&["state", "destination", "parent_id"]);
+        let (_, store) = own.with("outbox", "sequence", definition).open(renamed);
+        let text = store.takeover(&takeover).await.unwrap_or_else(|fault| fault.detail);
+        assert_eq!(text.contains("sequence: queuebox_sequence"), is_refused, "{text}");
+    }
+}
+
+#[tokio::test]
 async fn a_compatibility_level_without_openjson_is_refused() {
     let (_, store) = Database { level: 120, ..Database::version_14() }.open(|_| {});
     let migrated = store.migrate(MigrateOptions::default()).await;
