@@ -234,6 +234,26 @@ async fn a_sequence_with_a_constant_default_is_refused(kind: Kind) {
 
 on_every_database!(a_sequence_with_a_constant_default_is_refused);
 
+async fn takeover_warns_of_rows_that_a_policy_hides(kind: Kind) {
+    let world = with_old_relay(kind).await;
+    let (db, role) = (&world.db, queuebox_testkit::unique("reader"));
+    db.execute(&format!("CREATE USER {role} PASSWORD 'w'; GRANT SELECT ON events TO {role}")).await;
+    db.execute("ALTER TABLE events ENABLE ROW LEVEL SECURITY").await;
+    let url = format!("postgres://{role}:w@{}", db.address.rsplit_once('@').unwrap().1);
+    let manifests = world.write_manifests(queuebox_testkit::free_port(), queuebox_testkit::free_port());
+    let said = async || {
+        let takeover = world.program(&["takeover", "--sent", PUBLISHED, "--key", "all", "-f"]).arg(&manifests);
+        takeover.env("DATABASE_URL", &url).run(PATIENCE).await.2
+    };
+    let log = said().await;
+    assert!(log.contains("warning: the counts of rows may be too low: row-level security on events"), "{log}");
+    db.execute(log.split_once("run: ").unwrap().1.split_once(", or: ").unwrap().0).await;
+    let log = said().await;
+    assert!(log.contains("will be sent: 20") && !log.contains("warning:"), "{log}");
+}
+
+on_postgres!(takeover_warns_of_rows_that_a_policy_hides);
+
 #[tokio::test]
 async fn the_span_context_of_debezium_is_sent_as_a_trace_on_sqlite() {
     const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";

@@ -19,13 +19,13 @@ use crate::{PostgresStore, db::Args, error::Error, row_reader::RowReader};
 const LIMITS: &str = "SET LOCAL lock_timeout = '50ms'; SET LOCAL statement_timeout = '3s'";
 
 /// Tables on which policies limit what this role reads, updates or deletes: table, role, the policies for the role, the
-/// restrictive ones of them. Only a policy `USING (true)` is known to hide nothing.
+/// restrictive ones of them. Only a policy `USING (true)` is known to hide nothing. `$1`: the inbox counts too.
 ///
 /// `row_security = off` would be simpler, but it also fails for a role that has such a policy.
 const POLICIES: &str = "
 WITH guarded AS (
     SELECT t.oid FROM unnest(ARRAY[to_regclass('{outbox}'), to_regclass('{inbox}')]::oid[]) AS t(oid)
-     WHERE row_security_active(t.oid)
+     WHERE row_security_active(t.oid) AND ($1 OR t.oid = to_regclass('{outbox}'))
 ), applying AS (
     SELECT p.polrelid, quote_ident(p.polname) AS name, p.polcmd::text AS command, p.polpermissive AS permits,
            pg_get_expr(p.polqual, p.polrelid) = 'true' AS is_open
@@ -214,7 +214,7 @@ impl PostgresStore {
         let mut tx = self.db.begin().await?;
         let catalog = async {
             tx.batch(LIMITS).await?;
-            let policies = tx.rows(&self.sql(POLICIES), Args::new()).await?;
+            let policies = tx.rows(&self.sql(POLICIES), Args::new().bind(true)).await?;
             let other_outboxes = tx.rows(&self.sql(OTHER_OUTBOXES), outbox).await?;
             let counter = tx.rows(&self.sql(COUNTER), Args::new().bind(self.names.outbox_column("sequence"))).await;
             Ok(Catalog { policies, other_outboxes, counter })
@@ -223,6 +223,11 @@ impl PostgresStore {
         tx.rollback().await;
         self.db.keep_warm(tx);
         catalog
+    }
+
+    /// Finds policies that can hide rows of the outbox from this role.
+    pub(crate) async fn hidden_outbox_rows(&self) -> Result<Option<Hazard>, Error> {
+        Ok(Self::hidden_rows(&self.db.rows(&self.sql(POLICIES), Args::new().bind(false)).await?)?.pop())
     }
 
     fn hidden_rows(policies: &[PgRow]) -> Result<Vec<Hazard>, Error> {

@@ -3,7 +3,10 @@
 //! It is one transaction. A column with a constant default is added without a write, so old rows begin as sent and with the
 //! number 0, and only the waiting ones are updated.
 
-use queuebox_core::{Fault, FaultCode, ports::schema::Takeover};
+use queuebox_core::{
+    Fault, FaultCode,
+    ports::schema::{Hazard, Takeover},
+};
 use queuebox_sql::{
     Dialect, constraints, optional,
     tables::{
@@ -93,6 +96,10 @@ impl Scan for PostgresStore {
     async fn scan(&self, sql: String) -> Result<Vec<Group>, Fault> {
         let rows = self.db.rows_of_full_scan(&sql.into(), Args::new()).await?;
         rows.iter().map(|row| Ok(Group::read(&mut RowReader::of(row))?)).collect()
+    }
+
+    async fn blind_spot(&self) -> Result<Option<Hazard>, Fault> {
+        Ok(self.hidden_outbox_rows().await?)
     }
 }
 

@@ -1,6 +1,9 @@
 //! Evaluates `--sent` on the rows of the table, before the script changes anything.
 
-use queuebox_core::{Fault, ports::schema::Takeover};
+use queuebox_core::{
+    Fault,
+    ports::schema::{Hazard, Takeover},
+};
 
 use super::{Filling, Script};
 use crate::{Dialect, Names, portable::Portable, rows::Cells};
@@ -11,6 +14,11 @@ const IS_OPEN: &str = "{o.state} IN ('pending', 'processing')";
 pub trait Scan: Portable {
     /// Runs `sql` as it stands, for as long as it takes, and [reads](Group::read) its rows.
     fn scan(&self, sql: String) -> impl Future<Output = Result<Vec<Group>, Fault>> + Send;
+
+    /// Finds what can hide rows of the outbox from a scan.
+    fn blind_spot(&self) -> impl Future<Output = Result<Option<Hazard>, Fault>> + Send {
+        async { Ok(None) }
+    }
 }
 
 /// The rows that have the same result of `--sent`, and the same kind of state.
@@ -78,6 +86,7 @@ pub async fn begin<S: Scan>(
     let mut script = Script::default();
     script.note(&format!("rows that count as published: {published}"));
     script.note(&format!("rows that will be sent: {}{oldest}", waiting.rows));
+    warn_of_hidden_rows(store, &mut script).await?;
     if finished.rows > 0 {
         let (rows, state) = (finished.rows, names.outbox_column("state"));
         script.warn(&format!(
@@ -128,6 +137,7 @@ pub async fn complete<S: Scan>(
             );
             return Err(Fault::misconfigured("takeover", detail));
         }
+        warn_of_hidden_rows(store, &mut script).await?;
         if finished.rows > 0 {
             script.note(&format!(
                 "the table is taken over already, and {} rows that don't match --sent are finished; \
@@ -138,6 +148,15 @@ pub async fn complete<S: Scan>(
     }
     script.section("What the tables lack. Their rows stay as they are.", statements);
     Ok(script.text())
+}
+
+async fn warn_of_hidden_rows(store: &impl Scan, script: &mut Script) -> Result<(), Fault> {
+    let mut hazard = store.blind_spot().await?;
+    if let Some(hazard) = &mut hazard {
+        hazard.detail.insert_str(0, "the counts of rows may be too low: ");
+    }
+    script.hazard(hazard);
+    Ok(())
 }
 
 async fn count<S: Scan>(
