@@ -254,6 +254,29 @@ async fn takeover_warns_of_rows_that_a_policy_hides(kind: Kind) {
 
 on_postgres!(takeover_warns_of_rows_that_a_policy_hides);
 
+async fn takeover_says_what_orders_the_waiting_rows(kind: Kind) {
+    let said = async |world: &World| world.command(&["takeover", "--sent", "done = 1", "--key", "all"]).await.2;
+    let (_, _, log) = with_old_relay(kind).await.command(&["takeover", "--sent", PUBLISHED]).await;
+    assert!(log.contains("note: waiting rows are ordered by seq\n"), "{log}");
+
+    let mapping = json!({ "outbox": { "createdAt": "queuebox_created_at" } });
+    let world = World::on(kind).await.relay(json!({ "database": { "migrate": "Manual", "columnMapping": mapping } }));
+    let db = &world.db;
+    db.execute("CREATE TABLE outbox (topic TEXT, payload TEXT, done INT, created_at TIMESTAMP NULL)").await;
+    db.execute("INSERT INTO outbox (done, created_at) VALUES (1, '2025-01-01'), (0, '2025-01-01'), (0, '2025-01-02')")
+        .await;
+    let log = said(&world).await;
+    assert!(log.contains("ordered by created_at\n") && !log.contains("warning:"), "{log}");
+    db.execute("INSERT INTO outbox (done, created_at) VALUES (0, '2025-01-02')").await;
+    let log = said(&world).await;
+    assert!(log.contains("warning: 2 waiting rows have the same created_at as another"), "{log}");
+    db.execute("ALTER TABLE outbox DROP COLUMN created_at").await;
+    let log = said(&world).await;
+    assert!(log.contains("warning: no column orders the waiting rows"), "{log}");
+}
+
+on_every_database!(takeover_says_what_orders_the_waiting_rows);
+
 #[tokio::test]
 async fn the_span_context_of_debezium_is_sent_as_a_trace_on_sqlite() {
     const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";

@@ -276,6 +276,7 @@ impl SqliteStore {
         script.note(
             "the script rewrites each row, because SQLite cannot change a default; inserts wait until it has ended",
         );
+        census::explain_order(self, &mut script, self.names(), takeover, &own, &order).await?;
         script.check_order(self.names(), takeover, has);
         script.check_key_header(self, takeover).await;
         self.add_steps(&mut script, takeover, &outbox, &actual, &order);

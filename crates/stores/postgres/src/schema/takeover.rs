@@ -157,6 +157,7 @@ impl PostgresStore {
                 "the script doesn't rewrite the table; inserts wait while it reads the table for its indexes"
             }
         });
+        census::explain_order(self, &mut script, &names, takeover, &own, &order).await?;
         script.check_order(&names, takeover, has);
         script.hazard(self.local_times().await?);
         script.check_key_header(self, takeover).await;

@@ -5,7 +5,7 @@ use queuebox_core::{
     ports::schema::{Hazard, Takeover},
 };
 
-use super::{Filling, Script};
+use super::{Filling, Ordinal, OwnColumns, Script};
 use crate::{Dialect, Names, portable::Portable, rows::Cells};
 
 const IS_OPEN: &str = "{o.state} IN ('pending', 'processing')";
@@ -105,6 +105,59 @@ pub async fn begin<S: Scan>(
     Ok(script)
 }
 
+/// Says which columns order the waiting rows, and warns if they leave the order open.
+///
+/// # Errors
+/// The table cannot be read.
+pub async fn explain_order<S: Scan>(
+    store: &S,
+    script: &mut Script,
+    names: &Names,
+    takeover: &Takeover,
+    own: &OwnColumns<'_>,
+    order: &[String],
+) -> Result<(), Fault> {
+    const WAY_OUT: &str = "name a column with --order-by, or let your old program deliver them first";
+    if takeover.sent == Takeover::ALL {
+        return Ok(());
+    }
+    let sequence = names.outbox_column("sequence");
+    if own.find(sequence).is_some() {
+        script.note(&format!("waiting rows are ordered by {sequence}"));
+        return Ok(());
+    }
+    if order.is_empty() {
+        script.warn(&format!("no column orders the waiting rows, so they may be sent in any order; {WAY_OUT}"));
+        return Ok(());
+    }
+    script.note(&format!("waiting rows are ordered by {}", order.join(", then ")));
+    if order.iter().any(|name| own.find(name) == Some(Ordinal::Counter)) {
+        return Ok(());
+    }
+    let is_open = if own.find(names.outbox_column("state")).is_some() { IS_OPEN } else { Takeover::ALL };
+    let columns: Vec<String> = order.iter().map(|name| names.quoted(name)).collect();
+    let sql = format!(
+        "SELECT 0, 1, COUNT(*), {} FROM (SELECT COUNT(*) OVER (PARTITION BY {}) AS peers {} {} = 0) r WHERE r.peers > 1",
+        no_age(S::DIALECT),
+        columns.join(", "),
+        names.render(&format!("FROM {{outbox}} WHERE {is_open} AND"), &[]),
+        is_published(takeover)
+    );
+    if let Some(ties) = store.scan(sql).await?.first().filter(|ties| ties.rows > 0) {
+        script.warn(&format!(
+            "{} waiting rows have the same {} as another, so they may be sent in any order; {WAY_OUT}",
+            ties.rows,
+            order.join(" and ")
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the last cell of a [`Group`] that has no age.
+fn no_age(dialect: Dialect) -> &'static str {
+    if dialect == Dialect::Postgres { "NULL::bigint" } else { "NULL" }
+}
+
 /// Returns the script for a table that workers may have used. It has the `statements` that add what is missing.
 ///
 /// # Errors
@@ -167,8 +220,7 @@ async fn count<S: Scan>(
     created_at: Option<&str>,
 ) -> Result<Census, Fault> {
     let oldest = match (created_at, S::DIALECT) {
-        (None, Dialect::Postgres) => "NULL::bigint",
-        (None, _) => "NULL",
+        (None, _) => no_age(S::DIALECT),
         (_, Dialect::Postgres) => {
             "(extract(epoch FROM now()) - extract(epoch FROM MIN(r.created) FILTER (WHERE isfinite(r.created))))::bigint"
         }

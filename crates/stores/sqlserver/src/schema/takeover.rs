@@ -122,6 +122,7 @@ impl SqlServerStore {
 
         let mut script = census::begin(self, &self.names, takeover, false, own.creation_time(&self.names)).await?;
         script.note("the script rewrites each row; inserts wait until it has ended");
+        census::explain_order(self, &mut script, &self.names, takeover, &own, &order).await?;
         script.check_order(&self.names, takeover, has);
         script.hazard(self.local_times().await?);
         script.check_key_header(self, takeover).await;
