@@ -278,6 +278,14 @@ async fn takeover_says_what_orders_the_waiting_rows(kind: Kind) {
 on_every_database!(takeover_says_what_orders_the_waiting_rows);
 
 #[tokio::test]
+async fn the_script_keeps_times_that_change_with_each_update_on_mysql() {
+    let world = with_old_relay(Kind::Mysql).await;
+    world.db.execute("ALTER TABLE events ADD touched DATETIME NULL ON UPDATE CURRENT_TIMESTAMP").await;
+    take_over(&world).await;
+    assert_eq!(world.db.rows("SELECT seq FROM events WHERE touched IS NOT NULL").await.len(), 0);
+}
+
+#[tokio::test]
 async fn the_span_context_of_debezium_is_sent_as_a_trace_on_sqlite() {
     const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     let mapping = json!({ "outbox": { "traceParent": "tracingspancontext" } });

@@ -66,6 +66,8 @@ pub(crate) struct Column {
     pub is_nullable: bool,
     pub counts_up: bool,
     pub is_generated: bool,
+    /// It has `ON UPDATE CURRENT_TIMESTAMP`.
+    pub follows_updates: bool,
 }
 
 impl Column {
@@ -144,6 +146,7 @@ impl MysqlStore {
                 is_nullable,
                 counts_up: extra.contains("auto_increment"),
                 is_generated: extra.contains(" GENERATED"),
+                follows_updates: extra.contains("on update"),
             };
             let Some(table) = table_of(&table) else { continue };
             if table == "outbox" && name == UNFINISHED {

@@ -164,7 +164,15 @@ impl MysqlStore {
         });
         script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
         script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
-        Ok(script.text())
+        Ok(self.with_times_kept(&actual, &script.text()))
+    }
+
+    /// Makes each update in `script` keep the columns with `ON UPDATE CURRENT_TIMESTAMP`, on which `--sent` may depend.
+    fn with_times_kept(&self, actual: &ActualSchema, script: &str) -> String {
+        let times = actual.outbox_columns().filter(|(_, column)| column.follows_updates);
+        let kept: String = times.map(|(name, _)| format!(" {0} = {0},", self.names.quoted(name))).collect();
+        let update = format!("\n{}", self.names.render("UPDATE {outbox} SET", &[]).trim());
+        script.replace(&update, &format!("{update}{kept}"))
     }
 
     /// Returns the statement that makes the session read-only if the one before it has failed. A client that has connected

@@ -85,12 +85,14 @@ async fn a_stopped_script_is_printed_again(server: MySql) {
 
 async fn published_rows_are_not_updated(server: MySql) {
     let table = "(id CHAR(36) PRIMARY KEY, kind TEXT, entity TEXT, payload JSON, done INT, attempt INT,
-                  touched DATETIME NULL ON UPDATE CURRENT_TIMESTAMP)";
+                  touched INT, changed DATETIME NULL ON UPDATE CURRENT_TIMESTAMP)";
     let w = world(server, table, &[]).await;
+    w.h.execute("CREATE TRIGGER touch BEFORE UPDATE ON events FOR EACH ROW SET NEW.touched = 1").await;
     w.h.execute("INSERT INTO events (id, done) VALUES (UUID(), 1), (UUID(), 0), (UUID(), NULL)").await;
     w.h.execute(&script(&w, None).await.unwrap()).await;
     let rows = w.h.query("SELECT CONCAT(state, IF(touched IS NULL, '', ' updated')) FROM events ORDER BY done").await;
     assert_eq!(rows.concat(), ["pending updated", "pending updated", "sent"].map(|text| Some(text.to_owned())));
+    assert!(w.h.query("SELECT id FROM events WHERE changed IS NOT NULL").await.is_empty());
 }
 
 on_both!(
