@@ -285,6 +285,14 @@ async fn the_script_keeps_times_that_change_with_each_update_on_mysql() {
     assert_eq!(world.db.rows("SELECT seq FROM events WHERE touched IS NOT NULL").await.len(), 0);
 }
 
+async fn a_start_before_the_takeover_names_it_first(kind: Kind) {
+    let (is_ok, _, log) = with_old_relay(kind).await.command(&["run"]).await;
+    assert!(!is_ok && log.contains("is not taken over yet; run \"queuebox takeover\""), "{log}");
+    assert!(log.contains("would send all its rows again"), "{log}");
+}
+
+on_servers!(a_start_before_the_takeover_names_it_first);
+
 #[tokio::test]
 async fn the_span_context_of_debezium_is_sent_as_a_trace_on_sqlite() {
     const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";

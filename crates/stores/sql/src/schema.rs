@@ -232,10 +232,20 @@ impl<C> Tables<C> {
         if statements.is_empty() {
             return Ok(());
         }
+        let statements = statements.join(";\n");
+        if self.has("outbox") && !self.has_column(names, "outbox", "state") {
+            let detail = format!(
+                "table {:?} is not taken over yet; run \"queuebox takeover\", which keeps delivered rows from being sent \
+                 again. Use the following statements only for an empty table, because workers would send all its rows \
+                 again:\n{statements};",
+                names.outbox()
+            );
+            return Err(Misconfigured { code: FaultCode::IncompleteSchema, detail });
+        }
         let what = self.absent(names, place).unwrap_or_else(|| "the tables are incomplete".to_owned());
         let is_in_use = takeover::is_in_use(|column| self.has_column(names, "outbox", column));
         let hint = if self.has("outbox") && !is_in_use { takeover::HINT } else { "" };
-        let detail = format!("{what}{hint}; these statements add it:\n{};", statements.join(";\n"));
+        let detail = format!("{what}{hint}; these statements add it:\n{statements};");
         Err(Misconfigured { code: FaultCode::IncompleteSchema, detail })
     }
 
