@@ -294,6 +294,18 @@ async fn a_start_before_the_takeover_names_it_first(kind: Kind) {
 on_servers!(a_start_before_the_takeover_names_it_first);
 
 #[tokio::test]
+async fn takeover_leaves_no_index_missing_on_sqlite() {
+    let world = with_old_relay(Kind::Sqlite).await;
+    take_over(&world).await;
+    let is_complete = async || world.printed(&["doctor"]).await.contains("all are valid");
+    assert!(is_complete().await);
+    world.db.execute("DROP INDEX idx_inbox_pull_blocked").await;
+    assert!(!is_complete().await);
+    world.db.execute(&world.printed(&["takeover", "--sent", "none"]).await).await;
+    assert!(is_complete().await);
+}
+
+#[tokio::test]
 async fn the_span_context_of_debezium_is_sent_as_a_trace_on_sqlite() {
     const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     let mapping = json!({ "outbox": { "traceParent": "tracingspancontext" } });

@@ -15,10 +15,11 @@ use crate::{CATALOG, SqliteStore, actual::ActualSchema};
 
 /// The statements of the migrations that create each table with its indexes: the table, the version of the file, and the places
 /// in the file. They have checks and computed defaults, which the list lacks because SQLite cannot add those to a table.
-const CREATIONS: [(&str, u32, RangeInclusive<usize>); 6] = [
+const CREATIONS: [(&str, u32, RangeInclusive<usize>); 7] = [
     ("outbox", 14, 0..=7),
     ("inbox", 14, 8..=14),
     ("inbox", 15, 4..=4),
+    ("inbox", 17, 0..=1),
     ("worker", 14, 15..=15),
     ("lane", 14, 16..=16),
     ("pause", 14, 17..=17),

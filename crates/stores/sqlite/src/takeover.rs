@@ -15,7 +15,7 @@ use queuebox_sql::{
     optional::{self, Kind, OptionalColumns},
     tables::{
         self, Index, OUTBOX, Role,
-        changes::Change,
+        changes::{Change, compare},
         outbox::{KEY, LATER, PARENT_SEQUENCE, PENDING},
     },
     takeover::{
@@ -262,7 +262,8 @@ impl SqliteStore {
             let filling = self.filling(session.connection(), &outbox).await.map_err(failed)?;
             session.commit().await?;
             let missing = self.required_changes(&actual).into_iter().flat_map(|change| self.statements(change));
-            return census::complete(self, self.names(), takeover, &filling, missing.collect()).await;
+            let missing = missing.chain(self.index_statements(compare(&actual, self.names()))).collect();
+            return census::complete(self, self.names(), takeover, &filling, missing).await;
         }
         let wrong = self.unusable_columns(session.connection(), &outbox, takeover).await.map_err(failed)?;
         session.commit().await?;
