@@ -9,10 +9,7 @@ mod reasons;
 
 use std::time::Duration;
 
-use queuebox_api::{
-    checked::{Relay, current_name},
-    value::parse_duration,
-};
+use queuebox_api::{checked::Relay, value::parse_duration};
 use queuebox_core::{
     Class, Fault, FaultCode,
     message::{Consumption, DeadCode, State},
@@ -21,6 +18,7 @@ use queuebox_core::{
         history::{Direction, HistoryFilter},
         undelivered::{Undelivered, UndeliveredFilter},
     },
+    routing::Router,
 };
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -90,23 +88,17 @@ impl Request {
             return false;
         }
         let Some(topic) = &group.topic else { return group.state != State::Dead };
-        let routed =
-            group.target.as_ref().filter(|_| table == Scope::Outbox).map(|name| current_name(&relay.routes, name));
+        let routed = group.target.as_ref().filter(|_| table == Scope::Outbox).map(|it| relay.routes.current_name(it));
+        let may_reach = |name: &str| relay.routes.reachable(topic, None, false).contains(&name);
         let goes_to = |name: &String| match routed {
             Some(routed) if routed == name => true,
             // A waiting row whose column names no destination of its route is routed again.
-            Some(routed) if group.state == State::Dead || may_reach(relay, topic, routed) => false,
-            _ => may_reach(relay, topic, name),
+            Some(routed) if group.state == State::Dead || may_reach(routed) => false,
+            _ => may_reach(name),
         };
         (topics.is_empty() || topics.iter().any(|pattern| pattern.matches(topic)))
             && destination.as_ref().is_none_or(goes_to)
     }
-}
-
-/// Whether a route may lead a message with this topic to this destination.
-fn may_reach(relay: &Relay, topic: &str, destination: &str) -> bool {
-    replay::candidates(&relay.routes, Some(topic))
-        .any(|(_, route)| route.destinations.iter().any(|name| name == destination))
 }
 
 fn is_pull(table: Scope, group: &Undelivered) -> bool {

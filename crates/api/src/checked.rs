@@ -10,7 +10,11 @@ mod source;
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 pub use queuebox_core::settings::{OnError, OnSent, OutboxSettings, Pooler, TlsMode};
-use queuebox_core::{pattern::Pattern, template::Template};
+use queuebox_core::{
+    pattern::Pattern,
+    routing::{CheckedRoute, Router, Rule},
+    template::Template,
+};
 
 pub use self::{
     auth::{Accepted, Handshake, InboundAuth, OutboundAuth, Signing},
@@ -73,7 +77,7 @@ pub struct Relay {
 impl Relay {
     /// Failed attempts until a row with this `destination` is a dead letter, unless the row has its own limit.
     pub fn max_attempts(&self, destination: Option<&str>) -> i32 {
-        let name = destination.map(|name| current_name(&self.routes, name));
+        let name = destination.map(|name| self.routes.current_name(name));
         let endpoints =
             self.destinations.iter().find(|it| Some(it.name.as_str()) == name).and_then(Destination::endpoints);
         endpoints.map_or(self.outbox.max_attempts, |from| from.max_attempts)
@@ -291,11 +295,19 @@ pub struct Route {
     pub routing_key: Option<Template>,
 }
 
-/// The name of the Destination that is, or was, called `name`.
-/// The id of an endpoint after the name is left out.
-pub fn current_name<'a>(routes: &'a [Route], name: &'a str) -> &'a str {
-    let name = queuebox_core::ports::endpoints::Recipient::parse(name).name;
-    routes.iter().find_map(|route| route.former_names.get(name)).map_or(name, String::as_str)
+impl CheckedRoute for Route {
+    fn rule(&self, index: usize) -> Rule<'_> {
+        let Self { topics, when, destinations, former_names, .. } = self;
+        Rule { index, topics, has_condition: when.is_some(), destinations, former_names }
+    }
+
+    fn with_endpoints(&self) -> &[String] {
+        &self.with_endpoints
+    }
+
+    fn holding_keys(&self) -> &[String] {
+        &self.holding_keys
+    }
 }
 
 /// The hash of a configuration is taken from this text, so it mentions conditions and former names only if there are any.

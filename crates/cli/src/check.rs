@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use anyhow::bail;
 use clap::Args;
-use queuebox_admin::replay::candidates;
 use queuebox_api::{Problem, Problems, Report, SecretResolver, Target, check, checked::Relay};
+use queuebox_core::routing::{Router, Rule};
 use queuebox_engine::condition::{Condition, Subject, first_match};
 use serde_json::{Value, json};
 
@@ -144,8 +144,8 @@ fn summary(relay: &Relay) -> Value {
 /// The index of the route that takes the message, and those before it whose condition is false.
 async fn route_of(relay: &Relay, topic: &str, sample: &Sample) -> anyhow::Result<(usize, Vec<usize>)> {
     let mut routes = Vec::new();
-    for (index, route) in candidates(&relay.routes, Some(topic)) {
-        routes.push((index, route.when.as_deref().map(Condition::compile).transpose()?));
+    for Rule { index, .. } in relay.routes.candidates(topic, None) {
+        routes.push((index, relay.routes[index].when.as_deref().map(Condition::compile).transpose()?));
     }
     match routes.first() {
         None => bail!("no route matches topic {topic:?}: messages with it would become dead letters (no_route)"),

@@ -7,7 +7,7 @@ mod webhook;
 use anyhow::Context as _;
 use clap::Args;
 use queuebox_catalog::open_store;
-use queuebox_core::{Uuid, ports::insert::NewMessage};
+use queuebox_core::{Uuid, ports::insert::NewMessage, routing::Router};
 use serde_json::json;
 
 use crate::{
@@ -97,7 +97,7 @@ async fn insert(options: &Options, topic: &str) -> anyhow::Result<()> {
         database.outbox.insert(NewMessage { id, topic, key, payload: &payload, headers: &headers, binary }).await;
     database.store.close().await;
     inserted.context("cannot insert the message")?;
-    if queuebox_admin::replay::candidates(&loaded.relay.routes, Some(topic)).next().is_none() {
+    if loaded.relay.routes.candidates(topic, None).next().is_none() {
         eprintln!("warning: no route matches topic {topic:?}: the message will become a dead letter (no_route)");
     }
     match options.output {

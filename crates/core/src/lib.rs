@@ -29,6 +29,7 @@ pub mod raw_json;
 pub mod record_key;
 pub mod redact;
 pub mod retry;
+pub mod routing;
 pub mod secret;
 pub mod senders;
 pub mod settings;

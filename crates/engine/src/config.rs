@@ -7,6 +7,7 @@ pub use queuebox_core::settings::{BreakerSettings, DeliverySettings, OutboxSetti
 use queuebox_core::{
     pattern::Pattern,
     ports::{Destination, endpoints::Recipient},
+    routing::{Router, Rule},
     settings::{BatchSettings, EndpointsFrom, OnDeadLetter},
     template::Template,
 };
@@ -36,11 +37,6 @@ pub struct RelayConfig {
 }
 
 impl RelayConfig {
-    /// Whether each destination has its own queue of a key, so that rows are routed in the database first.
-    pub fn routes_in_database(&self) -> bool {
-        self.routes.iter().any(|route| route.destinations.len() > 1 || route.when.is_some()) || self.has_endpoints()
-    }
-
     /// Each destination has an equal share of `maxInFlightBytes`.
     pub(crate) fn bytes_per_destination(&self) -> u64 {
         self.outbox.max_in_flight_bytes / self.destinations.len().max(1) as u64
@@ -57,12 +53,6 @@ impl RelayConfig {
         self.destinations.get(name).and_then(|it| it.endpoints.as_ref()).is_none_or(|it| it.is_ordered)
     }
 
-    /// The name of the destination that is, or was, called `name`. The id of an endpoint after the name is left out.
-    pub fn current_name<'a>(&'a self, name: &'a str) -> &'a str {
-        let name = Recipient::parse(name).name;
-        self.routes.iter().find_map(|route| route.former_names.get(name)).map_or(name, String::as_str)
-    }
-
     /// The shortest `maxAge` of any destination.
     pub fn shortest_max_age(&self) -> Option<Duration> {
         self.destinations.values().filter_map(|destination| destination.settings.max_age).min()
@@ -71,6 +61,20 @@ impl RelayConfig {
     /// Whether the dead letters of some destination hold their keys.
     pub fn holds_keys(&self) -> bool {
         self.destinations.values().any(|destination| destination.settings.on_dead_letter == OnDeadLetter::HoldKey)
+    }
+}
+
+impl Router for RelayConfig {
+    fn rules(&self) -> impl Iterator<Item = Rule<'_>> {
+        self.routes.iter().enumerate().map(|(index, route)| route.rule(index))
+    }
+
+    fn has_endpoints_at(&self, destination: &str) -> bool {
+        self.destinations.get(destination).is_some_and(|it| it.endpoints.is_some())
+    }
+
+    fn holds_keys_at(&self, destination: &str) -> bool {
+        self.destinations.get(destination).is_some_and(|it| it.settings.on_dead_letter == OnDeadLetter::HoldKey)
     }
 }
 
@@ -139,6 +143,13 @@ pub struct Route {
     pub transform: Option<Arc<Transform>>,
     /// Wins over the destination's routing key.
     pub routing_key: Option<Arc<Template>>,
+}
+
+impl Route {
+    pub(crate) fn rule(&self, index: usize) -> Rule<'_> {
+        let Self { topics, when, destinations, former_names, .. } = self;
+        Rule { index, topics, has_condition: when.is_some(), destinations, former_names }
+    }
 }
 
 /// A destination with the rules of its traffic (contract 13.3).

@@ -20,6 +20,7 @@ use queuebox_core::{
     },
     redact::redact,
     retry::Backoff,
+    routing::Router,
 };
 use tokio::{
     sync::watch,
@@ -32,7 +33,6 @@ use crate::{
     ids::Ids,
     inbox::observer::{InboxEvent, InboxObserver},
     lease::LeaseState,
-    outbox::routing::Routes,
 };
 
 /// What is kept of one table.
@@ -119,8 +119,7 @@ enum Interrupted {
 }
 
 fn holds_key(relay: Arc<RelayConfig>) -> HoldsKey {
-    let mut routes = Routes::new(relay);
-    Box::new(move |row: &Routed| routes.holding(&row.topic, row.destination.as_deref(), row.is_child).next().is_some())
+    Box::new(move |row: &Routed| !relay.holding(&row.topic, row.destination.as_deref(), row.is_child).is_empty())
 }
 
 impl Retention {

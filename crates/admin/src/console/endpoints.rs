@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use queuebox_api::checked::current_name;
-use queuebox_core::ports::endpoints::{By, endpoint_of};
+use queuebox_core::{
+    ports::endpoints::{By, endpoint_of},
+    routing::Router,
+};
 use tokio::time::timeout;
 
 use super::{
@@ -35,7 +37,7 @@ impl Names {
         for destination in &relay.destinations {
             let ids: Vec<String> = columns
                 .iter()
-                .filter(|it| current_name(&relay.routes, it) == destination.name)
+                .filter(|it| relay.routes.current_name(it) == destination.name)
                 .filter_map(|it| endpoint_of(Some(it)).map(str::to_owned))
                 .collect();
             if let Ok(Ok(found)) =

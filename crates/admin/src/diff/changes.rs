@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use queuebox_api::{
-    checked::{Destination, DestinationConnector, Relay, current_name},
+    checked::{Destination, DestinationConnector, Relay},
     connectors::http::HttpUrl,
 };
-use queuebox_core::redact::redact;
+use queuebox_core::{redact::redact, routing::Router};
 use queuebox_engine::outbox::preview::{Forecast, Stop};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
@@ -183,7 +183,7 @@ impl Comparison {
 
     /// The name of a destination in the new manifests, so that a rename with `formerNames` is no change.
     fn name_of<'a>(&'a self, forecast: &'a Forecast) -> Option<&'a str> {
-        forecast.destination.as_deref().map(|name| current_name(&self.new.relay.routes, name))
+        forecast.destination.as_deref().map(|name| self.new.relay.routes.current_name(name))
     }
 }
 

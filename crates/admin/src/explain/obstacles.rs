@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use queuebox_api::{
-    checked::{Relay, current_name},
+    checked::Relay,
     status::{Cause, CauseKind},
 };
 use queuebox_core::{
     Fault,
     ports::{Scope, Store, history::HistoryRow, pauses::Pause},
+    routing::Router,
 };
 use queuebox_engine::worker::health::recorded_obstacles;
 
@@ -71,7 +72,7 @@ impl Obstacles {
     pub fn new(relay: &Relay, pauses: &[Pause]) -> Self {
         let mut found = Self::default();
         for pause in pauses.iter().filter(|pause| pause.is_paused) {
-            let (name, by) = (current_name(&relay.routes, &pause.destination), &pause.changed_by);
+            let (name, by) = (relay.routes.current_name(&pause.destination), &pause.changed_by);
             let why = format!("destination {name} is paused by {by}; `queuebox resume {name}` ends that");
             found.by_destination.insert(name.to_owned(), why);
         }

@@ -9,10 +9,11 @@ use queuebox_core::{
         history::HistoryRow,
         waiting::{ROWS_MAX, WaitingQuery, WaitingRow},
     },
+    routing::Router,
 };
 
 use super::{Explainer, has_lease, is_pull, table_of};
-use crate::replay::{destinations, may_reach};
+use crate::replay::{destinations, holding};
 
 /// The messages that keep an order among themselves.
 #[derive(Default)]
@@ -31,11 +32,7 @@ pub(crate) fn queue_of<'a>(relay: &Relay, row: &'a HistoryRow) -> Option<(&'a st
     if destination.and_then(|it| it.endpoints()).is_some_and(|it| !it.is_ordered) {
         return None;
     }
-    Some((key, row.destination.as_deref().filter(|_| fans_out(relay))))
-}
-
-fn fans_out(relay: &Relay) -> bool {
-    relay.routes.iter().any(|it| it.destinations.len() > 1 || it.when.is_some() || !it.with_endpoints.is_empty())
+    Some((key, row.destination.as_deref().filter(|_| relay.routes.routes_in_database())))
 }
 
 impl Explainer<'_> {
@@ -92,7 +89,7 @@ impl Explainer<'_> {
             return false;
         }
         let routes = &self.relay.routes;
-        let is_same_queue = |name: &str| !fans_out(self.relay) || destinations(row, routes).contains(&name);
-        may_reach(dead, routes, |route, name| route.holding_keys.contains(name) && is_same_queue(name))
+        let is_same_queue = |name: &str| !routes.routes_in_database() || destinations(row, routes).contains(&name);
+        holding(dead, routes).into_iter().any(is_same_queue)
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use queuebox_api::checked::{Route, current_name};
+use queuebox_api::checked::Route;
 use queuebox_core::{
     Fault,
     message::{DROPPED, State},
@@ -13,13 +13,14 @@ use queuebox_core::{
         endpoints::Recipient,
         history::{EndpointFilter, HistoryFilter, HistoryRow},
     },
+    routing::Router,
 };
 
 pub(super) use super::routing::destinations;
 use super::{
     Filter,
     reason::{fingerprint, reason_of},
-    routing::{Rerouting, may_reach},
+    routing::{Rerouting, reachable},
 };
 
 /// In a filter, this stands for the rows that have no destination and no route.
@@ -35,7 +36,7 @@ pub(crate) struct Matcher<'a> {
 impl Matcher<'_> {
     /// The current name of the filter's destination.
     pub fn destination(&self) -> Option<&str> {
-        self.filter.destination.as_deref().map(|name| current_name(self.routes, name))
+        self.filter.destination.as_deref().map(|name| self.routes.current_name(name))
     }
 
     /// The only destination to which a replay sends. Messages without one go wherever their routes lead now.
@@ -142,7 +143,7 @@ impl Matcher<'_> {
         let Some(name) = self.target().filter(|_| row.parent_id.is_none() && row.endpoint().is_none()) else {
             return self.matches(row);
         };
-        let leads_to = |name: &str| routed_to.iter().any(|to| to == current_name(self.routes, name));
+        let leads_to = |name: &str| routed_to.iter().any(|to| to == self.routes.current_name(name));
         let is_bound = row.state != State::Sent && row.destination.as_deref().is_some_and(leads_to);
         leads_to(name) && if is_bound { self.matches(row) } else { self.matches_columns(row) }
     }
@@ -157,14 +158,13 @@ impl Matcher<'_> {
 
     /// Whether a waiting row may still get a copy that the filter selects by its endpoint.
     pub fn may_match_once_copied(&self, row: &HistoryRow) -> bool {
-        let has_endpoints = |route: &Route, name: &String| {
-            route.with_endpoints.contains(name) && self.destination().is_none_or(|wanted| wanted == name)
-        };
+        let has_endpoints =
+            |name: &str| self.routes.has_endpoints_at(name) && self.destination().is_none_or(|wanted| wanted == name);
         self.filter.endpoint.is_some()
             && row.endpoint().is_none()
             && row.ending().is_none()
             && self.matches_message(row)
-            && may_reach(row, self.routes, has_endpoints)
+            && reachable(row, self.routes).into_iter().any(has_endpoints)
     }
 
     /// All conditions except the destination.

@@ -37,7 +37,6 @@ pub use self::{
     keys::StillHeld,
     request::{Filter, Request, Verb},
     retrying::{Decided, Decision, decide, try_endpoint_now},
-    routing::candidates,
     walk::{Caller, DryRun, Outcome, Progress, cancel_matching, discard, replay},
     webhooks::WebhookCounts,
 };
@@ -47,7 +46,7 @@ pub(crate) use self::{
     matching::{Matcher, NO_DESTINATION},
     request::unknown_field,
     retrying::{is_retrying, is_unfinished},
-    routing::{destinations, is_conditional, is_stopped, may_reach},
+    routing::{destinations, holding, is_conditional, is_stopped},
     webhooks::is_refused_webhook,
 };
 

@@ -8,7 +8,6 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use queuebox_api::checked::current_name;
 use queuebox_core::{
     Fault, Uuid,
     message::{DROPPED, DeadCode, State},
@@ -17,6 +16,7 @@ use queuebox_core::{
         endpoints::{Recipient, endpoint_of},
         history::{Expansion, HistoryRow},
     },
+    routing::Router,
 };
 use queuebox_engine::outbox::copies::{self, SentBefore};
 
@@ -84,7 +84,7 @@ impl<'a> Requeue<'a> {
                 chosen.push((row.id, row.id));
                 outdated.extend(self.is_outdated(row).then_some(row.id));
                 if let Some(column) = row.destination.as_deref().filter(|_| row.parent_id.is_some()) {
-                    let to = self.to.unwrap_or_else(|| current_name(self.matcher.routes, column));
+                    let to = self.to.unwrap_or_else(|| self.matcher.routes.current_name(column));
                     let to = Recipient::new(to, endpoint_of(Some(column))).column();
                     if to != column {
                         redirected.entry(to).or_default().push(row.id);
@@ -143,7 +143,7 @@ impl<'a> Requeue<'a> {
         let went_to = row.destination.as_deref().filter(|_| row.state == State::Sent);
         let others = children
             .iter()
-            .filter(|it| went_to.is_some_and(|to| current_name(self.matcher.routes, to) != it.destination));
+            .filter(|it| went_to.is_some_and(|to| self.matcher.routes.current_name(to) != it.destination));
         Some(Expansion { id: row.id, not_routed: others.map(|it| it.id).collect(), children })
     }
 }

@@ -1,12 +1,13 @@
-//! Where a row goes, by the rules of the workers. Conditions need each payload, so only [`Rerouting`] evaluates them.
+//! Asks the [`Router`] about stored rows. Conditions need each payload, so only [`Rerouting`] evaluates them.
 
 use std::collections::HashMap;
 
-use queuebox_api::checked::{Route, current_name};
+use queuebox_api::checked::Route;
 use queuebox_core::{
     Fault, Uuid,
     message::DeadCode,
     ports::{MessageHistory, Scope, history::HistoryRow},
+    routing::{Router, Rule},
 };
 use queuebox_engine::{
     condition::{Condition, Subject, first_match},
@@ -15,25 +16,21 @@ use queuebox_engine::{
 
 use super::Entry;
 
-/// The routes that match a topic, with their indexes, up to the first without a condition.
-pub fn candidates<'a>(routes: &'a [Route], topic: Option<&str>) -> impl Iterator<Item = (usize, &'a Route)> {
-    let mut is_open = true;
-    let matches = move |route: &Route| topic.is_some_and(|topic| route.topics.iter().any(|it| it.matches(topic)));
-    let matching = routes.iter().enumerate().filter(move |(_, route)| matches(route));
-    matching.take_while(move |(_, route)| std::mem::replace(&mut is_open, route.when.is_some()))
+fn topic(row: &HistoryRow) -> &str {
+    row.topic.as_deref().unwrap_or_default()
 }
 
 /// Whether the route of a row depends on a condition.
 pub(crate) fn is_conditional(row: &HistoryRow, routes: &[Route]) -> bool {
-    candidates(routes, row.topic.as_deref()).any(|(_, route)| route.when.is_some())
+    routes.candidates(topic(row), None).any(|rule| rule.has_condition)
 }
 
-/// The destination of a row: its column, or for a row without one the first matching route (contract 11, rule 3).
-/// None while a condition has not been evaluated.
+/// Where a row went, or where a worker will send it (contract 11, rule 3). Empty until a condition has been evaluated.
 pub(crate) fn destinations<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> Vec<&'a str> {
+    let follows_routes = row.ending().is_none() && row.parent_id.is_none() && row.endpoint().is_none();
     match &row.destination {
-        Some(column) => vec![current_name(routes, column)],
-        None => without_evaluation(row, routes).iter().map(String::as_str).collect(),
+        Some(column) if !follows_routes => vec![routes.current_name(column)],
+        _ => without_evaluation(row, routes).iter().map(String::as_str).collect(),
     }
 }
 
@@ -49,38 +46,29 @@ pub(super) fn has_stopped_code(row: &HistoryRow) -> bool {
 
 /// Whether a dead letter has expired, and later messages of its key wait for it.
 pub(super) fn is_expired_holder(row: &HistoryRow, routes: &[Route]) -> bool {
-    row.code() == Some(DeadCode::Expired)
-        && row.key.as_ref().is_some_and(|key| !key.is_empty())
-        && may_reach(row, routes, |route, name| route.holding_keys.contains(name))
+    let has_key = row.key.as_ref().is_some_and(|key| !key.is_empty());
+    row.code() == Some(DeadCode::Expired) && has_key && !holding(row, routes).is_empty()
 }
 
-/// Whether a worker could send a row to a destination that passes `test`, whatever the conditions say.
-pub(crate) fn may_reach(row: &HistoryRow, routes: &[Route], test: impl Fn(&Route, &String) -> bool) -> bool {
-    let passes = |name: &String| routes.iter().any(|route| test(route, name));
-    if let Some(column) = row.destination.as_deref().filter(|_| row.parent_id.is_some() || row.endpoint().is_some()) {
-        return passes(&current_name(routes, column).to_owned());
-    }
-    match without_evaluation(row, routes) {
-        [] => candidates(routes, row.topic.as_deref()).flat_map(|(_, route)| &route.destinations).any(passes),
-        names => names.iter().any(passes),
-    }
+/// The destinations at which a dead letter holds its key.
+pub(crate) fn holding<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> Vec<&'a str> {
+    routes.holding(topic(row), row.destination.as_deref(), row.parent_id.is_some())
+}
+
+/// The destinations to which a worker could send a row, whatever the conditions say.
+pub(super) fn reachable<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> Vec<&'a str> {
+    routes.reachable(topic(row), row.destination.as_deref(), row.parent_id.is_some())
 }
 
 /// Whether workers would deliver a copy of this row for `destination`. Any route for its topic may name it.
 /// The copy for an endpoint goes nowhere else.
-pub(super) fn can_have_copy(row: &HistoryRow, routes: &[Route], destination: &String) -> bool {
-    let mut topics = routes.iter().filter(|route| route.destinations.contains(destination)).flat_map(|it| &it.topics);
-    row.endpoint().is_none() && row.topic.as_deref().is_some_and(|topic| topics.any(|pattern| pattern.matches(topic)))
+pub(super) fn can_have_copy(row: &HistoryRow, routes: &[Route], destination: &str) -> bool {
+    row.endpoint().is_none() && routes.candidates(topic(row), Some(destination)).next().is_some()
 }
 
 /// Where a worker sends a row that is not a child, if it need not evaluate a condition for that.
 pub(super) fn without_evaluation<'a>(row: &HistoryRow, routes: &'a [Route]) -> &'a [String] {
-    let column = row.destination.as_deref().map(|name| current_name(routes, name));
-    let mut routes = candidates(routes, row.topic.as_deref()).enumerate();
-    let found = routes.find(|(place, (_, route))| {
-        (*place == 0 && route.when.is_none()) || column.is_some_and(|name| route.destinations == [name])
-    });
-    found.map_or(&[], |(_, (_, route))| &route.destinations)
+    routes.decided_route(topic(row), row.destination.as_deref()).map_or(&[], |rule| rule.destinations)
 }
 
 /// The routes of the rows of one page of a replay.
@@ -108,11 +96,11 @@ impl<'a> Rerouting<'a> {
             let entry = Entry::read(history, Scope::Outbox, row.id, MemoryLimit::current().payload_max()).await?;
             let Some(entry) = entry else { continue };
             let subject = Subject::from(&entry.entry.into_message());
-            let compiled = |(index, route): (usize, &Route)| {
-                let compile = || Condition::compile(route.when.as_deref()?).ok();
+            let compiled = |Rule { index, .. }| {
+                let compile = || Condition::compile(routes[index].when.as_deref()?).ok();
                 (index, self.conditions.entry(index).or_insert_with(compile).clone())
             };
-            let conditions: Vec<_> = candidates(routes, row.topic.as_deref()).map(compiled).collect();
+            let conditions: Vec<_> = routes.candidates(topic(row), None).map(compiled).collect();
             if let Ok(Some(route)) = first_match(&conditions, &subject).await
                 && !routes[route].destinations.is_empty()
             {

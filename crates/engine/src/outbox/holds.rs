@@ -18,6 +18,7 @@ use queuebox_core::{
         endpoints::{Recipient, endpoint_of},
         outbox::{DeadOfKey, FoundRow, KeyQueue, Outcome, Polled, Read, Settle},
     },
+    routing::Router,
 };
 
 use super::routing::Routes;
@@ -51,10 +52,10 @@ pub struct Holds {
 }
 
 impl Holds {
-    pub fn new(routes: &mut Routes, dead_letters: &[DeadOfKey]) -> Self {
+    pub fn new(routes: &Routes, dead_letters: &[DeadOfKey]) -> Self {
         let (fans_out, mut ends) = (routes.fans_out, HashMap::<KeyQueue, Position>::default());
         for dead in dead_letters {
-            for destination in routes.holding(&dead.topic, dead.destination.as_deref(), dead.is_child) {
+            for destination in routes.config.holding(&dead.topic, dead.destination.as_deref(), dead.is_child) {
                 let destination = Recipient::new(destination, endpoint_of(dead.destination.as_deref())).column();
                 let queue =
                     KeyQueue { key: dead.key.as_str().into(), destination: fans_out.then(|| destination.into()) };
@@ -65,7 +66,7 @@ impl Holds {
     }
 
     /// The holds on the keys of these rows.
-    pub async fn of(store: &dyn Store, routes: &mut Routes, rows: Vec<&FoundRow>) -> Result<Self, Fault> {
+    pub async fn of(store: &dyn Store, routes: &Routes, rows: Vec<&FoundRow>) -> Result<Self, Fault> {
         let keys = rows.into_iter().filter_map(|row| row.key.as_deref()).collect();
         Ok(Self::new(routes, &dead_letters(store, keys).await?))
     }

@@ -130,7 +130,7 @@ impl Preview {
     }
 
     async fn route(&self, row: &OutboxRow) -> Result<&Route, Stop> {
-        let candidates = routing::conditions(&self.relay.routes, &row.topic, None);
+        let candidates = routing::conditions(&self.relay, &row.topic, None);
         match first_match(&candidates, &row.into()).await {
             Ok(Some(index)) if self.relay.routes[index].destinations.is_empty() => {
                 Err(Stop::dropped(Ending::Dropped, format!("spec.routes[{index}] has drop: true")))

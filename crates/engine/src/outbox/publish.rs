@@ -96,7 +96,7 @@ impl Publisher {
     /// The row only tells its destination. If several routes with conditions lead there, they are tested again to find the
     /// transform and the routing key.
     async fn among_conditions(&self, row: &OutboxRow, first: usize) -> Result<usize, Failure> {
-        let mut routes = routing::conditions(&self.relay.routes, &row.topic, Some(&self.name));
+        let mut routes = routing::conditions(&self.relay, &row.topic, Some(&self.name));
         let changes = |route: &Route| route.transform.is_some() || route.routing_key.is_some();
         if !routes.iter().any(|(route, _)| changes(&self.relay.routes[*route])) {
             return Ok(first);
@@ -110,7 +110,7 @@ impl Publisher {
     /// tell, the earlier decision stands.
     async fn is_dropped_now(&self, row: &OutboxRow) -> bool {
         let drops = |route: usize| self.relay.routes[route].destinations.is_empty();
-        let mut routes = routing::conditions(&self.relay.routes, &row.topic, None);
+        let mut routes = routing::conditions(&self.relay, &row.topic, None);
         routes.truncate(routes.iter().rposition(|(route, _)| drops(*route)).map_or(0, |last| last + 1));
         !routes.is_empty()
             && routes.iter().filter_map(|(_, when)| when.as_ref()).all(condition::Condition::is_repeatable)

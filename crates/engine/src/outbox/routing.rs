@@ -1,12 +1,4 @@
-//! Finds the route of a row: the first that matches its topic. The child of a fan-out takes the first that
-//! also names its destination, unless its topic is dropped (contract 7.1, 7.2).
-//!
-//! If that route has a condition, the router evaluates it once and writes the result into the row. The row keeps this
-//! destination for as long as a route that it could take leads there.
-//!
-//! A row for a destination with endpoints is undecided too, until it is a copy that names its endpoint.
-//!
-//! A former name in a row stands for the current one. The router replaces it where the queue of the row depends on it.
+//! Remembers the answers of the [`Router`] for each topic, and knows destinations by their index in the configuration.
 
 use std::sync::Arc;
 
@@ -18,29 +10,12 @@ use queuebox_core::{
         endpoints::{Recipient, endpoint_of},
         outbox::{FoundRow, KeyQueue},
     },
-    settings::OnDeadLetter,
+    routing::{self, Router},
 };
 
-use crate::{
-    condition::Condition,
-    config::{RelayConfig, Route},
-};
+use crate::{condition::Condition, config::RelayConfig};
 
-/// Where a row goes. Destinations and routes are known by their index in the configuration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
-    One {
-        destination: usize,
-        route: usize,
-    },
-    Several {
-        route: usize,
-    },
-    /// It depends on a condition, or on the endpoints of its tenant.
-    Undecided,
-    Dropped,
-    Nowhere,
-}
+pub type Way = routing::Way<usize>;
 
 /// Why a row that had a destination is cancelled. It keeps that destination, so that it can be replayed.
 pub const DROPPED_LATER: &str = "by a route with `drop: true`";
@@ -51,64 +26,56 @@ const CACHED_MAX: usize = 4096;
 /// Routes with their indexes, for [`first_match`](crate::condition::first_match).
 pub type Candidates = Arc<[(usize, Option<Condition>)]>;
 
-/// A destination, and the routes that lead only to it.
-struct Target {
-    index: usize,
-    has_endpoints: bool,
-    own_routes: Vec<usize>,
+/// What the way of a row depends on, next to its topic.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Routed {
+    destination: usize,
+    has_endpoint: bool,
+    is_child: bool,
 }
 
 pub struct Routes {
-    config: Arc<RelayConfig>,
+    pub config: Arc<RelayConfig>,
     /// Each destination has its own queue of a key.
     pub fans_out: bool,
     /// The name of each destination.
     pub names: Vec<Arc<str>>,
-    targets: HashMap<String, Target>,
-    cache: HashMap<String, (Way, Candidates)>,
+    indexes: HashMap<String, usize>,
+    ways: HashMap<String, HashMap<Option<Routed>, Way>>,
+    candidates: HashMap<String, Candidates>,
 }
 
 impl Routes {
     pub fn new(config: Arc<RelayConfig>) -> Self {
-        let targets = config.destinations.iter().enumerate().map(|(index, (name, destination))| {
-            let own = (0..config.routes.len()).filter(|route| config.routes[*route].destinations == [name.as_str()]);
-            (name.clone(), Target { index, has_endpoints: destination.endpoints.is_some(), own_routes: own.collect() })
-        });
         Self {
             fans_out: config.routes_in_database(),
             names: config.destinations.keys().map(|name| name.as_str().into()).collect(),
-            targets: targets.collect(),
+            indexes: config.destinations.keys().cloned().zip(0..).collect(),
             config,
-            cache: HashMap::default(),
+            ways: HashMap::default(),
+            candidates: HashMap::default(),
         }
     }
 
     /// `to`: the destination that is written in the row.
     pub fn way(&mut self, topic: &str, to: Option<&str>, is_child: bool) -> Way {
-        let (way, candidates) = self.by_topic(topic);
-        if let Some(name) = to.filter(|_| is_child && way != Way::Dropped).map(|name| self.config.current_name(name)) {
-            let mut routes = self.config.routes.iter();
-            let route = routes.position(|route| names(route, name) && matches(route, topic));
-            return match (route, self.has_endpoints(name), endpoint_of(to)) {
-                (None, ..) | (_, false, Some(_)) => Way::Nowhere,
-                (_, true, None) => Way::Undecided,
-                (Some(route), ..) => self.one(name, route),
-            };
+        let routed = to.and_then(|column| {
+            let destination = *self.indexes.get(Recipient::parse(column).name)?;
+            Some(Routed { destination, has_endpoint: endpoint_of(to).is_some(), is_child })
+        });
+        let is_cacheable = routed.is_some() || to.is_none();
+        if let Some(known) = self.ways.get(topic).filter(|_| is_cacheable).and_then(|ways| ways.get(&routed)) {
+            return *known;
         }
-        // The application has addressed this row to one endpoint, so no route may take it elsewhere.
-        if !is_child && endpoint_of(to).is_some() && self.config.has_endpoints() {
-            return Way::Undecided;
+        let way = self.with_index(self.config.way(topic, to, is_child));
+        if is_cacheable && (self.ways.len() < CACHED_MAX || self.ways.contains_key(topic)) {
+            self.ways.entry(topic.to_owned()).or_default().insert(routed, way);
         }
-        let target = |name| self.targets.get(name).or_else(|| self.targets.get(self.config.current_name(name)));
-        let Some(target) = to.filter(|_| way == Way::Undecided).and_then(target).filter(|it| !it.has_endpoints) else {
-            return way;
-        };
-        let is_candidate = |route: &usize| candidates.binary_search_by_key(route, |(index, _)| *index).is_ok();
-        let route = target.own_routes.iter().copied().find(is_candidate);
-        route.map_or(way, |route| Way::One { destination: target.index, route })
+        way
     }
 
-    /// Destination and route of a row, or `None` if it needs the router first.
+    /// Destination and route of a row, or `None` if it needs the router first. The router also replaces a former name
+    /// where the queue of the row depends on it.
     pub fn target(
         &mut self,
         topic: &str,
@@ -132,90 +99,36 @@ impl Routes {
 
     /// The routes that a topic could take.
     pub fn candidates(&mut self, topic: &str) -> Candidates {
-        self.by_topic(topic).1
+        if let Some(known) = self.candidates.get(topic) {
+            return known.clone();
+        }
+        let candidates: Candidates = conditions(&self.config, topic, None).into();
+        if self.candidates.len() < CACHED_MAX {
+            self.candidates.insert(topic.to_owned(), candidates.clone());
+        }
+        candidates
     }
 
     /// The way of the messages that a route takes.
     pub fn of_route(&self, route: usize) -> Way {
-        match self.config.routes[route].destinations.as_slice() {
-            [] => Way::Dropped,
-            names if names.iter().any(|name| self.has_endpoints(name)) => Way::Undecided,
-            [name] => self.one(name, route),
-            _ => Way::Several { route },
+        self.with_index(self.config.way_of_route(self.config.routes[route].rule(route)))
+    }
+
+    fn with_index(&self, way: routing::Way<&str>) -> Way {
+        match way {
+            routing::Way::One { destination, route } => {
+                self.indexes.get(destination).map_or(Way::Nowhere, |&destination| Way::One { destination, route })
+            }
+            routing::Way::Several { route } => Way::Several { route },
+            routing::Way::Undecided => Way::Undecided,
+            routing::Way::Dropped => Way::Dropped,
+            routing::Way::Nowhere => Way::Nowhere,
         }
-    }
-
-    /// The destinations with `HoldKey` to which a replay would send a dead letter. If a condition is still to decide that,
-    /// those to which it could.
-    pub fn holding<'a>(
-        &'a mut self,
-        topic: &'a str,
-        to: Option<&'a str>,
-        is_child: bool,
-    ) -> impl Iterator<Item = &'a str> {
-        let way = self.way(topic, to, is_child);
-        let config = &*self.config;
-        let (RelayConfig { destinations, routes, .. }, to) = (config, to.map(|name| config.current_name(name)));
-        destinations.iter().enumerate().filter_map(move |(index, (name, config))| {
-            let goes_there = match way {
-                Way::One { destination, .. } => destination == index,
-                Way::Several { route } => names(&routes[route], name),
-                Way::Undecided => {
-                    let may_reach = |name: &str| candidates(routes, topic, None).any(|(_, route)| names(route, name));
-                    may_reach(name) && to.is_none_or(|to| to == name || !may_reach(to))
-                }
-                Way::Dropped | Way::Nowhere => false,
-            };
-            (goes_there && config.settings.on_dead_letter == OnDeadLetter::HoldKey).then_some(name.as_str())
-        })
-    }
-
-    fn by_topic(&mut self, topic: &str) -> (Way, Candidates) {
-        if let Some(known) = self.cache.get(topic) {
-            return known.clone();
-        }
-        let candidates: Candidates = conditions(&self.config.routes, topic, None).into();
-        let way = match candidates.first() {
-            Some((_, Some(_))) => Way::Undecided,
-            Some((route, None)) => self.of_route(*route),
-            None => Way::Nowhere,
-        };
-        if self.cache.len() < CACHED_MAX {
-            self.cache.insert(topic.to_owned(), (way, candidates.clone()));
-        }
-        (way, candidates)
-    }
-
-    fn has_endpoints(&self, name: &str) -> bool {
-        self.targets.get(name).is_some_and(|target| target.has_endpoints)
-    }
-
-    fn one(&self, name: &str, route: usize) -> Way {
-        self.targets.get(name).map_or(Way::Nowhere, |target| Way::One { destination: target.index, route })
     }
 }
 
 /// The routes that a topic could take, for [`first_match`](crate::condition::first_match). `to`: only those that lead
 /// to this destination.
-pub fn conditions(routes: &[Route], topic: &str, to: Option<&str>) -> Vec<(usize, Option<Condition>)> {
-    candidates(routes, topic, to).map(|(index, route)| (index, route.when.clone())).collect()
-}
-
-/// The routes that match, up to the first without a condition.
-fn candidates<'a>(routes: &'a [Route], topic: &str, to: Option<&str>) -> impl Iterator<Item = (usize, &'a Route)> {
-    let mut is_open = true;
-    let fits = move |(_, route): &(usize, &Route)| to.is_none_or(|name| names(route, name)) && matches(route, topic);
-    routes
-        .iter()
-        .enumerate()
-        .filter(fits)
-        .take_while(move |(_, route)| std::mem::replace(&mut is_open, route.when.is_some()))
-}
-
-fn matches(route: &Route, topic: &str) -> bool {
-    route.topics.iter().any(|pattern| pattern.matches(topic))
-}
-
-fn names(route: &Route, destination: &str) -> bool {
-    route.destinations.iter().any(|known| known == destination)
+pub fn conditions(relay: &RelayConfig, topic: &str, to: Option<&str>) -> Vec<(usize, Option<Condition>)> {
+    relay.candidates(topic, to).map(|rule| (rule.index, relay.routes[rule.index].when.clone())).collect()
 }

@@ -89,7 +89,7 @@ pub(super) fn routes_to(config: &RelayConfig, row: &FoundRow, to: &Destinations)
         endpoint.is_some() || config.destinations.get(*name).is_some_and(|it| it.endpoints.is_none())
     };
     let reached: BTreeSet<&str> = targets(to).into_iter().filter(is_complete).map(|it| it.name).collect();
-    let routes = routing::conditions(&config.routes, &row.topic, None).into_iter().map(|(index, _)| index);
+    let routes = routing::conditions(config, &row.topic, None).into_iter().map(|(index, _)| index);
     let names = |route: usize| BTreeSet::from_iter(config.routes[route].destinations.iter().map(String::as_str));
     routes.filter(|route| !reached.is_empty() && names(*route) == reached).collect()
 }

@@ -14,6 +14,7 @@ use queuebox_core::{
         endpoints::endpoint_of,
         outbox::{FoundRow, OutboxBacklog, Read, Scan},
     },
+    routing::Router,
 };
 use tokio::time::Instant;
 
@@ -114,7 +115,7 @@ impl HeldCounter {
         if backlog.dead == 0 || !self.relay.holds_keys() {
             self.expired = None;
         } else if let Ok(mut groups) = self.store.count_expired(COUNT_BOUND).await {
-            groups.retain(|it| self.routes.holding(&it.topic, it.destination.as_deref(), it.is_child).next().is_some());
+            groups.retain(|it| !self.relay.holding(&it.topic, it.destination.as_deref(), it.is_child).is_empty());
             let messages = groups.iter().map(|it| it.rows).sum();
             self.expired = groups.iter().map(|it| it.example).min().map(|example| ExpiredHolders { messages, example });
         }
@@ -146,7 +147,7 @@ impl HeldCounter {
             let read = Read { lanes, scan: Some(Scan { lanes, after, limit: PAGE }), ..Read::default() };
             let page = self.store.poll(fence, &[], Some(&read)).await?;
             let keyed = page.scanned.iter().filter(|_| self.relay.holds_keys()).collect();
-            let holds = Holds::of(&*self.store, &mut self.routes, keyed).await?;
+            let holds = Holds::of(&*self.store, &self.routes, keyed).await?;
             let failing = self.failing_endpoints(&page.scanned).await?;
             for row in &page.scanned {
                 let queue = || row.destination.clone().zip(row.key.clone());

@@ -228,8 +228,7 @@ impl OutboxWatchdog {
     /// The scheduler remembers no held keys, so the database is asked for them.
     async fn without_held(&self, mut due: Vec<DueRow>) -> Vec<DueRow> {
         let first = due.iter().filter(|due| due.could_start || due.is_behind_limit).map(|due| &due.row).collect();
-        let Ok(holds) = Holds::of(&*self.context.store, &mut Routes::new(self.context.relay.clone()), first).await
-        else {
+        let Ok(holds) = Holds::of(&*self.context.store, &Routes::new(self.context.relay.clone()), first).await else {
             return Vec::new();
         };
         for due in due.iter_mut().filter(|due| holds.holder_of(&due.row).is_some()) {

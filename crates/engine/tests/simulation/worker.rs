@@ -18,6 +18,7 @@ use queuebox_core::{
     pattern::Pattern,
     ports::{Delivery, Destination, Fence, lanes::Registration},
     retry::RetrySchedule,
+    routing::Router,
     settings::RetryAfterScope,
 };
 use queuebox_engine::{

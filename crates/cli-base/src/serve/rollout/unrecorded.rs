@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use queuebox_admin::StartupRouter;
 use queuebox_api::{
-    checked::{Route, current_name},
+    checked::Route,
     status::{Comparison, Connector, RunningWorker},
 };
-use queuebox_core::ports::Scope;
+use queuebox_core::{ports::Scope, routing::Router};
 use tokio::time::{Instant, sleep};
 
 use super::{COMPARING, others::OtherWorkers, template, verdicts};
@@ -69,7 +69,7 @@ async fn is_needed(prepared: &Prepared) -> bool {
 
 /// A renamed Destination is not a new one, so it must still work.
 fn with_current_names(mut worker: RunningWorker, routes: &[Route]) -> RunningWorker {
-    let rename = |name: &mut String| *name = current_name(routes, name).to_string();
+    let rename = |name: &mut String| *name = routes.current_name(name).to_string();
     worker.status.destinations.iter_mut().for_each(|it| rename(&mut it.name));
     for failure in worker.failures.iter_mut().flatten() {
         if let Connector::Destination(name) = &mut failure.connector {

@@ -24,6 +24,7 @@ use queuebox_core::{
         outbox::{DeadLetter, FoundRow, Settle},
         pauses::Pause,
     },
+    routing::Router,
 };
 use tokio::{
     sync::{Notify, mpsc, oneshot, watch},

@@ -12,6 +12,7 @@ use queuebox_core::{
         endpoints::By,
         history::{Direction, HistoryFilter},
     },
+    routing::Router,
 };
 
 use super::{Decision, Directories, Directory, Failure, Recipients};

@@ -12,6 +12,7 @@ use queuebox_core::{
     attempts::FailedAttempt,
     message::OutboxRow,
     ports::endpoints::{By, Endpoint, Endpoints, FailingEndpoint, LIST_MAX, NoticeStage, Recipient},
+    routing::Router,
 };
 use tokio::time::{Instant, sleep};
 

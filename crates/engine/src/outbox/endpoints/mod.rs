@@ -28,6 +28,7 @@ use queuebox_core::{
         Store,
         endpoints::{By, Endpoint, EndpointTable, Recipient, endpoint_of},
     },
+    routing::Router,
     settings::EndpointsFrom,
     template::{Placeholder, Template},
 };

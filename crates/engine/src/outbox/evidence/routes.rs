@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use queuebox_core::pattern::Pattern;
+use queuebox_core::{pattern::Pattern, routing::Router};
 
 use super::{Digest, digest};
 use crate::{
     condition::Condition,
     config::{RelayConfig, Route},
-    outbox::{routing, trial::NonDelivery},
+    outbox::trial::NonDelivery,
 };
 
 /// A record has the digests of up to this many patterns of `drop` routes.
@@ -68,8 +68,7 @@ impl RouteChange {
 
     /// The routes that a topic could take, with their indexes.
     fn of(&self, topic: &str) -> impl Iterator<Item = (usize, &Route)> {
-        let routes = &self.config.routes;
-        routing::conditions(routes, topic, None).into_iter().map(move |(index, _)| (index, &routes[index]))
+        self.config.candidates(topic, None).map(|rule| (rule.index, &self.config.routes[rule.index]))
     }
 
     fn existed(&self, digest: Digest) -> bool {

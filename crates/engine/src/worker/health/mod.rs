@@ -27,6 +27,7 @@ use parking_lot::Mutex;
 use queuebox_core::{
     Fault, LaneSet,
     ports::{Scope, Store, lanes::LaneOwnership},
+    routing::Router,
 };
 use tokio::{sync::watch, time::Instant};
 

@@ -11,6 +11,7 @@ use queuebox_core::{
     message::Position,
     ports::endpoints::{Recipient, endpoint_of},
     ports::outbox::{KeyQueue, Read},
+    routing::Router,
 };
 use tokio::time::Instant;
 

@@ -208,7 +208,7 @@ impl Queues {
 
     /// Rechecks the keys whose dead letter or retry is gone.
     pub fn recheck_released_keys(&mut self, survey: &Survey) {
-        let holds = Holds::new(&mut self.routes, &survey.dead_letters);
+        let holds = Holds::new(&self.routes, &survey.dead_letters);
         for (queue, front) in self.blocked.take_released(survey, &holds, |lane| self.lanes.contains(lane)) {
             if self.lanes.contains(front.lane) && !self.buffers.contains_key(&queue) {
                 self.want(queue, Holder::Recheck, None, front.position, front.lane);

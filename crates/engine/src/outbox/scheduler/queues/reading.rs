@@ -241,7 +241,7 @@ impl Queues {
             let lengths = || polled.queues.iter().map(Vec::len).filter(|length| *length > 0);
             self.last_read.queue_length = lengths().sum::<usize>().div_ceil(lengths().count().max(1));
         }
-        let holds = Holds::new(&mut self.routes, &polled.dead_letters);
+        let holds = Holds::new(&self.routes, &polled.dead_letters);
         let mut queues = polled.queues.drain(..);
         let mut has_rows = false;
         for (index, queue) in read.queues.drain(..).enumerate() {
