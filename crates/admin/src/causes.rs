@@ -19,6 +19,7 @@ use queuebox_api::{
 };
 use queuebox_core::{Fault, Uuid, message::Consumption, ports::Scope, redact::redact};
 use queuebox_engine::{
+    late::LATE,
     lease::LeaseState,
     outbox::DestinationState,
     worker::{COUNT_BOUND, WorkerState},
@@ -27,8 +28,6 @@ use tokio::time::Instant;
 
 use crate::{ManagementParts, Readiness, SourceStatus, database_check::DatabaseCheck};
 
-/// Messages that wait for less are simply on their way.
-pub(crate) const LATE: Duration = Duration::from_secs(5);
 /// Time after which a destination without a response is named, even before its time-out.
 const SILENT: Duration = Duration::from_secs(3);
 /// An older failure says nothing about a destination without waiting messages.
@@ -163,11 +162,11 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
     found.extend(watched::outbox_stalled(state).filter(|_| has_database));
     found.extend(failing_endpoints(state));
     if has_database {
-        late::add(&mut found, &parts.relay, state, &parts.late.sample());
+        late::add(&mut found, &parts.relay, state, &parts.late.get());
     }
     found.extend(state.lease.health.unproven.iter().map(|name| watched::rollout_unproven(name, state)));
     found.extend(state.lease.exceeded_limits.iter().map(watched::exceeded_limit));
-    found.extend(held::keys_held(&state.backlog.held));
+    found.extend(held::keys_held(&state.backlog));
     found.extend(inbox(&parts.relay, state));
     // Without the database none of this works, and its own cause says so.
     if unreachable.is_none() {

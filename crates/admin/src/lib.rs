@@ -40,10 +40,7 @@ mod tail;
 mod transform_test;
 pub mod wait;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, OnceLock},
-};
+use std::sync::{Arc, OnceLock};
 
 use axum::{
     Json, Router,
@@ -66,7 +63,7 @@ pub use crate::{
     admin::{AdminAuth, Role},
     cause_log::{CauseLog, watch_causes},
     console::{ConsoleAccess, LoginSecrets, Rates},
-    late::LateMessages,
+    late::LateDescriptions,
     startup_router::StartupRouter,
 };
 
@@ -127,10 +124,8 @@ pub struct ManagementParts {
     pub tail: Tail,
     /// Since when each cause lasts. [`watch_causes`] maintains it.
     pub cause_log: CauseLog,
-    /// Which messages are late. [`watch_causes`] maintains it.
-    pub late: LateMessages,
-    /// Records in the database what holds back this worker's messages, by Destination.
-    pub share_obstacles: Arc<dyn Fn(BTreeMap<String, String>) + Send + Sync>,
+    /// What the late messages wait for. [`watch_causes`] maintains it.
+    pub late: LateDescriptions,
     /// Authentication of the admin API. `None` accepts everyone, which only `admin.insecure` may do. Without
     /// `relay.admin` there is no admin API, whatever this contains.
     pub admin_auth: Option<AdminAuth>,

@@ -9,7 +9,7 @@ use std::{
 use axum::Router;
 use futures::FutureExt as _;
 use queuebox_admin::{
-    AdminAuth, CaptureStatus, CauseLog, ConsoleAccess, LateMessages, ManagementParts, Rates, Readiness, Role,
+    AdminAuth, CaptureStatus, CauseLog, ConsoleAccess, LateDescriptions, ManagementParts, Rates, Readiness, Role,
     SourceStatus, watch_causes,
 };
 use queuebox_api::{
@@ -88,11 +88,7 @@ pub fn router(parts: Parts) -> (Router, watch::Sender<Readiness>) {
             state.migration = parts.migration.as_ref().and_then(|migration| migration.borrow().describe());
             state
         }),
-        late: LateMessages::default(),
-        share_obstacles: {
-            let worker = worker.clone();
-            Arc::new(move |obstacles| worker.share_obstacles(obstacles))
-        },
+        late: LateDescriptions::default(),
         count_backlog: Arc::new(move || {
             let worker = worker.clone();
             async move { worker.count_backlog(COUNT_MAX).await }.boxed()

@@ -1,6 +1,6 @@
 //! How much of the database's time a worker spends on rows that merely wait.
 //!
-//! The sweep, the counts and the watchdog all read such rows again and again. Each of them rests in proportion to what it
+//! The scheduler's sweep, the counts and the survey all read such rows again and again. Each of them rests in proportion to what it
 //! took, so together they need about 1 % of one connection's time, however large the tables are.
 
 use std::time::Duration;

@@ -1,13 +1,11 @@
 //! What the lease manager of a worker publishes about its registration. Inbox and outbox only read it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use queuebox_core::{Fault, ports::Fence};
 use tokio::time::Instant;
+
+use crate::late::LateMessages;
 
 /// The pause between two surveys while a worker rests. Pauses and the changes of other workers end it with a notification.
 pub const SURVEY_AT_REST: Duration = Duration::from_secs(10);
@@ -114,8 +112,8 @@ pub struct HealthState {
     pub unproven: BTreeSet<String>,
     /// Those of them to which the workers before that rollout were delivering.
     pub delivered_before: BTreeSet<String>,
-    /// What keeps the late messages of other workers waiting, by Destination.
-    pub obstacles_of_others: BTreeMap<String, String>,
+    /// The late messages of the other workers.
+    pub late_elsewhere: Vec<LateMessages>,
     /// Its record for new workers on other tables. It needs no login, so it has the patterns of routes instead of topics.
     pub summary: Arc<str>,
 }

@@ -18,6 +18,7 @@ pub mod expression;
 pub mod ids;
 pub mod inbox;
 pub mod json;
+pub mod late;
 pub mod lease;
 pub mod memory;
 pub mod metrics;

@@ -2,19 +2,20 @@
 
 use queuebox_api::status::CauseKind;
 use queuebox_core::ports::Scope;
-use queuebox_engine::worker::{ExpiredHolders, HeldKey, HeldKeys};
+use queuebox_engine::worker::{Backlog, ExpiredHolders, HeldKey, HeldKeys};
 
 use super::Cause;
 
 /// It names no key: keys are users' data, and `/status` needs no login.
-pub(super) fn keys_held(held: &HeldKeys) -> Option<Cause> {
-    let blocked = if held.first.is_empty() { expired(held.expired?) } else { waiting(held) };
-    let by_code = if held.expired.is_some() {
+pub(super) fn keys_held(backlog: &Backlog) -> Option<Cause> {
+    let held = &backlog.held;
+    let blocked = if held.first.is_empty() { expired(backlog.expired?) } else { waiting(held) };
+    let by_code = if backlog.expired.is_some() {
         " (for expired messages, use `--code expired --key KEY --destination NAME`)"
     } else {
         ""
     };
-    let expired = held.expired.filter(|_| held.first.is_empty()).map(|it| it.example);
+    let expired = backlog.expired.filter(|_| held.first.is_empty()).map(|it| it.example);
     let dead_letters = held.first.iter().map(|it| it.dead_letter).chain(expired);
     let first = dead_letters.clone().next()?;
     let why = format!(

@@ -1,169 +1,143 @@
-//! The causes for the late messages of a [`Sample`]. Their own words have no key, because the log has them too.
+//! Makes causes of what all workers say about their late messages. Their own words have no key, because the log has them
+//! too.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use queuebox_api::{
     checked::{Destination, Relay},
     status::CauseKind,
 };
-use queuebox_engine::{outbox::SharedLimit, worker::WorkerState};
+use queuebox_engine::{
+    late::{LATE, LateMessages, Overdue},
+    worker::WorkerState,
+};
+use tokio::time::Instant;
 
 use super::Cause;
 use crate::{
-    explain::{DESTINATION_HOLDS, Diagnosis, Obstacles, public_error, stops_outbox},
-    late::{LateGroup, Sample, has_old_message, has_overdue_message},
+    explain::{DESTINATION_HOLDS, Diagnosis, Obstacles, Reason, describe, public_error, stops_outbox, waited},
+    late::{Diagnoses, has_old_message},
 };
 
 /// The causes that already say that the messages of a Destination fail.
 const FAILURES: [CauseKind; 3] =
     [CauseKind::DestinationFailing, CauseKind::DestinationBreakerOpen, CauseKind::DestinationUnavailable];
+/// The number of failing messages that are named for each Destination.
+const FAILING_NAMED: usize = 3;
+
+/// The late messages of all workers together, by the name of their Destination.
+pub(crate) fn of_relay(state: &WorkerState) -> BTreeMap<Option<&str>, LateMessages> {
+    let mut all = BTreeMap::<_, LateMessages>::new();
+    for late in &state.late {
+        let sum = all.entry(late.destination.as_deref()).or_default();
+        sum.obstacle = sum.obstacle.take().or_else(|| late.obstacle.clone());
+        sum.failing += late.failing;
+        sum.failing_examples.extend(&late.failing_examples);
+        sum.is_cut |= late.is_cut;
+        let both = || sum.overdue.into_iter().chain(late.overdue);
+        let queues = both().map(|it| it.queues).sum();
+        sum.overdue = both().min_by_key(|it| (!it.is_blocked, it.message)).map(|it| Overdue { queues, ..it });
+    }
+    for sum in all.values_mut() {
+        // Most ids begin with the time, so every worker names the same old messages.
+        sum.failing_examples.sort_unstable();
+        sum.failing_examples.dedup();
+        sum.failing_examples.truncate(FAILING_NAMED);
+    }
+    all
+}
 
 /// Adds what the causes in `found` do not explain yet.
-pub(super) fn add(found: &mut Vec<Cause>, relay: &Relay, state: &WorkerState, sample: &Sample) {
+pub(super) fn add(found: &mut Vec<Cause>, relay: &Relay, state: &WorkerState, diagnoses: &Diagnoses) {
     if !has_old_message(state) {
         return;
     }
-    for (name, group) in &sample.failing {
-        let has_endpoints = relay.destinations.iter().any(|it| it.name == *name && it.endpoints().is_some());
-        let says_so = |it: &Cause| it.is(&FAILURES, name) || (has_endpoints && it.kind == CauseKind::EndpointsFailing);
-        match found.iter_mut().find(|it| says_so(it)) {
-            Some(cause) => cause.messages.extend(group.examples.iter().map(Diagnosis::named)),
-            // Customers' failures are normal.
-            None if has_endpoints => found.extend(failing(name, group, sample.is_cut).map(Cause::counted)),
-            None => found.extend(failing(name, group, sample.is_cut)),
-        }
+    let all = of_relay(state);
+    for (name, late) in &all {
+        add_failing(found, relay, *name, late, diagnoses);
     }
-    if !has_overdue_message(state) {
+    let age = Duration::from_micros(state.backlog.outbox.oldest_due_age_us.unsigned_abs());
+    if age < LATE {
         return;
     }
-    let is_stopped = found.iter().any(|it| stops_outbox(it.kind));
-    let mut obstacles = state.lease.health.obstacles_of_others.clone();
-    obstacles.extend(own_obstacles(relay, state, found));
+    let first =
+        |name: Option<&str>| diagnoses.overdue.get(&name.map(str::to_owned)).filter(|it| it.reason == Reason::Due);
     for destination in &relay.destinations {
-        let (name, group) = (&destination.name, sample.due.get(&destination.name));
+        let name = destination.name.as_str();
+        let Some((late, overdue)) = all.get(&Some(name)).and_then(|it| Some((it, it.overdue?))) else { continue };
         // A slow receiver counts as silent between two responses, which says nothing about the limit that it fills.
-        let holds = |it: &Cause| it.is(&DESTINATION_HOLDS, name) && it.kind != CauseKind::DestinationSilent;
-        if found.iter().any(holds) {
+        if found.iter().any(|it| it.is(&DESTINATION_HOLDS, name) && it.kind != CauseKind::DestinationSilent) {
             continue;
         }
-        let is_silent = found.iter().any(|it| it.is(&[CauseKind::DestinationSilent], name));
-        let why = match (obstacles.remove(name), group) {
-            (Some(obstacle), _) if group.is_some() || sample.is_cut => Some(obstacle),
-            (None, Some(group)) if !is_stopped => without_obstacle(destination, group, is_silent),
-            _ => None,
-        };
+        let obstacle = late.obstacle.as_ref().and_then(|it| describe(it, relay, destination));
+        let why = obstacle.or_else(|| without_obstacle(found, destination, overdue, first(Some(name))));
         let cause = why.map(|why| Cause::new(CauseKind::OutboxLate, format!("Messages to {name} late"), why));
-        found.extend(cause.map(|cause| with_messages(cause.about(name), group)));
+        found.extend(cause.map(|cause| with_messages(cause.about(name), first(Some(name)).as_slice())));
     }
     if !found.iter().any(|cause| cause.is_timed) {
-        found.extend(unexplained(state, sample.due.values().next()));
+        let unrouted = all.get(&None).and_then(|it| it.overdue);
+        let why = match unrouted {
+            Some(_) => "the workers have not routed it yet",
+            None => "the workers have not found the reason yet; `queuebox explain KEY` tells of one key",
+        };
+        let since = state.backlog.counted_at.and_then(|at| at.checked_sub(age));
+        let cause = Cause::new(CauseKind::OutboxLate, "Oldest due message waiting", why).since(since);
+        found.push(with_messages(cause, unrouted.and(first(None)).as_slice()));
     }
 }
 
-fn with_messages(cause: Cause, group: Option<&LateGroup>) -> Cause {
-    let Some(group) = group else { return cause };
-    Cause { messages: group.examples.iter().map(Diagnosis::named).collect(), ..cause.since(group.since) }
+fn with_messages(cause: Cause, messages: &[&Diagnosis]) -> Cause {
+    let longest = messages.iter().map(|it| waited(&it.message)).max();
+    let since = cause.since.or_else(|| Instant::now().checked_sub(longest?));
+    Cause { messages: messages.iter().map(|it| it.named()).collect(), since, ..cause }
 }
 
-fn failing(name: &str, group: &LateGroup, is_cut: bool) -> Option<Cause> {
-    let row = &group.examples.first()?.message.row;
+fn add_failing(found: &mut Vec<Cause>, relay: &Relay, name: Option<&str>, late: &LateMessages, diagnoses: &Diagnoses) {
+    let mut examples = Vec::from_iter(late.failing_examples.iter().filter_map(|id| diagnoses.failing.get(id)));
+    examples.retain(|it| it.reason == Reason::Retrying && waited(&it.message) >= LATE);
+    examples.sort_by_key(|it| Reverse((it.behind, it.message.row.attempt)));
+    let Some(row) = examples.first().map(|it| &it.message.row) else { return };
+    let has_endpoints = relay.destinations.iter().any(|it| Some(&*it.name) == name && it.endpoints().is_some());
+    let says_so = |it: &&mut Cause| {
+        name.is_some_and(|name| it.is(&FAILURES, name)) || (has_endpoints && it.kind == CauseKind::EndpointsFailing)
+    };
+    if let Some(cause) = found.iter_mut().find(says_so) {
+        return cause.messages.extend(examples.iter().map(|it| it.named()));
+    }
     let error = public_error(row).map(|error| format!(" after {error}")).unwrap_or_default();
-    let why = match (group.count, is_cut) {
+    let why = match (late.failing, late.is_cut) {
         (1, _) => format!("message {} is being retried{error}", row.id),
         (count, false) => format!("{count} are being retried, such as {}{error}", row.id),
         (count, true) => format!("at least {count} are being retried, such as {}{error}", row.id),
     };
     let cause = match name {
-        "" => Cause::new(CauseKind::MessagesFailing, "Messages failing", why),
-        name => Cause::new(CauseKind::MessagesFailing, format!("Messages to {name} failing"), why).about(name),
+        None => Cause::new(CauseKind::MessagesFailing, "Messages failing", why),
+        Some(name) => Cause::new(CauseKind::MessagesFailing, format!("Messages to {name} failing"), why).about(name),
     };
-    Some(with_messages(cause, Some(group)))
+    // Customers' failures are normal.
+    found.push(with_messages(if has_endpoints { cause.counted() } else { cause }, &examples));
 }
 
-/// Says why messages are late although their Destination would take more.
-fn without_obstacle(destination: &Destination, group: &LateGroup, is_silent: bool) -> Option<String> {
-    let first = group.examples.first()?;
-    let id = first.message.row.id;
-    if group.count > destination.settings.max_in_flight as usize {
-        let why = "the workers are delivering a backlog, and no limit holds them back; if it does not shrink, add \
-                   workers, or give them and the database more processor time";
-        Some(why.to_owned())
-    } else if first.behind > 0 {
-        Some(format!(
-            "a key has one request at a time, and its messages wait for the response to message {id}; make the \
-             receiver faster, or use more keys"
-        ))
-    } else {
-        (!is_silent).then(|| format!("the receiver has not responded to message {id} yet"))
+/// Says why messages are late although no worker knows an obstacle, unless one of the causes in `found` does.
+fn without_obstacle(found: &[Cause], to: &Destination, overdue: Overdue, first: Option<&Diagnosis>) -> Option<String> {
+    if found.iter().any(|it| stops_outbox(it.kind)) {
+        return None;
     }
-}
-
-/// A message is late, and the sample has none for any Destination.
-fn unexplained(state: &WorkerState, unrouted: Option<&LateGroup>) -> Option<Cause> {
-    let age = Duration::from_micros(state.backlog.outbox.oldest_due_age_us.unsigned_abs());
-    let why = match unrouted {
-        Some(_) => "the workers have not routed it yet",
-        None => "the worker has not found the reason yet; `queuebox explain --key KEY` tells of one key",
-    };
-    let cause = Cause::new(CauseKind::OutboxLate, "Oldest due message waiting", why);
-    Some(with_messages(cause.since(state.backlog.counted_at?.checked_sub(age)), unrouted))
+    let all_could_be_in_flight = overdue.queues <= to.settings.max_in_flight as usize;
+    match first.map(|it| it.message.row.id).filter(|_| all_could_be_in_flight) {
+        Some(id) if overdue.is_blocked => {
+            Some(format!("a key has one request at a time, and its messages wait for the response to message {id}"))
+        }
+        _ if found.iter().any(|it| it.is(&[CauseKind::DestinationSilent], &to.name)) => None,
+        Some(id) if overdue.is_in_flight => Some(format!("the receiver has not responded to message {id} yet")),
+        _ => Some("the workers are delivering a backlog".to_owned()),
+    }
 }
 
 /// Returns all that this worker knows to be in the way of due messages.
 pub(crate) fn obstacles(relay: &Relay, state: &WorkerState, causes: &[Cause]) -> Obstacles {
     let pauses: Vec<_> = state.dispatcher.destinations.iter().filter_map(|it| it.pause.clone()).collect();
     let mut obstacles = Obstacles::new(relay, &pauses);
-    obstacles.add(&Vec::from_iter(causes.iter().map(crate::status::cause)), own_obstacles(relay, state, causes));
-    obstacles.add(&[], state.lease.health.obstacles_of_others.clone());
+    obstacles.add(relay, &Vec::from_iter(causes.iter().map(crate::status::cause)), &state.late);
     obstacles
-}
-
-/// Says what holds back this worker's messages at each Destination. Every worker knows the pauses by itself.
-pub(crate) fn own_obstacles(relay: &Relay, state: &WorkerState, causes: &[Cause]) -> BTreeMap<String, String> {
-    let is_own = |it: &&Cause| !matches!(it.kind, CauseKind::DestinationPaused | CauseKind::DestinationSilent);
-    let of_destination = |destination: &Destination| {
-        let cause = causes.iter().filter(is_own).find(|it| it.is(&DESTINATION_HOLDS, &destination.name));
-        let sentence = cause.map(|it| format!("{}: {}", it.what, it.why));
-        Some((destination.name.clone(), sentence.or_else(|| limit(relay, destination, state))?))
-    };
-    relay.destinations.iter().filter_map(of_destination).collect()
-}
-
-/// Names the setting that this worker's messages for a Destination wait for.
-fn limit(relay: &Relay, destination: &Destination, state: &WorkerState) -> Option<String> {
-    const RAISE: &str = "raise it if the receiver can take more";
-    let all = &state.dispatcher.destinations;
-    let seen = all.iter().find(|it| it.name == destination.name)?;
-    let in_flight: u32 = all.iter().map(|it| it.in_flight).sum();
-    let settings = &destination.settings;
-    Some(match seen.limited_by {
-        Some(SharedLimit::Rate) => {
-            format!("the Destination's {}; {RAISE}", rate(settings.rate?.per_second))
-        }
-        Some(SharedLimit::MaxInFlight) => {
-            format!("the Destination's limits.maxInFlight is {}; {RAISE}", settings.max_in_flight)
-        }
-        _ if seen.queued > 0 && destination.batch.is_none() && in_flight >= relay.outbox.max_in_flight => {
-            format!("the Relay's outbox.maxInFlight is {}; raise it, or add workers", relay.outbox.max_in_flight)
-        }
-        _ if seen.flow.lacks_memory => {
-            "large payloads fill the Relay's outbox.maxInFlightBytes; raise it and the memory of the workers".to_owned()
-        }
-        Some(SharedLimit::Receiver) if settings.group_by.is_some() => {
-            format!("a group has its whole share of limits.maxInFlight, which is {}; {RAISE}", settings.max_in_flight)
-        }
-        _ if seen.flow.has_paused_batch => {
-            "a batch has failed, and is sent again after the receiver's Retry-After, or else after a second".to_owned()
-        }
-        Some(SharedLimit::Receiver) | None => return None,
-    })
-}
-
-/// Only `requestsPerMinute` can make a fraction. A whole number may come from either field.
-fn rate(per_second: f64) -> String {
-    let per_minute = format!("requestsPerMinute is {:.0}", per_second * 60.0);
-    if per_second.fract() > 0.0 {
-        return format!("limits.{per_minute}");
-    }
-    format!("limits.requestsPerSecond is {per_second}, or {per_minute}")
 }

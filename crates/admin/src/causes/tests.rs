@@ -9,7 +9,7 @@ use queuebox_core::{
 use queuebox_engine::{
     inbox::observer::{InboxEvent, InboxObserver},
     metrics::Metrics,
-    worker::{SourceStall, WorkerState, watchdog::OutboxStall},
+    worker::{OutboxStall, SourceStall, WorkerState},
 };
 use tokio::time::Instant;
 

@@ -31,8 +31,7 @@ pub use self::{
 };
 pub(crate) use self::{
     follow::{forwarded, inbox_id},
-    obstacles::{DESTINATION_HOLDS, stops_forwarding, stops_outbox},
-    queue::queue_of,
+    obstacles::{DESTINATION_HOLDS, describe, stops_forwarding, stops_outbox},
     sentences::public_error,
 };
 use crate::replay::destinations;
@@ -129,7 +128,7 @@ impl Explainer<'_> {
         }
     }
 
-    pub(crate) async fn diagnose(&self, message: WaitingRow) -> Result<Diagnosis, Fault> {
+    async fn diagnose(&self, message: WaitingRow) -> Result<Diagnosis, Fault> {
         let mut own = self.without_queue(message).await?;
         if matches!(own.reason, Reason::Finished | Reason::Scheduled) {
             return Ok(own);
@@ -180,7 +179,7 @@ impl Explainer<'_> {
 }
 
 /// The reason of a message that no other one blocks.
-pub(crate) fn own_reason(message: &WaitingRow) -> Reason {
+fn own_reason(message: &WaitingRow) -> Reason {
     let row = &message.row;
     match row.state {
         State::Sent | State::Processed => Reason::Finished,

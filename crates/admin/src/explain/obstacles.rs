@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use queuebox_api::{
-    checked::Relay,
+    checked::{Destination, Relay},
     status::{Cause, CauseKind},
 };
 use queuebox_core::{
@@ -11,7 +11,10 @@ use queuebox_core::{
     ports::{Scope, Store, history::HistoryRow, pauses::Pause},
     routing::Router,
 };
-use queuebox_engine::worker::health::recorded_obstacles;
+use queuebox_engine::{
+    late::{LateMessages, Obstacle},
+    worker::health::recorded_late_messages,
+};
 
 use super::{is_pull, table_of};
 
@@ -92,7 +95,7 @@ impl Obstacles {
     pub async fn read(store: &dyn Store, relay: &Relay, causes: &[Cause]) -> Result<Self, Fault> {
         let survey = store.survey(Scope::Outbox).await?;
         let mut found = Self::new(relay, &store.pauses().await?);
-        found.add(causes, recorded_obstacles(&survey));
+        found.add(relay, causes, &recorded_late_messages(&survey));
         if !survey.workers.iter().any(|worker| worker.live) {
             for place in [&mut found.outbox, &mut found.forwarding] {
                 place.get_or_insert_with(|| "no worker is running".to_owned());
@@ -102,7 +105,7 @@ impl Obstacles {
     }
 
     /// Adds the causes of one worker, and what any worker has found for a Destination.
-    pub(crate) fn add(&mut self, causes: &[Cause], by_destination: BTreeMap<String, String>) {
+    pub(crate) fn add(&mut self, relay: &Relay, causes: &[Cause], late: &[LateMessages]) {
         for cause in causes {
             let sentence = || cause.message.clone();
             if stops_outbox(cause.kind) {
@@ -118,8 +121,11 @@ impl Obstacles {
                 self.by_source.entry(name).or_insert_with(sentence);
             }
         }
-        for (name, sentence) in by_destination {
-            self.by_destination.entry(name).or_insert(sentence);
+        for destination in &relay.destinations {
+            let mut own = late.iter().filter(|it| it.destination.as_ref() == Some(&destination.name));
+            if let Some(sentence) = own.find_map(|it| describe(it.obstacle.as_ref()?, relay, destination)) {
+                self.by_destination.entry(destination.name.clone()).or_insert(sentence);
+            }
         }
     }
 
@@ -135,4 +141,44 @@ impl Obstacles {
     pub(crate) fn at(&self, destinations: &[&str]) -> Option<&String> {
         destinations.iter().find_map(|name| self.by_destination.get(*name)).or(self.outbox.as_ref())
     }
+}
+
+/// Puts what holds back a worker's messages into words.
+pub(crate) fn describe(obstacle: &Obstacle, relay: &Relay, destination: &Destination) -> Option<String> {
+    const RAISE: &str = "raise it if the receiver can take more";
+    let settings = &destination.settings;
+    Some(match obstacle {
+        Obstacle::Unavailable { error } => format!("the Destination is unavailable: {error}"),
+        Obstacle::BreakerOpen { error } => format!("the Destination is blocked by its breaker: {error}"),
+        Obstacle::Throttled => "the receiver has asked for a back-off with Retry-After".to_owned(),
+        Obstacle::Slowed { error } => format!("the Destination is slowed down after {error}"),
+        Obstacle::GroupsHeld => "groups of the Destination fail, or wait for Retry-After".to_owned(),
+        Obstacle::EndpointsUnreadable => "an endpoint cannot be read; the workers' log has the error".to_owned(),
+        Obstacle::Rate => format!("the Destination's {}; {RAISE}", rate(settings.rate?.per_second)),
+        Obstacle::MaxInFlight => format!("the Destination's limits.maxInFlight is {}; {RAISE}", settings.max_in_flight),
+        Obstacle::GroupShare => {
+            format!("a group has its whole share of limits.maxInFlight, which is {}; {RAISE}", settings.max_in_flight)
+        }
+        Obstacle::WorkerMaxInFlight => {
+            format!("the Relay's outbox.maxInFlight is {}; raise it, or add workers", relay.outbox.max_in_flight)
+        }
+        Obstacle::Memory => {
+            "large payloads fill the Relay's outbox.maxInFlightBytes; raise it and the memory of the workers".to_owned()
+        }
+        Obstacle::PausedBatch => {
+            "a batch has failed, and is sent again after the receiver's Retry-After, or else after a second".to_owned()
+        }
+        Obstacle::Processor => "a worker uses all its processor time; raise its CPU limit, or add workers".to_owned(),
+        Obstacle::Described { sentence } => sentence.clone(),
+        Obstacle::Unknown => return None,
+    })
+}
+
+/// Only `requestsPerMinute` can make a fraction. A whole number may come from either field.
+fn rate(per_second: f64) -> String {
+    let per_minute = format!("requestsPerMinute is {:.0}", per_second * 60.0);
+    if per_second.fract() > 0.0 {
+        return format!("limits.{per_minute}");
+    }
+    format!("limits.requestsPerSecond is {per_second}, or {per_minute}")
 }

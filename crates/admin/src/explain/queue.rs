@@ -25,7 +25,7 @@ pub(super) struct Queue {
 }
 
 /// Returns the key of an outbox row that keeps an order, and its destination if each one has an order of its own.
-pub(crate) fn queue_of<'a>(relay: &Relay, row: &'a HistoryRow) -> Option<(&'a str, Option<&'a str>)> {
+fn queue_of<'a>(relay: &Relay, row: &'a HistoryRow) -> Option<(&'a str, Option<&'a str>)> {
     let key = row.key.as_deref().filter(|key| !key.is_empty())?;
     let names = destinations(row, &relay.routes);
     let destination = relay.destinations.iter().find(|it| names == [it.name.as_str()]);
@@ -53,7 +53,7 @@ impl Explainer<'_> {
     async fn outbox_queue(&self, row: &HistoryRow) -> Result<Vec<WaitingRow>, Fault> {
         let Some((key, destination)) = queue_of(self.relay, row) else { return Ok(Vec::new()) };
         let mut rows = self.history.waiting_rows(WaitingQuery::Queue { key, destination }).await?;
-        rows.extend(self.dead_letters(&[key]).await?.into_iter().filter(|dead| self.holds(&dead.row, row)));
+        rows.extend(self.dead_letters(key).await?.into_iter().filter(|dead| self.holds(&dead.row, row)));
         rows.sort_by_key(|it| it.row.sequence);
         Ok(rows)
     }
@@ -70,21 +70,21 @@ impl Explainer<'_> {
         Ok(rows)
     }
 
-    /// Reads the dead letters that could hold these keys.
-    pub(crate) async fn dead_letters(&self, keys: &[&str]) -> Result<Vec<WaitingRow>, Fault> {
-        if keys.is_empty() || self.relay.routes.iter().all(|route| route.holding_keys.is_empty()) {
+    /// Reads the dead letters that could hold a key.
+    async fn dead_letters(&self, key: &str) -> Result<Vec<WaitingRow>, Fault> {
+        if self.relay.routes.iter().all(|route| route.holding_keys.is_empty()) {
             return Ok(Vec::new());
         }
-        let ids: Vec<Uuid> = self.history.first_dead_letters(keys).await?.iter().map(|it| it.position.id).collect();
+        let first = self.history.first_dead_letters(&[key]).await?;
         let mut rows = Vec::new();
-        for ids in ids.chunks(ROWS_MAX) {
+        for ids in first.iter().map(|it| it.position.id).collect::<Vec<Uuid>>().chunks(ROWS_MAX) {
             rows.extend(self.history.waiting_rows(WaitingQuery::Ids(Scope::Outbox, ids)).await?);
         }
         Ok(rows)
     }
 
     /// Whether the queue of `row` ends at the dead letter `dead`.
-    pub(crate) fn holds(&self, dead: &HistoryRow, row: &HistoryRow) -> bool {
+    fn holds(&self, dead: &HistoryRow, row: &HistoryRow) -> bool {
         if dead.key != row.key || dead.sequence > row.sequence || dead.endpoint() != row.endpoint() {
             return false;
         }

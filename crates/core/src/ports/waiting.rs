@@ -12,12 +12,8 @@ pub const ROWS_MAX: usize = 1_000;
 pub enum WaitingQuery<'a> {
     /// Up to [`ROWS_MAX`] rows of a table, in any state and order.
     Ids(Scope, &'a [Uuid]),
-    /// The pending outbox rows from this `sequence` on.
-    From(i64),
     /// The last pending outbox rows, the newest first.
     Newest,
-    /// Pending outbox rows that have failed, and whose next attempt is nearest to the present, in any order.
-    Retries,
     /// The outbox rows in a [queue](super::outbox::KeyQueue): first the claimed ones, then the pending ones.
     Queue {
         /// Their key.

@@ -1,7 +1,7 @@
 //! `maxAge`: a message that has been due for too long becomes a dead letter.
 //!
 //! The scheduler looks at the age before each attempt, so no expired message starts. Messages also expire while they have no
-//! turn, for example during a pause. The worker's sweeper looks for those in the table.
+//! turn, for example during a pause. The worker's survey looks for those in the table.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use queuebox_core::{
     },
 };
 
-/// Rows of a scan, and ids of a statement.
+/// Ids of a statement.
 pub const PAGE: u32 = 1_000;
 
 /// The time until a row expires. A row without an `age_us` was never tried, so it still has its first due time.

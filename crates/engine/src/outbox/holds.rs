@@ -9,6 +9,8 @@
 //! With only one of the two, no statement might show that row, and the next message would overtake it. With both, a replayed
 //! row holds its key for one read too long.
 
+use std::collections::BTreeSet;
+
 use foldhash::HashMap;
 use queuebox_core::{
     Fault,
@@ -21,7 +23,7 @@ use queuebox_core::{
     routing::Router,
 };
 
-use super::routing::Routes;
+use super::{expiry::PAGE, routing::Routes};
 
 /// A poll of the store, with the dead letters of its queues.
 pub async fn poll(store: &dyn Store, fence: &Fence, settles: &[Settle], read: &Read) -> Result<Polled, Fault> {
@@ -67,8 +69,12 @@ impl Holds {
 
     /// The holds on the keys of these rows.
     pub async fn of(store: &dyn Store, routes: &Routes, rows: Vec<&FoundRow>) -> Result<Self, Fault> {
-        let keys = rows.into_iter().filter_map(|row| row.key.as_deref()).collect();
-        Ok(Self::new(routes, &dead_letters(store, keys).await?))
+        let keys: BTreeSet<&str> = rows.into_iter().filter_map(|row| row.key.as_deref()).collect();
+        let mut dead_letters = Vec::new();
+        for keys in Vec::from_iter(keys).chunks(PAGE as usize) {
+            dead_letters.extend(store.first_dead_letters(keys).await?);
+        }
+        Ok(Self::new(routes, &dead_letters))
     }
 
     /// The first dead letter that holds a queue.

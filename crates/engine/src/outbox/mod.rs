@@ -10,6 +10,7 @@ pub(crate) mod evidence;
 pub(crate) mod expiry;
 mod growth;
 pub(crate) mod holds;
+mod obstacle;
 mod outcome;
 pub mod preview;
 mod publish;
@@ -22,4 +23,4 @@ pub(crate) mod trial;
 
 pub use endpoints::LookupState;
 pub use scheduler::{DestinationState, FlowState, GroupState, LimitUsage, SharedLimit, Slowdown};
-pub(crate) use scheduler::{DueRow, Share};
+pub(crate) use scheduler::{Reason, Share, SurveyedRow};

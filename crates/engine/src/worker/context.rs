@@ -2,13 +2,7 @@
 
 use std::sync::Arc;
 
-use queuebox_core::{
-    LaneSet,
-    ports::{
-        Store,
-        outbox::{Polled, Read},
-    },
-};
+use queuebox_core::{LaneSet, ports::Store};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::maintenance::Backlog;
@@ -31,15 +25,6 @@ pub struct Context {
 impl Context {
     pub fn lanes(&self) -> LaneSet {
         LaneSet::from_bits(self.lease.borrow().outbox_lanes)
-    }
-
-    /// Reads in the lanes of this worker: no payloads, and only the first row of a queue. `None` without lanes, or if the
-    /// database fails. The dispatcher runs the same statements, and reports that.
-    pub async fn read(&self, read: impl FnOnce(LaneSet) -> Read) -> Option<Polled> {
-        let lanes = self.lanes();
-        let fence = self.lease.borrow().fence.clone().filter(|_| !lanes.is_empty())?;
-        let read = Read { lanes, queue_limit: 1, payload_max: 0, bytes_max: 1 << 30, ..read(lanes) };
-        self.store.poll(&fence, &[], Some(&read)).await.ok()
     }
 
     /// Sends a command to the dispatcher, and waits for its answer.

@@ -8,9 +8,10 @@ use std::{
 };
 
 use queuebox_core::{
-    Fault, LaneSet,
+    Fault, LaneSet, Uuid,
     message::Consumption,
     ports::{Scope, Store, inbox::SourceBacklog, outbox::OutboxBacklog, pull::PullBacklog},
+    routing::Router,
 };
 use tokio::{
     sync::{Notify, mpsc, watch},
@@ -20,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     count_pace::{COUNT_BOUND, CountPace},
-    held_keys::{HeldCounter, HeldKeys},
+    surveyed::{Surveyed, held::HeldKeys},
 };
 use crate::{config::RelayConfig, lease::LeaseState, metrics::Metrics, outbox::dispatcher::Command};
 
@@ -34,6 +35,8 @@ pub struct Backlog {
     pub outbox: OutboxBacklog,
     /// Its messages that wait for a dead letter.
     pub held: HeldKeys,
+    /// Its expired messages that hold a key, whether or not a message waits for them.
+    pub expired: Option<ExpiredHolders>,
     /// Of the inbox, by source and consumption.
     pub inbox: Vec<SourceBacklog>,
     /// Of the handlers, by pull Source.
@@ -46,7 +49,27 @@ pub struct Backlog {
     pub failed: (Option<i64>, Option<i64>),
 }
 
+/// Expired messages that hold their keys. Later messages expire behind them, so often none is left that waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ExpiredHolders {
+    /// Their number.
+    pub messages: u64,
+    /// The id of one of them.
+    pub example: Uuid,
+}
+
 impl Backlog {
+    /// Completes a count with what the survey has found.
+    pub(super) fn with_held(mut self, held: &HeldKeys) -> Self {
+        let pending = self.outbox.pending;
+        self.held = if pending > 0 { held.clone() } else { HeldKeys::default() };
+        self.held.messages = held.messages.min(pending);
+        if held.messages + held.for_failing_endpoints > 0 {
+            self.outbox.oldest_due_age_us = self.outbox.oldest_due_age_us.min(held.others_due_age_us);
+        }
+        self
+    }
+
     /// Whether there may be a dead letter that alerts count.
     pub fn has_failures(&self) -> bool {
         (self.outbox.dead > 0 && self.failed.0 != Some(0))
@@ -64,6 +87,7 @@ pub(super) struct Maintenance {
     pub lease: watch::Receiver<LeaseState>,
     pub commands: mpsc::UnboundedSender<Command>,
     pub backlog: watch::Sender<Backlog>,
+    pub surveyed: watch::Receiver<Surveyed>,
     /// Somebody wants to know the backlog as it is now.
     pub count_now: Arc<Notify>,
     pub stop: CancellationToken,
@@ -75,7 +99,6 @@ impl Maintenance {
         let recover_every = (self.relay.outbox.lease / 3).max(Duration::from_millis(200));
         let started = Instant::now();
         let mut counted = (false, false);
-        let mut held = HeldCounter::new(&self.relay, &self.store);
         let [mut outbox, mut inbox] = [self.relay.outbox.gauge_interval, self.inbox_gauge_interval].map(CountPace::new);
         let (mut recover_at, mut recovered_at) = (started, started);
         while !self.stop.is_cancelled() {
@@ -89,8 +112,9 @@ impl Maintenance {
                 }
             }
             if now >= outbox.next.min(inbox.next) {
-                self.count(&mut outbox, &mut inbox, &mut counted, held.as_mut()).await;
+                self.count(&mut outbox, &mut inbox, &mut counted).await;
             }
+            self.show_outbox();
             let next = recover_at.min(outbox.next).min(inbox.next);
             tokio::select! {
                 () = tokio::time::sleep_until(next.min(now + Duration::from_secs(1))) => {}
@@ -127,13 +151,7 @@ impl Maintenance {
     }
 
     /// Counts the tables whose turn it is. What could not be counted stays as it was.
-    async fn count(
-        &self,
-        outbox_pace: &mut CountPace,
-        inbox_pace: &mut CountPace,
-        counted: &mut (bool, bool),
-        mut counter: Option<&mut HeldCounter>,
-    ) {
+    async fn count(&self, outbox_pace: &mut CountPace, inbox_pace: &mut CountPace, counted: &mut (bool, bool)) {
         let (began, mut outbox, mut inbox, mut postponed) = (Instant::now(), None, None, Duration::ZERO);
         let mut failed_rows = (None, None);
         // One after the other, so that an idle worker needs one connection.
@@ -142,10 +160,7 @@ impl Maintenance {
             if let Some(backlog) = outbox
                 && let Ok(failed) = self.count_failed(Scope::Outbox, backlog.dead).await
             {
-                let mut failed: i64 = failed.values().sum();
-                if let Some(counter) = &mut counter {
-                    failed += counter.count_expired(backlog).await.cast_signed();
-                }
+                let failed = failed.values().sum::<i64>() + self.count_expired(backlog.dead).await.cast_signed();
                 self.metrics.outbox_dead.with_label_values::<&str>(&[]).set(failed);
                 failed_rows.0 = Some(failed);
             }
@@ -167,22 +182,10 @@ impl Maintenance {
         self.metrics.pool_idle.set(idle.into());
         self.metrics.pool_waiting.set(waiting.into());
         let is_anew = outbox.is_some();
-        if let Some(mut outbox) = outbox {
-            let mut held = HeldKeys::default();
-            if let Some(counter) = counter {
-                let fence = self.lease.borrow().fence.clone();
-                held = self.stop.run_until_cancelled(counter.count(fence, outbox)).await.unwrap_or_default();
-            }
-            if held.messages + held.for_failing_endpoints > 0 {
-                outbox.oldest_due_age_us = outbox.oldest_due_age_us.min(held.others_due_age_us);
-            }
-            self.metrics.outbox_held.set(i64::try_from(held.messages).unwrap_or(i64::MAX));
-            self.metrics.for_failing_endpoints.set(held.for_failing_endpoints.cast_signed());
-            self.show_outbox(outbox);
+        if let Some(outbox) = outbox {
             counted.0 = true;
-            self.backlog.send_modify(|backlog| {
-                (backlog.outbox, backlog.held, backlog.failed.0) = (outbox, held, failed_rows.0)
-            });
+            self.backlog.send_modify(|backlog| (backlog.outbox, backlog.failed.0) = (outbox, failed_rows.0));
+            self.show_outbox();
         }
         if let Some((inbox, pull)) = inbox {
             self.show_pull(&pull);
@@ -207,6 +210,18 @@ impl Maintenance {
     async fn count_failed(&self, table: Scope, dead: u64) -> Result<BTreeMap<String, i64>, Fault> {
         let failed = if dead > 0 { self.store.count_failed(table, dead.max(COUNT_BOUND)).await? } else { Vec::new() };
         Ok(failed.into_iter().map(|(source, rows)| (source, rows.cast_signed())).collect())
+    }
+
+    /// Counts the expired messages that hold a key. The last count stays while the database fails.
+    async fn count_expired(&self, dead: u64) -> u64 {
+        let may_hold = dead > 0 && self.relay.holds_keys();
+        if let Ok(mut groups) = if may_hold { self.store.count_expired(COUNT_BOUND).await } else { Ok(Vec::new()) } {
+            groups.retain(|it| !self.relay.holding(&it.topic, it.destination.as_deref(), it.is_child).is_empty());
+            let messages = groups.iter().map(|it| it.rows).sum();
+            let expired = groups.iter().map(|it| it.example).min().map(|example| ExpiredHolders { messages, example });
+            self.backlog.send_modify(|backlog| backlog.expired = expired);
+        }
+        self.backlog.borrow().expired.map_or(0, |it| it.messages)
     }
 
     async fn count_inbox(&self) -> Result<(Vec<SourceBacklog>, BTreeMap<String, PullBacklog>), Fault> {
@@ -239,7 +254,11 @@ impl Maintenance {
         }
     }
 
-    fn show_outbox(&self, backlog: OutboxBacklog) {
+    fn show_outbox(&self) {
+        let held = self.surveyed.borrow().held.clone();
+        let Backlog { outbox: backlog, held, .. } = self.backlog.borrow().clone().with_held(&held);
+        self.metrics.outbox_held.set(held.messages.cast_signed());
+        self.metrics.for_failing_endpoints.set(held.for_failing_endpoints.cast_signed());
         self.metrics.outbox_pending.set(i64::try_from(backlog.pending).unwrap_or(i64::MAX));
         self.metrics.oldest_pending.set(seconds(backlog.oldest_pending_age_us));
         self.metrics.oldest_due.set(seconds(backlog.oldest_due_age_us));

@@ -15,18 +15,17 @@ mod coordination;
 mod count_pace;
 mod hazards;
 pub mod health;
-mod held_keys;
 pub mod lease_manager;
 mod maintenance;
 pub(crate) mod shares;
 mod source_history;
 mod source_lease;
 mod source_watch;
-pub(crate) mod startable;
-mod sweeper;
+mod survey;
+mod surveyed;
 mod view;
 mod waits;
-pub mod watchdog;
+mod watchdog;
 
 use std::{sync::Arc, time::Duration};
 
@@ -47,17 +46,19 @@ use self::{
     coordination::Coordinator,
     health::{HealthMonitor, HealthOptions, WithNetwork},
     lease_manager::{LeaseManager, Statements},
-    startable::StartableCounter,
-    sweeper::Sweeper,
+    survey::OutboxSurvey,
     view::Findings,
-    watchdog::{ForwardWatchdog, OutboxWatchdog},
+    watchdog::ForwardWatchdog,
 };
 pub use self::{
     count_pace::COUNT_BOUND,
-    held_keys::{ExpiredHolders, HeldKey, HeldKeys},
-    maintenance::Backlog,
+    maintenance::{Backlog, ExpiredHolders},
     source_watch::SourceStall,
-    startable::Startable,
+    surveyed::{
+        OutboxStall,
+        held::{HeldKey, HeldKeys},
+        startable::Startable,
+    },
     view::{DatabaseWaits, WorkerState, WorkerView},
 };
 use crate::{
@@ -200,8 +201,9 @@ impl Worker {
         let check = WithNetwork(health.check.unwrap_or_else(|| config.relay.clone()), directories.clone());
         let time_at_cpu_limit = health.time_at_cpu_limit.clone();
         let health = HealthOptions { check: Some(Arc::new(check)), ..health };
-        let health = HealthMonitor::new(config.relay.clone(), health, dispatcher.clone());
-        let obstacles = health.obstacles.clone();
+        let findings = Findings::new(&metrics);
+        let health =
+            HealthMonitor::new(config.relay.clone(), health, dispatcher.clone(), findings.surveyed.subscribe());
         let (state, lease) = watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });
         let dispatching = Dispatcher::new(dispatcher::Parts {
             config: config.relay.clone(),
@@ -251,8 +253,7 @@ impl Worker {
         ];
 
         let (backlog, backlog_seen) = watch::channel(Backlog::default());
-        let count_now = Arc::new(Notify::new());
-        let findings = Findings::new(&metrics);
+        let (count_now, look_now) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
         let context = Context {
             relay: config.relay.clone(),
             store: store.clone(),
@@ -261,7 +262,7 @@ impl Worker {
             dispatcher,
             commands: commands.clone(),
         };
-        let outbox_watchdog = OutboxWatchdog { context: context.clone(), wake, stall: findings.outbox_stall.clone() };
+        let survey = OutboxSurvey::new(context.clone(), directories.clone(), wake, findings.surveyed.clone());
         let forward_watchdog = forward.clone().map(|health| ForwardWatchdog {
             context: context.clone(),
             wake: stored,
@@ -269,8 +270,6 @@ impl Worker {
             health,
             stalled_since: findings.forward_stall.clone(),
         });
-        let sweeper = Sweeper { context: context.clone(), directories: directories.clone() };
-        let startable_counter = StartableCounter { context: context.clone(), count: findings.startable.clone() };
         let maintenance = maintenance::Maintenance {
             relay: config.relay.clone(),
             inbox_gauge_interval: config.inbox_gauge_interval,
@@ -280,15 +279,14 @@ impl Worker {
             lease: lease.clone(),
             commands,
             backlog,
+            surveyed: findings.surveyed.subscribe(),
             count_now: count_now.clone(),
             stop: stop_tasks.clone(),
         };
         tasks.extend([
             spawn_until("maintenance", &stop_tasks, maintenance.run()),
             spawn_watcher("hazards", &stop_tasks, hazards::watch_hazards(store.clone(), findings.hazards.clone())),
-            spawn_watcher("outbox watchdog", &stop_tasks, outbox_watchdog.run()),
-            spawn_watcher("expiry", &stop_tasks, sweeper.run()),
-            spawn_watcher("startable messages", &stop_tasks, startable_counter.run()),
+            spawn_watcher("survey of the outbox", &stop_tasks, survey.run(look_now.clone())),
         ]);
         tasks.extend(forward_watchdog.map(|watchdog| spawn_watcher("forward watchdog", &stop_tasks, watchdog.run())));
         let relay = relay.map(|relay| relay.with_lease(lease.clone()));
@@ -323,7 +321,7 @@ impl Worker {
             tasks.push(spawn_watcher("retention", &stop_tasks, once_admitted(lease.clone(), task)));
         }
         let storing = admissions.storing();
-        let view = WorkerView { context, storing, forward, count_now, retention, obstacles, findings };
+        let view = WorkerView { context, storing, forward, count_now, look_now, retention, findings };
         let waits = waits::watch_waits(store.clone(), view.clone(), config.relay.outbox.gauge_interval);
         tasks.push(spawn_watcher("database waits", &stop_tasks, waits));
         Self { admissions, outages, ids, metrics, tail, tracer: config.tracer, stop_at, stop_tasks, view, tasks }

@@ -8,15 +8,14 @@ use queuebox_core::{
 };
 use tokio::{
     sync::{Notify, watch},
-    time::Instant,
+    time::{Instant, timeout},
 };
 
 use super::{
     context::Context,
     maintenance::Backlog,
     source_watch::{SourceStall, SourceStalls},
-    startable::{self, Startable},
-    watchdog::OutboxStall,
+    surveyed::{OutboxStall, Surveyed, startable::Startable},
 };
 use crate::{
     inbox::{
@@ -25,6 +24,7 @@ use crate::{
         rejected_webhooks::{RejectedWebhooks, Rejections},
         source_activity::{SourceActivities, SourceActivity},
     },
+    late::LateMessages,
     lease::LeaseState,
     metrics::Metrics,
     outbox::dispatcher::DispatcherState,
@@ -54,6 +54,8 @@ pub struct WorkerState {
     pub waits: DatabaseWaits,
     /// The state of a migration that runs next to the worker. The program that runs it fills this in.
     pub migration: Option<String>,
+    /// The late messages of all workers. Those of this one come first.
+    pub late: Vec<LateMessages>,
     /// Messages of the outbox that could start, and don't.
     pub outbox_stall: Option<OutboxStall>,
     /// Since when the oldest message of the inbox could be forwarded, and is not.
@@ -85,17 +87,16 @@ pub struct WorkerView {
     pub(super) forward: Option<watch::Receiver<forward::RelayHealth>>,
     pub(super) count_now: Arc<Notify>,
     pub(super) retention: Vec<watch::Receiver<Option<CleanupProblem>>>,
-    pub(super) obstacles: watch::Sender<BTreeMap<String, String>>,
+    pub(super) look_now: Arc<Notify>,
     pub(super) findings: Findings,
 }
 
 /// What the watchers of a worker have found.
 #[derive(Clone)]
 pub(super) struct Findings {
-    pub startable: watch::Sender<startable::Count>,
+    pub surveyed: watch::Sender<Surveyed>,
     pub hazards: watch::Sender<Vec<Hazard>>,
     pub waits: watch::Sender<DatabaseWaits>,
-    pub outbox_stall: watch::Sender<Option<OutboxStall>>,
     pub forward_stall: watch::Sender<Option<Instant>>,
     pub source_stalls: SourceStalls,
     pub rejected: RejectedWebhooks,
@@ -105,10 +106,9 @@ pub(super) struct Findings {
 impl Findings {
     pub fn new(metrics: &Metrics) -> Self {
         Self {
-            startable: Default::default(),
+            surveyed: Default::default(),
             hazards: Default::default(),
             waits: Default::default(),
-            outbox_stall: Default::default(),
             forward_stall: Default::default(),
             source_stalls: Default::default(),
             sources: metrics.sources.clone(),
@@ -123,37 +123,41 @@ impl WorkerView {
         self.context.lease.borrow().workers.max(1)
     }
 
-    /// Tells other workers and commands, through the database, why this worker's messages wait at each Destination.
-    pub fn share_obstacles(&self, obstacles: BTreeMap<String, String>) {
-        self.obstacles.send_replace(obstacles);
-    }
-
-    /// Counts the backlog again. Returns when that is done, or after `within`.
+    /// Counts the backlog again, and looks at its rows. Returns when that is done, or after `within`.
     pub async fn count_backlog(&self, within: Duration) {
         let asked_at = Instant::now();
         self.count_now.notify_one();
         let mut backlog = self.context.backlog.clone();
-        let counted = backlog.wait_for(|backlog| backlog.counted_at.is_some_and(|at| at >= asked_at));
-        let _ = tokio::time::timeout(within, counted).await;
+        let _ = timeout(within, async {
+            backlog.wait_for(|backlog| backlog.counted_at.is_some_and(|at| at >= asked_at)).await.ok()?;
+            let mut surveyed = self.findings.surveyed.subscribe();
+            self.look_now.notify_one();
+            surveyed.changed().await.ok()
+        })
+        .await;
     }
 
     /// A snapshot for health and status.
     pub fn state(&self) -> WorkerState {
         let lease = self.context.lease.borrow().clone();
+        let dispatcher = self.context.dispatcher.borrow().clone();
+        let surveyed = self.findings.surveyed.borrow().clone();
+        let late = surveyed.late.iter().map(|it| it.with_obstacle(&self.context.relay, &dispatcher));
         let destinations = self.context.relay.destinations.iter();
         WorkerState {
             unrouted: destinations.filter_map(|(name, it)| Some((name.to_string(), it.port.unrouted()?))).collect(),
-            startable: self.findings.startable.borrow().of_lanes(LaneSet::from_bits(lease.outbox_lanes)),
+            startable: surveyed.startable.of_lanes(LaneSet::from_bits(lease.outbox_lanes)),
+            late: late.chain(lease.health.late_elsewhere.iter().cloned()).collect(),
             lease,
-            dispatcher: self.context.dispatcher.borrow().clone(),
+            dispatcher,
             storing: self.storing.problem(),
             forward: self.forward.as_ref().map(|forward| forward.borrow().clone()),
-            backlog: self.context.backlog.borrow().clone(),
+            backlog: self.context.backlog.borrow().clone().with_held(&surveyed.held),
             retention_failures: self.retention.iter().filter_map(|failure| failure.borrow().clone()).collect(),
             hazards: self.findings.hazards.borrow().clone(),
             waits: self.findings.waits.borrow().clone(),
             migration: None,
-            outbox_stall: self.findings.outbox_stall.borrow().clone(),
+            outbox_stall: surveyed.stall,
             forward_stall: *self.findings.forward_stall.borrow(),
             source_stalls: self.findings.source_stalls.borrow().clone(),
             rejections: self.findings.rejected.recent(),

@@ -78,8 +78,8 @@ async fn message_behind_many_that_may_wait_is_reported() {
 
 #[tokio::test(start_paused = true)]
 async fn backlog_that_is_delivered_is_not_searched_for_stalls() {
-    // Three looks read the front at most. After the first, a fast backlog needs only its first page.
-    for (per_second, most) in [(4_000.0, 5_200), (1_000.0, 15_000)] {
+    // Three looks at most, and a fast backlog needs only its first page.
+    for per_second in [4_000.0, 1_000.0] {
         let database = database();
         database.commit((0..40_000).map(|_| row(&database, "a.x".to_owned(), None)).collect());
         let line = line(&database, Weather::CALM);
@@ -89,7 +89,7 @@ async fn backlog_that_is_delivered_is_not_searched_for_stalls() {
             start_with(line, receiver(), |relay| relay.destinations.get_mut("east").unwrap().settings.rate = rate);
         assert_eq!(stalled_within(7, &worker, || {}).await, None);
         let watched = *watched.lock().unwrap();
-        assert!((5_000..=most).contains(&watched), "{watched} rows at {per_second} per second");
+        assert!((1_000..=3_000).contains(&watched), "{watched} rows at {per_second} per second");
         worker.abort();
     }
 }

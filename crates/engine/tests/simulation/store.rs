@@ -64,7 +64,7 @@ pub struct Line {
     pub notifications: Option<Arc<tokio::sync::Notify>>,
     /// Calls so far.
     pub calls: Arc<Mutex<u32>>,
-    /// Rows that the watchdog has scanned so far.
+    /// Rows that the survey has scanned so far.
     pub watched: Arc<Mutex<usize>>,
     /// How long each of its scans takes.
     pub watching_takes: Duration,
@@ -222,7 +222,7 @@ impl Outbox for Line {
     }
 
     async fn poll(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
-        // The watchdog only scans, and may do that next to the dispatcher and in lanes that have just been given away.
+        // The survey only reads, and may do that next to the dispatcher and in lanes that have just been given away.
         if settles.is_empty() && read.is_some_and(|read| read.payload_max == 0) {
             self.has_surveyed.fetch_or(read.is_some_and(|read| !read.rows.is_empty()), Ordering::SeqCst);
             let polled = self.call(|database| database.poll(fence, &[], read)).await?;

@@ -68,8 +68,6 @@ impl Portable for MysqlStore {
         ("through", "\n FORCE INDEX ({1}) --if indexes\n"),
         ("of_key", "o.{o.key} = {as_key {?}}"),
         ("key_order", "\n o.{o.key}, o.{o.state}, --unless mariadb\n o.{o.sequence}"),
-        ("is_later", "o.later_at IS NOT NULL"),
-        ("later_at", "o.later_at"),
         ("as_time", "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', {1})"),
         ("only_member", r#"JSON_MERGE_PATCH('{}', JSON_OBJECT('{2}', JSON_UNQUOTE(JSON_EXTRACT({1}, '$."{2}"'))))"#),
         ("page", "LIMIT {1}, {2}"),

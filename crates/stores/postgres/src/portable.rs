@@ -71,8 +71,6 @@ impl Portable for PostgresStore {
         // As in a poll, the key is a range and named in the order, so that old statistics lead to no other index.
         ("of_key", r#"o.{o.key}::text COLLATE "C" >= {?} AND o.{o.key}::text COLLATE "C" <= {?}"#),
         ("key_order", r#"o.{o.key}::text COLLATE "C", o.{o.sequence}"#),
-        ("is_later", "o.{o.state} = 'pending' AND o.{o.scheduled_at} > o.{o.created_at}{in_zone}"),
-        ("later_at", "o.{o.scheduled_at}"),
         ("as_time", "{1}"),
         ("only_member", "jsonb_strip_nulls(jsonb_build_object('{2}', {1}::jsonb ->> '{2}'))"),
         ("page", "OFFSET {1} LIMIT {2}"),

@@ -16,7 +16,6 @@
 //! - `{as_json X}` and `{from_hex X}`: a text as the value of a JSON column, and the bytes that its digits stand for.
 //! - `{as_int X}`: a value for [`Cells::int`].
 //! - `{of_key}` and `{key_order}`: the condition and the order that lead to the index of keys. Each parameter is the key.
-//! - `{is_later}` and `{later_at}`: the condition and the column of the index of retries and scheduled messages.
 //! - `{only_member COLUMN | NAME}`: a JSON object with nothing but that member of the column, if it has it.
 //! - `{page SKIP | N}`, behind an order: `N` rows after the first `SKIP`.
 //! - `{address T}`: a text by which a row of the table `o` or `i` is found again. `{outbox_rows}` and `{inbox_rows}`: that

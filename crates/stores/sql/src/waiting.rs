@@ -14,7 +14,7 @@ use queuebox_core::{
 
 use crate::{
     history::{INBOX_ROW, OUTBOX_ROW},
-    portable::{Decoder, Ids, Portable, Statement, Value},
+    portable::{Decoder, Portable, Statement, Value},
     rows::{Cells, history_row},
     template::fill,
 };
@@ -29,19 +29,8 @@ const INBOX: &str = "SELECT {inbox_row}, {as_time {now}}, NULL,
        CASE WHEN i.{i.claim_token} IS NOT NULL THEN {as_time i.{i.claimed_at}} END, {as_time i.{i.lease_expires_at}}
   FROM {inbox} i";
 
-const FROM: &str = "{outbox_rows} {through idx_outbox_pending}
- WHERE o.{o.state} = {word pending} AND o.{o.sequence} >= {?} ORDER BY o.{o.sequence} {limit {max}}";
-
 const NEWEST: &str = "{outbox_rows} {through idx_outbox_pending}
  WHERE o.{o.state} = {word pending} ORDER BY o.{o.sequence} DESC {limit {max}}";
-
-/// Scheduled and replayed messages are in this index too, so only a part of it is read.
-const RETRIES: &str = "
-SELECT w.id FROM (
-    SELECT o.{o.id} AS id, o.{o.attempt} AS attempt FROM {outbox} o {through idx_outbox_later}
-     WHERE {is_later} AND {later_at} {side} {limit 20000}) w
- WHERE w.attempt > 0 ORDER BY w.attempt DESC {limit 500}";
-const SIDES: [&str; 2] = ["> {now} ORDER BY {later_at}", "<= {now} ORDER BY {later_at} DESC"];
 
 const OF_KEY: &str = "{outbox_rows} {index} WHERE o.{o.state} = {word {state}} AND {of_key}";
 const IS_IN_QUEUE: &str =
@@ -61,9 +50,7 @@ const UNDELIVERED: [State; 3] = [State::Dead, State::Processing, State::Pending]
 pub async fn read<P: Portable>(store: &P, query: WaitingQuery<'_>) -> Result<Vec<WaitingRow>, Fault> {
     let statements = match query {
         WaitingQuery::Ids(table, ids) => Vec::from_iter(by_ids::<P>(table, ids)),
-        WaitingQuery::From(sequence) => vec![Statement::new::<P>(&filled(FROM), [Value::Number(sequence)])],
         WaitingQuery::Newest => vec![Statement::new::<P>(&filled(NEWEST), [])],
-        WaitingQuery::Retries => Vec::from_iter(by_ids::<P>(Scope::Outbox, &retries(store).await?)),
         WaitingQuery::Queue { key, destination } => {
             [State::Processing, State::Pending].map(|state| of_queue::<P>(key, destination, state)).into()
         }
@@ -98,15 +85,6 @@ fn by_ids<P: Portable>(table: Scope, ids: &[Uuid]) -> Option<Statement> {
         Scope::Inbox => "{inbox_rows} {unlocked} WHERE i.{i.id}",
     };
     (!ids.is_empty()).then(|| Statement::by_ids::<P>(&filled(template), [], ids))
-}
-
-async fn retries<P: Portable>(store: &P) -> Result<Vec<Uuid>, Fault> {
-    let mut ids = Vec::new();
-    for side in SIDES {
-        let statement = Statement::new::<P>(&fill(RETRIES, &[("side", side)]), []);
-        ids.extend(store.rows(Ids, statement).await?.into_iter().flatten());
-    }
-    Ok(ids)
 }
 
 fn of_key<P: Portable>(key: &str, state: State) -> Statement {

@@ -66,8 +66,6 @@ impl Portable for SqliteStore {
         ("through", ""),
         ("of_key", "o.{o.key} = {?}"),
         ("key_order", "o.{o.sequence}"),
-        ("is_later", "o.{o.state} = 'pending' AND o.{o.scheduled_at} > o.{o.created_at}"),
-        ("later_at", "o.{o.scheduled_at}"),
         ("as_time", "{1}"),
         (
             "only_member",

@@ -62,8 +62,6 @@ impl Portable for SqlServerStore {
         ("through", "{peek {1}}"),
         ("of_key", "o.{o.key} = {?}"),
         ("key_order", "o.{o.sequence}"),
-        ("is_later", "o.{o.state} = N'pending'"),
-        ("later_at", "o.{o.scheduled_at}"),
         ("as_time", "{1}"),
         (
             "only_member",

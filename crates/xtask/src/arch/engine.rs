@@ -6,6 +6,7 @@ use anyhow::Result;
 
 /// The modules at the top of the engine. Each may import only those of earlier lines, and the outbox not the inbox.
 const LAYERS: &[&[&str]] = &[
+    &["late"],
     &["budget", "ids", "json", "lease", "memory", "pages", "spans", "tail"],
     &["expression"],
     &["transform"],
@@ -21,11 +22,12 @@ const LAYERS: &[&[&str]] = &[
 
 /// The parts of `worker`. Each may import only those of earlier lines, and nothing that `worker/mod.rs` itself has.
 const WORKER_LAYERS: &[&[&str]] = &[
-    &["coordination", "count_pace", "hazards", "shares", "source_lease"],
-    &["health", "held_keys"],
+    &["coordination", "count_pace", "hazards", "shares", "source_lease", "surveyed"],
+    &["health"],
     &["maintenance"],
     &["context"],
-    &["lease_manager", "startable", "sweeper", "watchdog"],
+    &["lease_manager", "watchdog"],
+    &["survey"],
     &["source_watch"],
     &["view"],
     &["source_history", "waits"],

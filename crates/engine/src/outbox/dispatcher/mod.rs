@@ -42,7 +42,7 @@ use super::{
     growth::GrowthBudget,
     publish::Publisher,
     recheck::{Recheck, Rechecks},
-    scheduler::{Action, Decision, DueRow, Evaluation, Failure, Holder, Published, Scheduler, Share},
+    scheduler::{Action, Decision, Evaluation, Failure, Holder, Published, Reason, Scheduler, Share, SurveyedRow},
     trail::Trail,
     trial::Terms,
 };
@@ -82,10 +82,8 @@ pub(crate) enum Command {
     /// These rows have expired or lost their endpoint, as their errors say.
     /// Answered with those for which there is no room yet.
     Expire { rows: Vec<(FoundRow, String)>, answer: oneshot::Sender<Vec<(FoundRow, String)>> },
-    /// Which of these pending rows could start. For the watchdog.
-    Inspect { rows: Vec<FoundRow>, answer: oneshot::Sender<Vec<DueRow>> },
-    /// Answered with those of these due rows that wait only for this worker. For autoscalers.
-    Startable { rows: Vec<FoundRow>, answer: oneshot::Sender<Vec<FoundRow>> },
+    /// Answered with these rows, and what the scheduler knows about their wait.
+    Inspect { rows: Vec<SurveyedRow>, answer: oneshot::Sender<Vec<SurveyedRow>> },
 }
 
 /// What the dispatcher tells the lease manager.
@@ -343,13 +341,16 @@ impl Dispatcher {
             }
             Command::Pauses(pauses) => self.on_pauses(&pauses, now),
             Command::Expire { rows, answer } => drop(answer.send(self.scheduler.expire(rows, now))),
-            Command::Startable { rows, answer } => {
-                let _ = answer.send(self.scheduler.startable(rows, self.processor.is_busy(now), now));
-            }
-            Command::Inspect { rows, answer } => {
+            Command::Inspect { mut rows, answer } => {
+                self.scheduler.inspect(&mut rows, self.processor.is_busy(now), now);
                 // A failing database and an ending lease have causes of their own.
-                let works = self.pace.failing.is_none() && !self.scheduler.refuses_many() && self.may_start(now);
-                let _ = answer.send(if works { self.scheduler.inspect(rows, now) } else { Vec::new() });
+                if self.pace.failing.is_some() || self.scheduler.refuses_many() || !self.may_start(now) {
+                    for it in rows.iter_mut().filter(|it| it.reason == Reason::None || it.is_behind_limit) {
+                        it.reason = Reason::Database;
+                        it.is_behind_limit = false;
+                    }
+                }
+                let _ = answer.send(rows);
             }
             Command::Stop(done) => self.stopping = Some(done),
         }

@@ -51,8 +51,8 @@ pub struct DispatcherState {
     pub has_outdated_routes: bool,
     /// How long the oldest running statement has had no response.
     pub unanswered: Duration,
-    /// The highest `sequence` that it has found.
-    pub front: i64,
+    /// The worker is short of processor time.
+    pub is_busy: bool,
 }
 
 impl Dispatcher {
@@ -232,7 +232,8 @@ impl Dispatcher {
     pub(super) fn show_state(&mut self, now: Instant) {
         self.show_state_at = now + Duration::from_millis(200);
         let (metrics, scheduler, (no_route, trail)) = (&self.parts.metrics, &self.scheduler, &mut self.no_route);
-        let (mut destinations, first_free_row) = scheduler.status(self.processor.is_busy(now), now);
+        let is_busy = self.processor.is_busy(now);
+        let (mut destinations, first_free_row) = scheduler.status(is_busy, now);
         for (state, publisher) in destinations.iter_mut().zip(&self.publishers) {
             if let Some(failure) = publisher.directory.as_ref().and_then(|it| it.common_failure()) {
                 state.set_common_failure(&failure, now);
@@ -271,7 +272,7 @@ impl Dispatcher {
                 .or_else(|| refused.clone().filter(|_| scheduler.refuses_many())),
             refused,
             unanswered: self.unanswered(now),
-            front: scheduler.cursor(),
+            is_busy,
         });
     }
 }

@@ -70,7 +70,7 @@ use self::{
 pub use self::{
     flow::{DestinationState, FlowState, GroupState, LimitUsage, Share, SharedLimit, Slowdown},
     message::{Action, Failure, Holder, Loaded, Message, Outgoing, PollScope, Refusal, Stage},
-    queues::{DueRow, Published},
+    queues::{Published, Reason, SurveyedRow},
     router::{Decision, Evaluation},
     writes::{Request, Statement},
 };
@@ -756,24 +756,19 @@ impl Scheduler {
         (states, first_free_row)
     }
 
-    /// Keeps those of the due `rows` that wait only for this worker.
-    pub fn startable(&mut self, mut rows: Vec<FoundRow>, is_busy: bool, now: Instant) -> Vec<FoundRow> {
-        let states = self.queues.status(is_busy, now);
-        rows.retain(|row| {
-            !self.postponed.contains(row.position) && self.queues.is_startable(row, &states, is_busy, now)
-        });
-        rows
-    }
-
-    /// Says why each of these consecutive pending rows waits.
-    pub fn inspect(&mut self, rows: Vec<FoundRow>, now: Instant) -> Vec<DueRow> {
+    /// Adds what only the scheduler knows about the wait of these rows.
+    pub fn inspect(&mut self, rows: &mut [SurveyedRow], is_busy: bool, now: Instant) {
+        for it in rows
+            .iter_mut()
+            .filter(|it| !matches!(it.reason, Reason::DeadLetter(_)) && self.postponed.contains(it.row.position))
+        {
+            it.reason = Reason::Lookup;
+        }
         let reasons = queues::WaitReasons {
             refused: self.writes.refused_ids().chain(self.queues.refusals().map(|refusal| refusal.id)).collect(),
             in_recovery: self.lanes.in_recovery(),
             has_outdated_routes: self.router.has_outdated_routes(),
         };
-        let mut rows = self.queues.inspect(rows, &reasons, now);
-        rows.iter_mut().for_each(|due| due.could_start &= !self.postponed.contains(due.row.position));
-        rows
+        self.queues.inspect(rows, &reasons, is_busy, now);
     }
 }

@@ -42,12 +42,16 @@ use self::{
 };
 pub use self::{
     connections::{CHECK_MAX, ConnectionCheck},
-    record::{Connector, recorded_obstacles},
+    record::{Connector, recorded_late_messages},
     verdicts::Verdicts,
 };
-use super::shares::{DestinationShare, Reservations, Workers};
+use super::{
+    shares::{DestinationShare, Reservations, Workers},
+    surveyed::Surveyed,
+};
 use crate::{
     config::RelayConfig,
+    late::LateMessages,
     lease::{Admission, HealthState, ImpairedWorker, SURVEY_AT_REST},
     outbox::{
         Share,
@@ -69,6 +73,8 @@ const PATIENCE_MIN: Duration = Duration::from_secs(15);
 const SILENT_AFTER: Duration = Duration::from_secs(5);
 /// A failure is current for this long.
 const JUST_NOW: Duration = Duration::from_secs(5);
+/// A record has the late messages of this many Destinations.
+const LATE_MAX: usize = 50;
 
 /// How a worker observes itself, and compares itself with others.
 #[derive(Clone, Default)]
@@ -98,8 +104,7 @@ pub(super) struct HealthMonitor {
     config: Arc<RelayConfig>,
     attempts: Arc<Mutex<Attempts>>,
     dispatcher: watch::Receiver<DispatcherState>,
-    /// The management port finds these, and the record only passes them on.
-    pub obstacles: watch::Sender<BTreeMap<String, String>>,
+    surveyed: watch::Receiver<Surveyed>,
     connections: Connections,
     peers: Peers,
     own: Health,
@@ -130,7 +135,12 @@ impl HealthState {
 }
 
 impl HealthMonitor {
-    pub fn new(config: Arc<RelayConfig>, options: HealthOptions, dispatcher: watch::Receiver<DispatcherState>) -> Self {
+    pub fn new(
+        config: Arc<RelayConfig>,
+        options: HealthOptions,
+        dispatcher: watch::Receiver<DispatcherState>,
+        surveyed: watch::Receiver<Surveyed>,
+    ) -> Self {
         let HealthOptions { check, template, is_candidate, remote_workers, .. } = options;
         let verdicts = template.as_ref().map(|template| Verdicts::new(&config, template));
         let own = Health { template, is_candidate, is_aside: is_candidate, wakes_others: true, ..Health::default() };
@@ -139,7 +149,7 @@ impl HealthMonitor {
             attempts: Arc::new(Mutex::new(Attempts { destinations, ..Attempts::default() })),
             dispatcher,
             connections: Connections::new(check.unwrap_or_else(|| config.clone())),
-            obstacles: watch::Sender::default(),
+            surveyed,
             peers: Peers::default(),
             text: own.to_text(),
             own,
@@ -216,6 +226,7 @@ impl HealthMonitor {
             if self.own.is_stopping { self.own.clone() } else { self.decide(survey.lanes_of(name), stored, now) };
         own.shares = self.reserve_shares(&Workers { survey, own_name: name, lane_count, is_stored }, now);
         own.receivers = self.compare_receivers(now);
+        own.late = self.late_messages();
         if self.config.routes_in_database() {
             let known = self.peers.with_routes_of(survey, name).chain([&self.own]).map(|it| &it.checked_terms);
             let by_dispatcher = self.dispatcher.borrow().checked_lanes;
@@ -300,6 +311,11 @@ impl HealthMonitor {
         receivers
     }
 
+    fn late_messages(&self) -> Vec<LateMessages> {
+        let late = self.surveyed.borrow().late.clone();
+        late.iter().take(LATE_MAX).map(|it| it.with_obstacle(&self.config, &self.dispatcher.borrow())).collect()
+    }
+
     /// The workers that get no lanes of a table. A ready worker keeps those of the inbox, which need only the database.
     pub fn without_lanes<'a>(&'a self, table: Scope, name: &'a str) -> Vec<&'a str> {
         let all = || self.peers.named().chain([(name, &self.own)]).filter(|_| !self.peers.lacks_records);
@@ -328,7 +344,7 @@ impl HealthMonitor {
             impaired: impaired.collect(),
             unproven: names(|it| it.is_unproven),
             delivered_before: names(|it| it.delivered_before),
-            obstacles_of_others: self.peers.running().flat_map(|it| it.obstacles.clone()).collect(),
+            late_elsewhere: self.peers.running().flat_map(Health::late_messages).collect(),
             summary: self.summary.clone(),
         }
     }
@@ -346,8 +362,7 @@ impl HealthMonitor {
     /// The record with the present evidence, and without a decision.
     fn gather(&mut self, attempts: &mut Attempts, lanes: LaneSet, now: Instant) -> Health {
         let (template, is_candidate) = (self.own.template.clone(), self.own.is_candidate);
-        let obstacles = self.obstacles.borrow().clone();
-        let mut own = Health { template, is_candidate, obstacles, wakes_others: true, ..Health::default() };
+        let mut own = Health { template, is_candidate, wakes_others: true, ..Health::default() };
         for source in self.connections.check.sources().into_iter().map(Connector::Source) {
             let connection = self.connection(&source, false, None, now);
             own.connectors.insert(source, Evidence { connection, ..Evidence::default() });

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checked::CheckedTerms;
 use crate::{
+    late::{LateMessages, Obstacle, Overdue},
     outbox::evidence::{Digest, Evidence, consensus::Observations},
     worker::shares::Reservations,
 };
@@ -61,15 +62,18 @@ pub struct Health {
     /// Up to which term the rows of each lane are [known to fit](super::checked) its routes.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub checked_terms: CheckedTerms,
-    /// What keeps its late messages waiting, by Destination. These sentences are only shown to users.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    /// Its late messages, for each Destination that has any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub late: Vec<LateMessages>,
+    /// Earlier releases have sentences instead, by Destination.
+    #[serde(skip_serializing)]
     pub obstacles: BTreeMap<String, String>,
 }
 
-/// Returns the [obstacles](Health::obstacles) in the records of all live workers.
-pub fn recorded_obstacles(survey: &LaneOwnership) -> BTreeMap<String, String> {
+/// Returns the late messages in the records of all live workers.
+pub fn recorded_late_messages(survey: &LaneOwnership) -> Vec<LateMessages> {
     let texts = survey.workers.iter().filter(|it| it.live).filter_map(|it| it.health.as_deref());
-    texts.filter_map(|text| serde_json::from_str::<Health>(text).ok()).flat_map(|it| it.obstacles).collect()
+    texts.filter_map(|text| serde_json::from_str::<Health>(text).ok()).flat_map(|it| it.late_messages()).collect()
 }
 
 /// A Source or Destination.
@@ -100,6 +104,16 @@ impl Health {
         let is_in_question = self.connectors.values().any(|it| it.cannot_connect() || it.refusal.is_some())
             || self.receivers.values().any(|it| !it.messages.is_empty());
         !self.is_candidate && !self.is_aside && self.trouble.is_none() && self.shares.is_empty() && !is_in_question
+    }
+
+    pub fn late_messages(&self) -> Vec<LateMessages> {
+        let described = self.obstacles.clone().into_iter().map(|(name, sentence)| LateMessages {
+            destination: Some(name),
+            obstacle: Some(Obstacle::Described { sentence }),
+            overdue: Some(Overdue::default()),
+            ..LateMessages::default()
+        });
+        self.late.iter().cloned().chain(described).collect()
     }
 
     pub fn has_template_of(&self, other: &Self) -> bool {

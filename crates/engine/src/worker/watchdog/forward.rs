@@ -8,10 +8,10 @@ use tokio::{
     time::Instant,
 };
 
-use super::{LOOK_EVERY, OVERDUE_US, Streak, is_current, ticks};
+use super::{LOOK_EVERY, Streak, is_current, ticks};
 use crate::{
     inbox::forward::{InboxAssignment, RelayHealth},
-    worker::{context::Context, maintenance::Backlog},
+    worker::{context::Context, maintenance::Backlog, surveyed::OVERDUE_US},
 };
 
 pub(in crate::worker) struct ForwardWatchdog {

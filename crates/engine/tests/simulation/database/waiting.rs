@@ -17,9 +17,7 @@ impl Database {
         let pending = tables.rows.values().filter(|row| row.state == State::Pending);
         let rows: Vec<&Row> = match query {
             WaitingQuery::Ids(_, ids) => ids.iter().filter_map(|id| tables.get(*id)).collect(),
-            WaitingQuery::From(sequence) => pending.filter(|row| row.sequence >= sequence).collect(),
             WaitingQuery::Newest => pending.rev().collect(),
-            WaitingQuery::Retries => pending.filter(|row| row.attempt > 0).collect(),
             WaitingQuery::Queue { key, destination } => {
                 let queue = KeyQueue { key: key.into(), destination: destination.map(Into::into) };
                 let claimed = tables.rows.values().filter(|row| row.state == State::Processing);

@@ -1,6 +1,8 @@
 //! The promise: within a minute, QueueBox names the real reason why a message is late, and the message or the setting
 //! behind it. Each world knows its reasons, and compares them with what every worker and the database alone say.
 
+mod recovery;
+mod routes;
 mod world;
 
 use std::sync::{Arc, Mutex};
@@ -42,12 +44,14 @@ struct Pod {
 
 impl Pod {
     fn start(number: usize, world: &World, relay: &Arc<Relay>, database: &Arc<Database>, samples: bool) -> Self {
-        let worker = start_with(line(database, Weather::CALM), receiver(), |config| {
+        let mut own_line = line(database, Weather::CALM);
+        own_line.delay_max_us = world.delay_us;
+        let worker = start_with(own_line, receiver(), |config| {
             config.worker_name = format!("worker-{number}");
             world.configure(config, relay, database);
         });
         let store = Arc::new(line(database, Weather::CALM));
-        let [watched, counted, sharing] = [(); 3].map(|()| worker.watch());
+        let [watched, counted] = [(); 2].map(|()| worker.watch());
         let readiness = watch::Sender::new(Readiness::Ready);
         let parts = ManagementParts {
             state: Arc::new(move || watched.state()),
@@ -55,7 +59,6 @@ impl Pod {
                 let worker = counted.clone();
                 async move { worker.count_backlog(SECOND).await }.boxed()
             }),
-            share_obstacles: Arc::new(move |obstacles| sharing.share_obstacles(obstacles)),
             history: store.clone(),
             pauses: store.clone(),
             schema: store.clone(),

@@ -11,7 +11,7 @@ use queuebox_core::{
 use queuebox_engine::config::{BatchConfig, RelayConfig};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::database::Database;
 
@@ -63,6 +63,10 @@ pub struct World {
     pub has_one_key: bool,
     /// More messages are scheduled for later than one read returns.
     pub has_many_scheduled: bool,
+    /// The longest delay of a worker's statement, in each direction.
+    pub delay_us: u64,
+    /// The receivers lose their troubles this many seconds after the start.
+    pub recovers_after: Option<u32>,
 }
 
 impl World {
@@ -85,6 +89,8 @@ impl World {
             has_max_age: rng.random_bool(0.3),
             has_one_key: rng.random_bool(0.3) && !troubles.contains(&Trouble::MaxInFlight),
             has_many_scheduled: rng.random_bool(0.3),
+            delay_us: 4_000,
+            recovers_after: None,
         }
     }
 
@@ -94,17 +100,7 @@ impl World {
         } else {
             json!(NAMES.map(|name| json!({ "topics": [format!("{name}.*")], "destinations": [name] })))
         };
-        let mut manifests = Manifests::default();
-        let mut add = |kind: &str, name: &str, spec: Value| {
-            let manifest = json!({ "apiVersion": "queuebox.io/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec });
-            manifests.add_text(name, &manifest.to_string());
-        };
-        let admin = json!({ "enabled": true, "insecure": true });
-        add("Relay", "shop", json!({ "routes": routes, "admin": admin, "outbox": { "pollInterval": "500ms" } }));
-        for (name, trouble) in NAMES.into_iter().zip(self.troubles) {
-            add("Destination", name, self.destination(trouble));
-        }
-        Arc::new(check(&manifests, Target::Local).into_relay(None).unwrap())
+        relay_of(&routes, |index| self.destination(self.troubles[index]))
     }
 
     fn destination(&self, trouble: Trouble) -> Value {
@@ -144,13 +140,30 @@ impl World {
         for (name, trouble) in NAMES.into_iter().zip(self.troubles) {
             let checked = relay.destinations.iter().find(|it| it.name == name).unwrap();
             let mut own = usual_destination.clone();
-            own.port = Arc::new(Receiver { name, trouble, database: database.clone() });
+            let recovers_at = self.recovers_after.map(|seconds| Instant::now() + seconds * SECOND);
+            own.port = Arc::new(Receiver { name, trouble, recovers_at, database: database.clone() });
             own.settings = checked.settings.clone();
             own.batch = checked.batch.map(|settings| BatchConfig { settings, url: None });
             own.endpoints = checked.endpoints().cloned().map(Arc::new);
             config.destinations.insert(name.to_owned(), own);
         }
     }
+}
+
+/// A Relay with these routes. `destination` makes the manifest of each of [`NAMES`].
+pub fn relay_of(routes: &Value, destination: impl Fn(usize) -> Value) -> Arc<Relay> {
+    let mut manifests = Manifests::default();
+    let mut add = |kind: &str, name: &str, spec: Value| {
+        let manifest =
+            json!({ "apiVersion": "queuebox.io/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec });
+        manifests.add_text(name, &manifest.to_string());
+    };
+    let admin = json!({ "enabled": true, "insecure": true });
+    add("Relay", "shop", json!({ "routes": routes, "admin": admin, "outbox": { "pollInterval": "500ms" } }));
+    for (index, name) in NAMES.into_iter().enumerate() {
+        add("Destination", name, destination(index));
+    }
+    Arc::new(check(&manifests, Target::Local).into_relay(None).unwrap())
 }
 
 /// The key of the first message for a Destination, and of many later ones.
@@ -164,7 +177,14 @@ pub const ATTEMPTS_OF_THE_FIRST: i32 = 77;
 struct Receiver {
     name: &'static str,
     trouble: Trouble,
+    recovers_at: Option<Instant>,
     database: Arc<Database>,
+}
+
+impl Receiver {
+    fn trouble(&self) -> Trouble {
+        if self.recovers_at.is_some_and(|at| at <= Instant::now()) { Trouble::None } else { self.trouble }
+    }
 }
 
 #[async_trait]
@@ -185,7 +205,7 @@ impl Destination for Receiver {
         let rows = Vec::from_iter(deliveries.iter().map(|it| self.database.lock().find(it.id).unwrap().clone()));
         let has_first =
             rows.iter().any(|row| row.max_attempts == Some(ATTEMPTS_OF_THE_FIRST) && row.topic.starts_with(self.name));
-        sleep(match self.trouble {
+        sleep(match self.trouble() {
             Trouble::MaxInFlight => 8 * SECOND,
             Trouble::BusyKey if rows[0].key == Some(main_key(self.name)) => 5 * SECOND,
             _ => SECOND / 50,
@@ -195,7 +215,7 @@ impl Destination for Receiver {
             Fault::new(class, FaultCode::Http(status), format!("HTTP {status}: no such sku"))
                 .with_signal(Signal::of_status(status))
         };
-        match self.trouble {
+        match self.trouble() {
             Trouble::Poison | Trouble::PoisonWithoutKey if has_first => Err(response(Class::Transient, 500)),
             Trouble::HeldKey if has_first => Err(response(Class::Refused, 400)),
             Trouble::Throttled => Err(response(Class::Transient, 429).after(200 * SECOND)),
@@ -204,7 +224,7 @@ impl Destination for Receiver {
     }
 
     async fn probe(&self) -> Result<(), Fault> {
-        match self.trouble {
+        match self.trouble() {
             Trouble::Unreachable => Err(Fault::new(Class::NotConnected, FaultCode::Connect, "connection refused")),
             _ => Ok(()),
         }

@@ -1,10 +1,13 @@
-//! Says why pending rows wait. The [watchdog](crate::worker::watchdog) finds rows by a scan of
-//! its own, so the answer does not depend on what the scheduler has found.
+//! Says why pending rows wait. The worker's survey finds rows by a scan of its own, so the answer does not depend on what
+//! the scheduler has found.
 
 use std::time::Duration;
 
 use foldhash::HashSet;
-use queuebox_core::{LaneSet, Uuid, ports::outbox::FoundRow};
+use queuebox_core::{
+    LaneSet, Uuid,
+    ports::outbox::{FoundRow, KeyQueue},
+};
 use tokio::time::Instant;
 
 use super::{Outlet, Queues, claims::needs_claim};
@@ -12,27 +15,40 @@ use crate::outbox::{
     routing::Way,
     scheduler::{
         flow::DestinationState,
-        message::{Holder, QueueId, Stage},
+        message::{Holder, Stage},
     },
 };
 
 /// A publish that has run for this long is waiting for its destination. A younger one may be the same row again.
 const SLOW_PUBLISH: Duration = Duration::from_secs(1);
 
-/// A due row, as the scheduler sees it.
+/// A pending row, with where it goes and why it waits.
 #[derive(Debug, Clone)]
-pub struct DueRow {
+pub struct SurveyedRow {
     pub row: FoundRow,
     /// `None` = it is routed first.
     pub destination: Option<usize>,
-    /// It is the first of its key, and its destination would take it now.
-    pub could_start: bool,
+    /// `None` if it keeps no order.
+    pub queue: Option<KeyQueue>,
+    /// The first pending row of its queue, which may be this one.
+    pub front: Uuid,
+    pub reason: Reason,
+    /// It goes to an endpoint that fails, or that has refused the first row of its queue.
+    pub has_failing_endpoint: bool,
+    /// It waits only for this worker, so more workers would deliver it sooner.
+    pub is_startable: bool,
     /// It is the first of its key, and its destination is up, but at one of its limits.
     pub is_behind_limit: bool,
     /// The worker publishes it, or writes its outcome.
     pub has_started: bool,
     /// Grows while rows of its destination move. For a row that is not routed yet: while any row does.
     pub progress: u64,
+}
+
+impl SurveyedRow {
+    pub fn is_first(&self) -> bool {
+        self.front == self.row.position.id
+    }
 }
 
 /// What other parts of the scheduler know about rows that wait.
@@ -44,9 +60,21 @@ pub struct WaitReasons {
     pub has_outdated_routes: bool,
 }
 
-/// What the first row of a queue waits for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Wait {
+/// What a pending row waits for. The tables show the first five reasons, and only the scheduler knows the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reason {
+    /// It joins its queue later.
+    Scheduled,
+    /// This dead letter holds its key.
+    DeadLetter(Uuid),
+    /// It is not the first of its queue.
+    EarlierMessage,
+    /// It has failed, and backs off.
+    NextAttempt,
+    /// Its lane is not one of this worker's.
+    OtherWorker,
+    /// The endpoints of its tenant cannot be read.
+    Lookup,
     /// The database refuses to write this row, or rows that take its capacity.
     Database,
     /// The receiver has not responded yet.
@@ -57,64 +85,50 @@ enum Wait {
     Limit,
     /// It has no route here, but may have one in the configuration of another worker.
     NewerRoutes,
+    /// It could start now.
+    None,
 }
 
 impl Queues {
-    /// Takes consecutive pending rows of the worker's lanes. A row counts as the first of its key if it is among these.
-    pub fn inspect(&mut self, rows: Vec<FoundRow>, reasons: &WaitReasons, now: Instant) -> Vec<DueRow> {
-        let (mut queues, mut unrouted_keys, mut keys) = (HashSet::default(), HashSet::default(), HashSet::default());
-        let (mut due, written) = (Vec::new(), self.loads.all().map(|load| load.written).sum());
+    /// Adds what the scheduler knows about the due ones among these rows.
+    pub fn inspect(&mut self, rows: &mut [SurveyedRow], reasons: &WaitReasons, is_busy: bool, now: Instant) {
+        let (states, written) = (self.status(is_busy, now), self.loads.all().map(|load| load.written).sum());
         let lets_all_start: Vec<bool> =
             self.outlets.iter().map(|it| it.flow.lets_start(None, &it.ready, now)).collect();
-        for row in rows.into_iter().filter(|row| !row.joins_later()) {
-            let queue = self.queue_of(&row);
-            // A row that is not routed yet is in the queue of its key at every destination.
-            let is_first = match (&row.key, &queue) {
-                (None, _) => true,
-                (Some(key), Some((_, queue))) => queues.insert(queue.clone()) && !unrouted_keys.contains(key),
-                (Some(key), None) => unrouted_keys.insert(key.clone()) && !keys.contains(key),
-            };
-            keys.extend(row.key.clone());
-            if row.due_in_us > 0 || !self.lanes.contains(row.lane) {
-                continue;
+        for it in rows.iter_mut().filter(|it| it.row.due_in_us <= 0) {
+            let is_own = self.lanes.contains(it.row.lane);
+            if it.reason == Reason::None {
+                it.reason =
+                    if is_own { self.why_waiting(&it.row, &lets_all_start, reasons, now) } else { Reason::OtherWorker };
             }
-            let destination = queue.as_ref().map(|(destination, _)| *destination);
-            let wait = is_first.then(|| self.why_waiting(&row, queue, &lets_all_start, reasons, now));
-            let has_started = self.started.contains_key(&row.position.id);
-            // The watchdog suspects rows that start again and again without a change. Those of a divided request do that.
-            let is_divided = self.divisions.limit_of(row.position.id).is_some();
-            let is_limited = wait == Some(Some(Wait::Limit)) && destination.is_some() && !is_divided;
-            due.push(DueRow {
-                row,
-                destination,
-                could_start: wait == Some(None),
-                is_behind_limit: is_limited && !has_started && reasons.refused.is_empty(),
-                has_started,
-                progress: destination.map_or(written, |to| self.loads.destinations[to].written),
-            });
+            let is_held = matches!(it.reason, Reason::DeadLetter(_) | Reason::Lookup);
+            it.is_startable = is_own && !is_held && self.is_startable(&it.row, &states, is_busy, now);
+            it.has_started = self.started.contains_key(&it.row.position.id);
+            // The survey suspects rows that start again and again without a change. Those of a divided request do that.
+            let is_divided = self.divisions.limit_of(it.row.position.id).is_some();
+            let is_limited = it.reason == Reason::Limit && it.destination.is_some() && !is_divided;
+            it.is_behind_limit = is_limited && !it.has_started && reasons.refused.is_empty();
+            it.progress = it.destination.map_or(written, |to| self.loads.destinations[to].written);
         }
-        due
     }
 
-    /// Says why the first row of a queue waits. `None` means that it has no reason to. A row without a `queue` is still
-    /// to be routed.
+    /// Says why the first row of a queue waits.
     fn why_waiting(
         &mut self,
         row: &FoundRow,
-        queue: Option<(usize, QueueId)>,
         lets_all_start: &[bool],
         WaitReasons { refused, in_recovery, has_outdated_routes }: &WaitReasons,
         now: Instant,
-    ) -> Option<Wait> {
+    ) -> Reason {
         let has_refusals = !refused.is_empty();
-        let Some((to, queue)) = queue else {
+        let Some((to, queue)) = self.queue_of(row) else {
             return match self.routes.way(&row.topic, row.destination.as_deref(), row.parent_id.is_some()) {
                 _ if refused.contains(&row.position.id) || (has_refusals && !self.router_has_capacity()) => {
-                    Some(Wait::Database)
+                    Reason::Database
                 }
-                Way::Nowhere | Way::Dropped | Way::Undecided if *has_outdated_routes => Some(Wait::NewerRoutes),
-                _ if (0..self.outlets.len()).any(|to| self.would_take(to, has_refusals, now)) => None,
-                _ => Some(Wait::Limit),
+                Way::Nowhere | Way::Dropped | Way::Undecided if *has_outdated_routes => Reason::NewerRoutes,
+                _ if (0..self.outlets.len()).any(|to| self.would_take(to, has_refusals, now)) => Reason::None,
+                _ => Reason::Limit,
             };
         };
         let buffer = self.buffers.get(&queue);
@@ -123,18 +137,19 @@ impl Queues {
         let waits_for_refused =
             buffer.map_or(has_refusals && self.outlets[to].flow.has_groups(), |buffer| buffer.refusal().is_some());
         if waits_for_refused || current.into_iter().chain([row.position.id]).any(|id| refused.contains(&id)) {
-            return Some(Wait::Database);
+            return Reason::Database;
         }
         if let Some(message) = current.and_then(|id| self.started.get(&id))
             && let Stage::Publish { .. } = message.stage
         {
-            return message.published_at.is_none_or(|at| now - at >= SLOW_PUBLISH).then_some(Wait::Response);
+            let is_slow = message.published_at.is_none_or(|at| now - at >= SLOW_PUBLISH);
+            return if is_slow { Reason::Response } else { Reason::None };
         }
         if self.divisions.is_paused(row.position.id) {
-            return Some(Wait::Destination);
+            return Reason::Destination;
         }
         if self.outlets[to].lacks_memory() {
-            return Some(Wait::Response);
+            return Reason::Response;
         }
         let of_buffer = buffer.and_then(|buffer| buffer.cohort_at(to));
         let is_in_table = buffer.is_none();
@@ -147,15 +162,15 @@ impl Queues {
                 && !outlet.admits(id, self.budget(to), now)
         };
         if cohort.is_some_and(|id| if is_in_table { is_full(id) } else { self.sendable_bytes(to, id, now) == 0 }) {
-            return Some(Wait::Limit);
+            return Reason::Limit;
         }
         let Outlet { flow, ready, .. } = outlet;
         let flow_allows = if cohort.is_some() { flow.lets_start(cohort, ready, now) } else { lets_all_start[to] };
         let waits_to_claim = needs_claim(row, *in_recovery) && (has_refusals || self.in_flight() > 0);
         if flow_allows && !waits_to_claim && self.would_take(to, has_refusals, now) {
-            return None;
+            return Reason::None;
         }
-        Some(if flow.availability(now).is_up && flow.takes_messages(now) { Wait::Limit } else { Wait::Destination })
+        if flow.availability(now).is_up && flow.takes_messages(now) { Reason::Limit } else { Reason::Destination }
     }
 
     /// A destination whose memory is full has a reason only while something in there is published, refused or

@@ -92,7 +92,7 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 pub use self::{
-    inspection::{DueRow, WaitReasons},
+    inspection::{Reason, SurveyedRow, WaitReasons},
     outlet::{Flight, Outlet, stored_group},
     publishing::Published,
 };

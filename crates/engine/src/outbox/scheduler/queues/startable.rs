@@ -1,5 +1,5 @@
 //! Says which rows wait only for this worker, so that more workers would deliver them sooner. The
-//! [count](crate::worker::startable) finds the rows in the table. Nothing here changes what the worker does.
+//! worker's survey finds the rows in the table. Nothing here changes what the worker does.
 
 use std::time::Duration;
 
@@ -52,7 +52,13 @@ impl Queues {
     }
 
     /// Whether a due row waits only for this worker. `is_busy` says that the worker is short of processor time.
-    pub fn is_startable(&mut self, row: &FoundRow, states: &[DestinationState], is_busy: bool, now: Instant) -> bool {
+    pub(super) fn is_startable(
+        &mut self,
+        row: &FoundRow,
+        states: &[DestinationState],
+        is_busy: bool,
+        now: Instant,
+    ) -> bool {
         let Some((to, queue)) = self.queue_of(row) else {
             let routes = self.routes.candidates(&row.topic);
             let mut names = routes.iter().flat_map(|(route, _)| &self.config.routes[*route].destinations);

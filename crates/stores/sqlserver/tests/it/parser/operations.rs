@@ -71,9 +71,7 @@ async fn deliver(store: &SqlServerStore) {
     for query in [
         WaitingQuery::Ids(Scope::Outbox, &[Uuid::max()]),
         WaitingQuery::Ids(Scope::Inbox, &[Uuid::max()]),
-        WaitingQuery::From(0),
         WaitingQuery::Newest,
-        WaitingQuery::Retries,
         WaitingQuery::Queue { key: "k", destination: Some("d") },
         WaitingQuery::Key("k"),
         WaitingQuery::Aggregate { source: "s", id: "k" },
