@@ -21,6 +21,7 @@ spec:
     kind: Relay
     name: shop
   minReplicas: 1
+  # With three more pods in a rollout, they take up to 78 connections to the database.
   maxReplicas: 10
   metrics:
     - type: External

@@ -17,6 +17,7 @@ spec:
   retention:
     outbox: {maxAge: 7d, deadMaxAge: 90d}
     inbox: {maxAge: 30d, deadMaxAge: 90d}
+  # With one more pod in a rollout, four workers take up to 30 connections to the database.
   autoscaling: {minReplicas: 1, maxReplicas: 4, targetPending: 5000, targetOldestAge: 30s}
 ---
 apiVersion: queuebox.io/v1alpha1

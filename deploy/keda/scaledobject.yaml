@@ -12,6 +12,7 @@ spec:
     name: shop
   # Zero workers count nothing and would never come back.
   minReplicaCount: 1
+  # With three more pods in a rollout, they take up to 78 connections to the database.
   maxReplicaCount: 10
   fallback:
     failureThreshold: 3

@@ -3,6 +3,7 @@
 //! Invariants: it writes nothing, waits at most [`PROBE_MAX`] for each server, and continues after a failure, so that
 //! one run shows all problems.
 
+mod connections;
 mod endpoints;
 mod retention;
 mod secrets;
@@ -84,6 +85,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
     let store = opened.store;
     let examining = async {
         let mut findings = store.examine().await?;
+        findings.extend(connections::examine(&loaded.relay, store.as_ref()).await);
         findings.extend(opened.warnings.iter().map(|warning| finding("database URL", Level::Warning, warning, None)));
         if store.check().await.is_ok() {
             // Missing permissions and a damaged file are problems that have already been reported.

@@ -85,6 +85,8 @@ mod first_hour;
 #[cfg(feature = "all")]
 mod forwarded_attempts;
 #[cfg(feature = "all")]
+mod full_database;
+#[cfg(feature = "all")]
 mod google_logins;
 #[cfg(feature = "all")]
 mod hazards;

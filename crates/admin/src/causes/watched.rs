@@ -37,6 +37,7 @@ pub(super) fn hazard(hazard: &Hazard) -> Cause {
         HazardKind::LocalTimes => (CauseKind::LocalTimes, "Messages may leave early or late"),
         HazardKind::SequenceBehind => (CauseKind::SequenceBehind, "Sequence behind waiting messages"),
         HazardKind::TriggerBroken => (CauseKind::TriggerBroken, "Trigger broken"),
+        HazardKind::DatabaseFull => (CauseKind::DatabaseFull, "Database refusing new connections"),
         HazardKind::TriggerUnchecked => (CauseKind::TriggerUnchecked, "Trigger not checked"),
     };
     let cause = Cause::new(kind, what, format!("{}; {}", hazard.detail, hazard.fix));

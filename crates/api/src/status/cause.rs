@@ -67,6 +67,8 @@ pub enum CauseKind {
     DatabaseFailing,
     /// The worker's statements wait for a lock, or for a standby.
     DatabaseBlocked,
+    /// The database server has no free connection.
+    DatabaseFull,
     /// The backlog could not be counted for a while.
     CountsOutdated,
     /// The worker serves while its migration runs, waits or fails.

@@ -109,6 +109,19 @@ pub enum HazardKind {
     TriggerBroken,
     /// The worker cannot tell whether they do.
     TriggerUnchecked,
+    /// The server has no free connection.
+    DatabaseFull,
+}
+
+/// The connections of a database server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Connections {
+    /// How many it allows to users that are no administrators.
+    pub max: i64,
+    /// Those that are open.
+    pub open: i64,
+    /// Those of them that are QueueBox's.
+    pub ours: i64,
 }
 
 /// How the rows of an application's own outbox table are taken over.
@@ -224,6 +237,11 @@ pub trait Schema: Send + Sync + 'static {
     /// open another one: ask only when something is slow.
     async fn blocker(&self, _waiter: Waiter) -> Option<Blocker> {
         None
+    }
+
+    /// The connections of the server, if there is a server.
+    async fn connections(&self) -> Result<Option<Connections>, Fault> {
+        Ok(None)
     }
 
     /// Open connections, idle ones, callers that wait: for the pool's gauges.

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use queuebox_core::ports::{
     Store,
-    schema::Hazard,
+    schema::{Connections, Hazard, HazardKind},
     triggers::{PublishedTable, Search},
 };
 use tokio::{sync::watch, time::sleep};
@@ -18,7 +18,7 @@ pub(super) async fn watch_hazards(store: Arc<dyn Store>, known: watch::Sender<Ve
     let (mut of_tables, mut of_triggers) = (Vec::new(), Vec::new());
     for round in (0..ROUNDS_PER_TRIGGER_CHECK).cycle() {
         match store.hazards().await {
-            Ok(hazards) => of_tables = hazards,
+            Ok(hazards) => of_tables = hazards.into_iter().chain(full_server(&*store).await).collect(),
             Err(fault) => tracing::debug!("cannot check the tables: {fault}"),
         }
         report(&known, &of_tables, &of_triggers);
@@ -31,6 +31,18 @@ pub(super) async fn watch_hazards(store: Arc<dyn Store>, known: watch::Sender<Ve
         }
         sleep(ASK_EVERY).await;
     }
+}
+
+/// The workers keep their connections, so it is the application that the server refuses.
+async fn full_server(store: &dyn Store) -> Option<Hazard> {
+    let Connections { max, open, ours } = store.connections().await.ok()??;
+    let (detail, fix) = if ours * 2 >= open {
+        ("QueueBox holds most of them", "lower database.poolSize or the number of workers, or raise max_connections")
+    } else {
+        ("other programs hold most of them", "end some of those, or raise max_connections")
+    };
+    let detail = format!("all {max} connections that max_connections allows are in use, and {detail}");
+    (open >= max).then(|| Hazard { kind: HazardKind::DatabaseFull, detail, fix: fix.to_owned(), is_blocking: false })
 }
 
 fn report(known: &watch::Sender<Vec<Hazard>>, of_tables: &[Hazard], of_triggers: &[Hazard]) {

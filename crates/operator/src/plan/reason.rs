@@ -11,6 +11,7 @@ pub const SECRET_KEY_MISSING: &str = "SecretKeyMissing";
 pub const CHECK_WARNINGS: &str = "CheckWarnings";
 pub const SECRET_DELETED: &str = "SecretDeleted";
 pub const UNPROVEN: &str = "Unproven";
+pub const DATABASE_FULL: &str = "DatabaseFull";
 pub const WORKER_IMPAIRED: &str = "WorkerImpaired";
 pub const FAILING_SINCE_ROLLOUT: &str = "FailingSinceRollout";
 pub const MAX_IN_FLIGHT_EXCEEDED: &str = "MaxInFlightExceeded";

@@ -144,10 +144,7 @@ impl Db {
             Ok(credentials) => options(&self.config.target, &credentials),
             Err(error) => return Some(Error::Secret(error)),
         };
-        let error = probe::<MySql>(options).await?;
-        // The server takes no more connections, and the pool waits for one of its own.
-        let is_full = matches!(number(&error), Some(1040 | 1203 | 1226));
-        (!is_full).then(|| self.connect_error(error))
+        probe::<MySql>(options).await.map(|error| self.connect_error(error))
     }
 
     fn refresh_secrets(&self) -> Result<(), Error> {
@@ -231,6 +228,7 @@ fn advice(error: &sqlx::Error, target: &Target) -> String {
     let (database, username) = (&target.database, target.username.current().unwrap_or_default());
     let is_plain_socket = target.host.starts_with('/') && target.tls.mode == TlsMode::Disable;
     match number(error) {
+        Some(1040 | 1203 | 1226) => queuebox_sql::errors::FULL.to_owned(),
         Some(1049) => format!(
             "; create it (CREATE DATABASE `{database}`), or correct {}",
             target.setting(fields, "its name", "database")

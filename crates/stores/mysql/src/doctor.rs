@@ -23,9 +23,7 @@ use crate::{
 /// One value a row: a name and its text. Servers have more of them or fewer, so each is looked up.
 const VARIABLES: &str = "
 SHOW GLOBAL VARIABLES WHERE variable_name IN
-       ('version', 'max_connections', 'log_bin', 'binlog_format')";
-
-const CONNECTIONS: &str = "SHOW GLOBAL STATUS LIKE 'Threads_connected'";
+       ('version', 'log_bin', 'binlog_format')";
 
 const PARTITIONS: &str =
     "SELECT 1 FROM information_schema.partitions WHERE table_schema = DATABASE() AND table_name = ?";
@@ -109,19 +107,11 @@ impl MysqlStore {
             variables.insert(cells.next::<String>()?.to_lowercase(), cells.next::<String>()?);
         }
         let text = |name: &str| variables.get(name).map_or("", String::as_str);
-        let number = |name: &str| text(name).parse::<i64>().unwrap_or(i64::MAX);
         let mut findings = vec![server(text("version"))];
         findings.push(findings::writes(is_read_only));
         #[allow(clippy::cast_precision_loss, reason = "microseconds of this century")]
         findings.push(findings::clocks(self.number(CLOCK).await? as f64 / 1e6));
         findings.push(findings::time_zone(self.number(ZONE_OFFSET).await?, "NOW()", "UTC_TIMESTAMP(6)"));
-        let mut open = 0;
-        for row in &self.db.rows_once(CONNECTIONS, Args::new()).await? {
-            let mut cells = RowReader::of(row);
-            let _name: String = cells.next()?;
-            open = cells.next::<String>()?.parse().unwrap_or(0);
-        }
-        findings.push(findings::connections(self.config.pool_size, open, number("max_connections")));
         match self.number(OLDEST_TRANSACTION).await {
             #[allow(clippy::cast_precision_loss, reason = "seconds")]
             Ok(oldest_s) => findings.push(findings::transactions(oldest_s as f64, "information_schema.innodb_trx")),

@@ -4,7 +4,7 @@
 //! The other hazards don't exist here. The servers have no row-level security, the start refuses a view because it has
 //! no unique index, and InnoDB keeps `AUTO_INCREMENT` above the rows.
 
-use queuebox_core::ports::schema::{Hazard, HazardKind};
+use queuebox_core::ports::schema::{Connections, Hazard, HazardKind};
 use queuebox_sql::{
     Condition,
     hazards::{hazard, unserved_outbox},
@@ -29,7 +29,22 @@ SELECT 1 FROM {outbox} o WHERE o.{o.state} = 'pending' AND o.{o.sequence} IS NOT
 /// Galera and group replication raise this where several members take writes, and so do users of circular replication.
 const INCREMENT: &str = "SELECT CAST(@@GLOBAL.auto_increment_increment AS SIGNED)";
 
+const OPEN: &str = "SHOW GLOBAL STATUS LIKE 'Threads_connected'";
+/// The server does not show the program of a connection to every user, so all those of this user count as ours.
+const LIMIT_AND_OURS: &str = "
+SELECT CAST(@@GLOBAL.max_connections AS SIGNED), COUNT(*) FROM information_schema.processlist
+ WHERE user = SUBSTRING_INDEX(USER(), '@', 1)";
+
 impl MysqlStore {
+    pub(crate) async fn count_connections(&self) -> Result<Option<Connections>, Error> {
+        let (open, limit) = (self.rows_if_allowed(OPEN).await?, self.rows_if_allowed(LIMIT_AND_OURS).await?);
+        let first = |rows: Option<Vec<_>>| rows?.into_iter().next();
+        let Some((open, limit)) = first(open).zip(first(limit)) else { return Ok(None) };
+        let (mut open, mut limit) = (RowReader::of(&open), RowReader::of(&limit));
+        let (_name, open): (String, String) = (open.next()?, open.next()?);
+        Ok(Some(Connections { max: limit.next()?, open: open.parse().unwrap_or(0), ours: limit.next()? }))
+    }
+
     pub(crate) async fn current_hazards(&self) -> Result<Vec<Hazard>, Error> {
         Ok(self.unserved_outboxes().await?.into_iter().chain(self.several_writers().await?).collect())
     }

@@ -220,10 +220,7 @@ impl Db {
             Ok(options) => options,
             Err(error) => return Some(error),
         };
-        let error = probe::<Postgres>(options).await?;
-        // The server takes no more connections, and the pool waits for one of its own.
-        let is_full = queuebox_sql::errors::code(&error).as_deref() == Some("53300");
-        (!is_full).then(|| self.connect_error(error))
+        probe::<Postgres>(options).await.map(|error| self.connect_error(error))
     }
 
     /// Also when no secret has changed: options keep the files of `PGSSLCERT` and its like as they first read them.
@@ -324,6 +321,7 @@ fn advice(error: &sqlx::Error, target: &Target, username: &str) -> String {
             "; create it (CREATE DATABASE \"{database}\"), or correct {}",
             target.setting(fields, "its name", "database")
         ),
+        Some("53300") => queuebox_sql::errors::FULL.to_owned(),
         Some("28P01") => target.login_advice(fields),
         Some("28000") => format!(
             "; create the role (CREATE ROLE \"{username}\" LOGIN PASSWORD '…'), allow it in pg_hba.conf, or correct {}",

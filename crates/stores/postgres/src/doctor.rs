@@ -20,7 +20,6 @@ const SERVER: &str = "
 SELECT current_setting('server_version_num')::integer, current_setting('transaction_read_only') = 'on',
        current_setting('default_transaction_isolation'),
        extract(epoch FROM clock_timestamp())::float8,
-       current_setting('max_connections')::integer, (SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'),
        (SELECT extract(epoch FROM max(clock_timestamp() - xact_start))::float8 FROM pg_stat_activity
          WHERE datname = current_database() AND pid <> pg_backend_pid()),
        current_setting('autovacuum') = 'on' AND NOT EXISTS (
@@ -196,8 +195,6 @@ impl PostgresStore {
             warning("isolation", &detail, "ALTER ROLE … SET default_transaction_isolation = 'read committed'")
         });
         findings.push(findings::clocks(cells.next()?));
-        let (connections_max, connections): (i32, i64) = (cells.next()?, cells.next()?);
-        findings.push(findings::connections(self.config.pool_size, connections, i64::from(connections_max)));
         let (oldest_s, autovacuum): (Option<f64>, bool) = (cells.next()?, cells.next()?);
         findings.push(findings::transactions(oldest_s.unwrap_or(0.0), "pg_stat_activity"));
         findings.push(if autovacuum {

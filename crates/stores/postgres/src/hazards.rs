@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use queuebox_core::ports::schema::{Finding, Hazard, HazardKind};
+use queuebox_core::ports::schema::{Connections, Finding, Hazard, HazardKind};
 use queuebox_sql::{
     Condition,
     findings::{ok, warning},
@@ -98,6 +98,13 @@ SELECT setval($1::text::regclass, $2::bigint + $3::bigint)
   FROM pg_advisory_xact_lock(hashtextextended('queuebox sequence ' || $1::text, 0))
  WHERE nextval($1::text::regclass) <= $2::bigint";
 
+/// Other roles' sessions show no `backend_type`. Those of the server itself lack a database or a user.
+const CONNECTIONS: &str = "
+SELECT current_setting('max_connections')::bigint - current_setting('superuser_reserved_connections')::bigint
+           - coalesce(current_setting('reserved_connections', true)::bigint, 0),
+       count(*), count(*) FILTER (WHERE application_name LIKE 'queuebox%')
+  FROM pg_stat_activity WHERE datid IS NOT NULL AND usesysid IS NOT NULL";
+
 const SCHEMA_FIELD: &str = "database.postgres.schema";
 
 /// An outbox in another schema.
@@ -168,6 +175,12 @@ impl PostgresStore {
             found.push(self.sequence_hazard(&counter));
         }
         Ok(found)
+    }
+
+    pub(crate) async fn count_connections(&self) -> Result<Option<Connections>, Error> {
+        let rows = self.db.rows(&self.sql(CONNECTIONS), Args::new()).await?;
+        let Some(mut cells) = rows.first().map(RowReader::of) else { return Ok(None) };
+        Ok(Some(Connections { max: cells.next()?, open: cells.next()?, ours: cells.next()? }))
     }
 
     async fn raise(&self, counter: &Counter) -> Result<(), Error> {

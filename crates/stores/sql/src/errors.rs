@@ -94,6 +94,9 @@ pub enum Error<D: Driver> {
     },
 }
 
+/// The advice after a server has refused a connection because it has too many.
+pub const FULL: &str = "; raise that limit, or end other connections. Each worker takes up to database.poolSize + 1";
+
 const BUSY: &str = "no free connection in time; if the database is running, increase database.poolSize";
 
 impl<D: Driver> Error<D> {
@@ -113,6 +116,11 @@ impl<D: Driver> Error<D> {
     /// The fault lies in a value or in a trigger of one row: the other rows of the batch may be tried without it.
     pub fn is_of_one_row(&self) -> bool {
         matches!(self.class(), (Class::Refused, _) | (_, FaultCode::Raised))
+    }
+
+    /// The server lacks connections, memory or space.
+    pub fn lacks_resources(&self) -> bool {
+        self.class().1 == FaultCode::Resources
     }
 
     /// The server has refused the login.

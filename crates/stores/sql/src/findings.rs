@@ -92,15 +92,6 @@ pub fn time_zone(offset_min: i64, local: &str, utc: &str) -> Finding {
     warning("time zone", &detail, &format!("write times in UTC: use {utc}, and set the zone of your ORM to UTC"))
 }
 
-/// A pool of `pool` connections beside those that are open, under the server's maximum.
-pub fn connections(pool: u32, open: i64, max: i64) -> Finding {
-    let detail = format!("poolSize {pool} of {max}, {open} in use now");
-    if i64::from(pool) * 2 + open > max {
-        return warning("connections", &detail, "raise max_connections, or lower poolSize times replicas");
-    }
-    ok("connections", &detail)
-}
-
 /// How long the oldest transaction has been open; `look` is the view that names it.
 pub fn transactions(oldest_s: f64, look: &str) -> Finding {
     if oldest_s <= 300.0 {
@@ -158,10 +149,5 @@ mod tests {
         assert_eq!(clocks(now - 600.0).level, Level::Warning);
         assert_eq!(clocks(now + 600.0).level, Level::Warning);
         assert_eq!(clocks(now + 600.0).fix.as_deref(), Some("synchronize both with NTP"));
-    }
-
-    #[test]
-    fn a_pool_that_may_not_fit_is_told() {
-        assert_eq!((connections(5, 90, 100).level, connections(5, 91, 100).level), (Level::Ok, Level::Warning));
     }
 }

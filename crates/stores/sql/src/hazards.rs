@@ -55,6 +55,7 @@ pub fn finding(hazard: &Hazard) -> Finding {
         HazardKind::RowsHidden => "policies",
         HazardKind::SharedInbox => "shared inbox",
         HazardKind::LocalTimes => "local times",
+        HazardKind::DatabaseFull => "connections",
         HazardKind::OtherTables => "other tables",
         HazardKind::SequenceBehind | HazardKind::SequenceUnordered => "sequence",
         HazardKind::TriggerBroken | HazardKind::TriggerUnchecked => "triggers",

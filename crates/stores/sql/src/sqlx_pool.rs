@@ -59,6 +59,8 @@ pub struct SqlxPool<DB: Database> {
     statement_timeout: Duration,
     last_failure: LastFailure,
     waiting: AtomicU32,
+    /// Each [`Link`] has a clone. The size of the pool also counts the connections that it tries to open.
+    links: Arc<()>,
     refreshed: Mutex<Instant>,
     /// Connections that ran a statement a moment ago, and when. They are used next: sqlx hands connections out in turn, so the poll
     /// would run in another process of the server each time, whose plans and data the processor has forgotten.
@@ -94,6 +96,7 @@ impl<DB: Database> SqlxPool<DB> {
             statement_timeout,
             last_failure,
             waiting: AtomicU32::new(0),
+            links: Arc::default(),
             refreshed,
             warm: Mutex::default(),
         }
@@ -160,7 +163,9 @@ impl<DB: Database> SqlxPool<DB> {
         };
         let early_reason = async {
             tokio::time::sleep(reason_after?).await;
-            Box::pin(reason()).await
+            // If the server takes no more connections, the pool waits for one of its own.
+            let has_connections = || Arc::strong_count(&self.links) > 1 || self.pool.num_idle() > 0;
+            Box::pin(reason()).await.filter(|error| !(error.lacks_resources() && has_connections()))
         };
         let freed = async {
             loop {
@@ -198,6 +203,7 @@ impl<DB: Database> SqlxPool<DB> {
             is_dirty: false,
             last_failure: self.last_failure.clone(),
             acquired: Instant::now(),
+            _counted: self.links.clone(),
         })
     }
 
@@ -268,6 +274,7 @@ pub struct Link<DB: Database> {
     is_dirty: bool,
     last_failure: LastFailure,
     acquired: Instant,
+    _counted: Arc<()>,
 }
 
 impl<DB: Database> Link<DB> {

@@ -2,7 +2,7 @@
 //!
 //! Nothing here changes a row. A finding that needs somebody says what to do.
 
-use queuebox_core::ports::schema::{Finding, Level, Purpose, Schema as _};
+use queuebox_core::ports::schema::{Connections, Finding, Level, Purpose, Schema as _};
 use queuebox_sql::findings::{self, failure, ok};
 
 use crate::{
@@ -13,13 +13,14 @@ use crate::{
 
 const SERVER: &str = "
 SELECT SYSUTCDATETIME(), CASE WHEN CONVERT(NVARCHAR(30), DATABASEPROPERTYEX(DB_NAME(), 'Updateability')) = N'READ_ONLY' THEN 1 ELSE 0 END,
-       @@MAX_CONNECTIONS, USER_NAME()";
+       USER_NAME()";
 
 /// The minutes by which the zone of the server is off from UTC. Two clocks are read, so it is rounded.
 const ZONE_OFFSET: &str = "SELECT CONVERT(INT, ROUND(DATEDIFF(SECOND, GETUTCDATE(), GETDATE()) / 60.0, 0))";
 
 /// Without the right VIEW SERVER STATE a user sees its own.
-const CONNECTIONS: &str = "SELECT COUNT(*) FROM sys.dm_exec_sessions";
+const CONNECTIONS: &str = "
+SELECT @@MAX_CONNECTIONS, COUNT(*), COUNT(CASE WHEN login_name = SUSER_SNAME() THEN 1 END) FROM sys.dm_exec_sessions";
 
 const OLDEST_TRANSACTION: &str = "
 SELECT COALESCE(MAX(DATEDIFF(SECOND, a.transaction_begin_time, GETDATE())), 0)
@@ -43,6 +44,11 @@ SELECT N'inbox', i.{i.state}, COUNT(*) FROM {inbox} i {read}
  WHERE i.{i.state} NOT IN (N'pending', N'processing', N'processed', N'dead') GROUP BY i.{i.state}";
 
 impl SqlServerStore {
+    pub(crate) async fn count_connections(&self) -> Result<Connections, Error> {
+        let mut cells = self.db.row(CONNECTIONS, Args::new()).await?;
+        Ok(Connections { max: cells.next()?, open: cells.next()?, ours: cells.next()? })
+    }
+
     pub(crate) async fn examine_all(&self) -> Result<Vec<Finding>, Error> {
         let server = self.prepare().await?;
         let mut findings = vec![ok("server", &format!("SQL Server {}", server.version))];
@@ -52,8 +58,7 @@ impl SqlServerStore {
         #[allow(clippy::cast_precision_loss, reason = "microseconds of this century")]
         findings.push(findings::clocks(us(now) as f64 / 1e6));
         findings.push(findings::time_zone(self.number(ZONE_OFFSET).await?, "GETDATE()", "SYSUTCDATETIME()"));
-        let (connections, user): (i64, String) = (cells.next()?, cells.next()?);
-        findings.push(findings::connections(self.config.pool_size, self.number(CONNECTIONS).await?, connections));
+        let user: String = cells.next()?;
         match self.number(OLDEST_TRANSACTION).await {
             #[allow(clippy::cast_precision_loss, reason = "seconds")]
             Ok(oldest_s) => findings.push(findings::transactions(oldest_s as f64, "sys.dm_tran_active_transactions")),

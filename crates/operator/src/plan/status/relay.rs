@@ -101,6 +101,7 @@ fn warning(view: &RelayView<'_>, now: Timestamp) -> Option<Cause> {
     // The cause has an age only while the worker still has its lanes.
     let aside = causes(CauseKind::WorkerImpaired).filter(|it| it.for_seconds.is_none()).map(|it| &it.message).min();
     let limits = [
+        (CauseKind::DatabaseFull, reason::DATABASE_FULL),
         (CauseKind::MaxInFlightExceeded, reason::MAX_IN_FLIGHT_EXCEEDED),
         (CauseKind::BurstExceeded, reason::BURST_EXCEEDED),
     ];

@@ -230,6 +230,10 @@ impl Schema for MysqlStore {
         Ok(hazards)
     }
 
+    async fn connections(&self) -> Result<Option<queuebox_core::ports::schema::Connections>, Fault> {
+        Ok(self.count_connections().await?)
+    }
+
     async fn blocker(&self, waiter: Waiter) -> Option<Blocker> {
         self.find_blocker(waiter).await
     }

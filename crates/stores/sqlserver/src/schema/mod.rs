@@ -249,6 +249,10 @@ impl Schema for SqlServerStore {
         self.find_blocker(waiter).await
     }
 
+    async fn connections(&self) -> Result<Option<queuebox_core::ports::schema::Connections>, Fault> {
+        Ok(Some(self.count_connections().await?))
+    }
+
     async fn check_inbox_owner(&self, may_claim: bool) -> Result<Option<Hazard>, Fault> {
         queuebox_sql::ownership::check_inbox_owner(self, &self.names, may_claim).await
     }

@@ -50,6 +50,7 @@ pub async fn run_all(store: &SqlServerStore) {
     record_failing_endpoints(store).await;
     store.examine().await.ok();
     store.hazards().await.ok();
+    store.connections().await.ok();
     store.check_inbox_owner(true).await.ok();
     store.blocker(Waiter::Worker).await;
     store.blocker(Waiter::Migration).await;
