@@ -5,7 +5,7 @@ pub(crate) mod handlers;
 mod held;
 pub(crate) mod late;
 mod lookups;
-mod sources;
+pub(crate) mod sources;
 #[cfg(test)]
 mod tests;
 mod watched;
@@ -188,6 +188,7 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
             });
         }
     }
+    found.extend(state.rejections.iter().filter_map(watched::webhooks_rejected));
     for source in &parts.relay.sources {
         found
             .extend(state.sources.get(&source.name).into_iter().flat_map(|activity| sources::causes(source, activity)));
@@ -195,7 +196,6 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
     found.extend(
         state.unrouted.iter().filter(|(_, it)| it.affects_all()).map(|(name, it)| watched::unrouted(name, it.in_a_row)),
     );
-    found.extend(state.rejections.iter().filter_map(watched::webhooks_rejected));
     found.extend((parts.deleted)().into_iter().map(deleted));
     found.extend(dead_letters(state));
     found

@@ -296,8 +296,11 @@ impl Server {
         let activities = metrics.sources.clone();
         sources.port.on_rejected = Arc::new(move |it| {
             rejected.record(it.source, it.status, it.reason);
-            if let Some(source) = it.source.filter(|_| it.is_overload) {
-                activities.with(source, |activity| activity.history.add_lost(jiff::Timestamp::now()));
+            let (Some(source), now) = (it.source, jiff::Timestamp::now()) else { return };
+            if it.is_overload {
+                activities.with(source, |activity| activity.history.add_lost(now));
+            } else if it.status < 500 {
+                activities.with(source, |activity| activity.history.add_rejected(now));
             }
         });
         let intakes = sources.http.iter().map(|source| source.intake.clone()).collect();

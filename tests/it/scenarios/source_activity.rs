@@ -46,6 +46,28 @@ async fn arrivals_are_shown_and_silence_outlasts_a_restart_on_postgres() {
     world.finish().await;
 }
 
+#[tokio::test]
+async fn period_of_rejections_outlasts_the_restart_that_repairs_the_secret_on_sqlite() {
+    let source = json!({ "http": { "auth": { "bearer": { "tokenFrom": { "env": "TOKEN" } } } } });
+    let world = World::on(Kind::Sqlite).await.source("pay", source).env("TOKEN", "the-old-token-0123456789abcdef");
+    let (worker, login) = (world.start().await, [("Authorization", "Bearer the-new-token-0123456789abcdef")]);
+    let rejects_all = async |worker: &Worker| worker.get("/status").await.json()["sources"][0]["rejectsAll"] == true;
+    for id in 0..3 {
+        assert!(!rejects_all(&worker).await, "{id} requests may be stray ones");
+        assert_eq!(worker.post_with("pay", &login, json!({ "id": id }).to_string()).await.status, 401);
+    }
+    assert!(rejects_all(&worker).await);
+    worker.process.terminate(PATIENCE).await;
+
+    let world = world.env("TOKEN", "the-new-token-0123456789abcdef");
+    let worker = world.start().await;
+    worker.post_with("pay", &login, r#"{"id":3}"#).await.accepted();
+    said(&world, &worker, "explain", &["Source pay rejected every webhook for a time", "redeliver what it sent from"])
+        .await;
+    assert!(!rejects_all(&worker).await);
+    world.finish().await;
+}
+
 /// Sends all but the last byte of a body of 1 KiB.
 async fn unfinished_webhook(worker: &Worker) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", worker.http)).await.unwrap();

@@ -5,7 +5,10 @@
 use std::time::Duration;
 
 use queuebox_api::{checked, status::CauseKind};
-use queuebox_engine::inbox::source_activity::{DoubtfulRepeat, LostWebhooks, Recent, RefusedWebhook, SourceActivity};
+use queuebox_engine::inbox::{
+    rejected_webhooks,
+    source_activity::{DoubtfulRepeat, LostWebhooks, Recent, RefusedWebhook, SourceActivity},
+};
 
 use super::{Cause, words};
 
@@ -18,6 +21,7 @@ pub(super) fn causes(source: &checked::Source, activity: &SourceActivity) -> Vec
     let name = &source.name;
     let mut found = Vec::new();
     found.extend(activity.history.lost.map(|lost| given_up(name, lost)));
+    found.extend(activity.history.rejected.map(|period| rejected(name, period, is_rejecting(activity))));
     found.extend((activity.waiting_webhooks > 0).then(|| waiting(name, activity.waiting_webhooks)));
     found.extend(activity.gaps.as_ref().map(|gaps| gap(name, gaps)));
     found.extend(activity.warning.as_ref().map(|warning| restricted(name, warning)));
@@ -32,14 +36,29 @@ pub(super) fn causes(source: &checked::Source, activity: &SourceActivity) -> Vec
 
 fn given_up(name: &str, lost: LostWebhooks) -> Cause {
     let what = format!("At least {} of Source {name} not stored", count(lost.count, "webhook"));
-    // Fractions of seconds are cut off, and the period must still contain the last webhook.
-    let end = lost.last.checked_add(Duration::from_secs(1)).unwrap_or(lost.last);
-    let why = format!(
-        "the database did not take them, or inbox.maxBytesInFlight was used up; unless the sender repeats them itself, have \
-         it redeliver what it sent from {:.0} to {end:.0}",
-        lost.first
-    );
+    let why = format!("the database did not take them, or inbox.maxBytesInFlight was used up; {}", redeliver(lost));
     Cause::new(CauseKind::WebhooksGivenUp, what, why)
+}
+
+/// Whether the Source has rejected every webhook since its last message, and one of them recently.
+pub(crate) fn is_rejecting(activity: &SourceActivity) -> bool {
+    activity.history.rejects_all().is_some_and(|it| it.last + rejected_webhooks::REMEMBERED > jiff::Timestamp::now())
+}
+
+fn rejected(name: &str, period: LostWebhooks, is_rejecting: bool) -> Cause {
+    let what = if is_rejecting {
+        format!("Source {name} has rejected every webhook since its last message")
+    } else {
+        format!("Source {name} rejected every webhook for a time")
+    };
+    let why = format!("the workers' log has the reason, such as a wrong secret; {}", redeliver(period));
+    Cause::new(CauseKind::WebhooksRejected, what, why)
+}
+
+fn redeliver(LostWebhooks { first, last, .. }: LostWebhooks) -> String {
+    // Fractions of seconds are cut off, and the period must still contain the last webhook.
+    let end = last.checked_add(Duration::from_secs(1)).unwrap_or(last);
+    format!("unless the sender repeats them itself, have it redeliver what it sent from {first:.0} to {end:.0}")
 }
 
 fn waiting(name: &str, webhooks: u64) -> Cause {

@@ -207,6 +207,7 @@ fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
         let outcomes = source.outcomes();
         let (tone, word) = match source.state {
             SourceState::Paused => (Tone::Quiet, "Paused"),
+            SourceState::Up if source.rejects_all => (Tone::Bad, "Rejecting"),
             SourceState::Up if is(CauseKind::SourceSilent) => (Tone::Warning, "Silent"),
             SourceState::Up if is(CauseKind::SourceLagging) => (Tone::Warning, "Behind"),
             SourceState::Up => (Tone::Good, "Receiving"),

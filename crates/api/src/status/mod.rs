@@ -319,6 +319,9 @@ pub struct SourceStatus {
     pub last_arrival_seconds_ago: Option<u64>,
     /// Messages that wait at the broker, if it tells this worker.
     pub lag: Option<u64>,
+    /// All workers have rejected every webhook since the last message.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rejects_all: bool,
 }
 
 impl SourceStatus {

@@ -14,7 +14,7 @@ const STATUSES: [u16; 10] = [400, 401, 405, 408, 413, 415, 422, 429, 500, 503];
 /// At most one line for each source and status in this time.
 const LOG_EVERY: Duration = Duration::from_secs(60);
 /// Time after the last rejection until it is forgotten.
-const REMEMBERED: Duration = Duration::from_secs(600);
+pub const REMEMBERED: Duration = Duration::from_secs(600);
 
 /// Recent rejections of one source with one status.
 #[derive(Debug, Clone, PartialEq, Eq)]

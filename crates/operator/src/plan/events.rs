@@ -39,6 +39,12 @@ const SPOKEN_OF: [Type; 8] = [
     Type::Paused,
     Type::Crashing,
 ];
+/// Conditions that cause an event only with this reason.
+const NOTABLE: [(Type, &str); 3] = [
+    (Type::UpgradePending, reason::SET_ASIDE),
+    (Type::Warning, reason::WEBHOOKS_REJECTED),
+    (Type::Warning, reason::DATABASE_FULL),
+];
 /// Conditions that are bad if true.
 const BAD_WHEN_TRUE: [Type; 3] = [Type::Stalled, Type::DeadLettering, Type::Crashing];
 /// Reasons for a temporary `Ready=False` in normal operation.
@@ -50,10 +56,10 @@ pub fn transitions(kind: Kind, seen: &ObjectView, after: &[Condition]) -> Vec<Ev
     let is_stalled = find_in_state(after, Type::Stalled, State::True).is_some();
     let mut events = Vec::new();
     for Condition { type_, status, reason, message, .. } in after {
-        let set_aside = (reason == reason::SET_ASIDE).then_some(Type::UpgradePending);
-        let Some(name) = SPOKEN_OF.into_iter().find(|it| it.as_str() == type_).or(set_aside) else { continue };
+        let notable = NOTABLE.into_iter().find(|(_, its_reason)| its_reason == reason).map(|(kind, _)| kind);
+        let Some(name) = SPOKEN_OF.into_iter().find(|it| it.as_str() == type_).or(notable) else { continue };
         let (is_true, is_false) = (status == State::True.as_str(), status == State::False.as_str());
-        let is_bad_when_true = BAD_WHEN_TRUE.contains(&name) || set_aside.is_some();
+        let is_bad_when_true = BAD_WHEN_TRUE.contains(&name) || notable.is_some();
         let has_no_workers = reason == reason::NO_READY_WORKERS;
         let is_news = match find(&before, name) {
             Some(old) => {

@@ -146,6 +146,13 @@ impl RelayView<'_> {
         Health::Failing(Cause::new(reason::NOT_RECEIVING, why.unwrap_or_else(|| "no worker receives".to_owned())))
     }
 
+    /// The warning of a Source that rejects every webhook. Anyone can send wrong requests, so it stays `Receiving`.
+    pub fn rejected_webhooks(&self, name: &str, now: Timestamp) -> Option<Cause> {
+        let mut states = self.fresh(now).flat_map(|sample| &sample.status.sources);
+        let message = format!("rejects every webhook: `kubectl queuebox explain {}` has the reason", self.seen.name());
+        states.any(|it| it.name == name && it.rejects_all).then(|| Cause::new(reason::WEBHOOKS_REJECTED, message))
+    }
+
     /// Missing keys of Secrets that workers need for the database, a Source or a Destination.
     pub fn missing(&self, kind: Kind, name: &str, now: Timestamp) -> Vec<String> {
         let of = |sample: &Sample| -> Vec<String> {

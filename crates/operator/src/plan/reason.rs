@@ -51,6 +51,7 @@ pub const ROWS_HIDDEN: &str = "RowsHidden";
 pub const OTHER_TABLES: &str = "OtherTables";
 pub const SEQUENCE_BEHIND: &str = "SequenceBehind";
 pub const BLOCKED: &str = "Blocked";
+pub const WEBHOOKS_REJECTED: &str = "WebhooksRejected";
 pub const SOURCE_STALLED: &str = "SourceStalled";
 pub const NOT_RECEIVING: &str = "NotReceiving";
 

@@ -118,7 +118,8 @@ pub fn source(
     let key = (Kind::Source, seen.name().to_owned());
     let mut conditions = Conditions::new(seen.conditions(), seen.generation(), now);
     let missing = view.map(|view| view.missing(key.0, seen.name(), now)).unwrap_or_default();
-    let fault = refs(&mut conditions, outcome, &key, &missing, None);
+    let warning = view.and_then(|view| view.rejected_webhooks(seen.name(), now));
+    let fault = refs(&mut conditions, outcome, &key, &missing, warning);
     let views: Vec<&RelayView<'_>> = view.into_iter().collect();
     let fault = fault.or_else(|| blocked_rollout(&views, now));
     Progress::of(fault, pending_rollout(&views, &key, &missing, now)).say(&mut conditions, reason::READY);

@@ -377,3 +377,22 @@ fn objects_of_an_earlier_relay_that_stay_are_told() {
     step(&mut observed, &mut memory, at(70));
     assert_eq!(condition(&observed.relays[0], "Stalled"), ("True", "Leftover"));
 }
+
+#[test]
+fn a_source_that_rejects_every_webhook_has_a_warning_and_one_event() {
+    let spec =
+        json!({"relayRef": {"name": "shop"}, "topic": "paid", "idempotencyKeyPath": "$.id", "http": {"path": "/pay"}});
+    let (mut observed, mut memory) = (namespace(relay(json!({}))), Memory::default());
+    observed.sources.push(object("Source", "pay", spec));
+    step(&mut observed, &mut memory, at(0));
+    roll_out(&mut observed);
+    for (second, (rejects_all, events)) in (1..).zip([(false, 0), (true, 1), (true, 0), (false, 0)]) {
+        let mut status = working("Up", 0, 0.0);
+        status["sources"] = json!([{"name": "pay", "state": "Up", "rejectsAll": rejects_all}]);
+        say(&mut observed, status, at(second));
+        let plan = step(&mut observed, &mut memory, at(second));
+        assert_eq!(plan.events.iter().filter(|it| it.is_warning && it.reason == "WebhooksRejected").count(), events);
+        assert_eq!(observed.sources[0].text("/status/summary").starts_with("rejects every webhook"), rejects_all);
+        assert_eq!(condition(&observed.sources[0], "Receiving").0, "True");
+    }
+}
