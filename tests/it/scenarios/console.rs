@@ -36,6 +36,44 @@ async fn lost_message_is_found_and_sent_again(kind: Kind) {
 
 on_every_database!(lost_message_is_found_and_sent_again);
 
+async fn webhook_has_the_state_of_its_delivery(kind: Kind) {
+    for on_sent in ["Keep", "Delete"] {
+        let outbox = json!({ "outbox": { "maxAttempts": 1, "onSent": on_sent } });
+        let world = local(kind).await.source("pay", json!({ "aggregateIdPath": "$.customer" })).relay(outbox);
+        world.receiver.answer_next([Answer::status(422).body("no such sku")]);
+        let worker = world.start().await;
+        for (id, customer) in [("evt_1", "ada"), ("evt_2", "bob")] {
+            worker.post("pay", json!({ "id": id, "customer": customer }).to_string()).await.accepted();
+            world.db.wait_row("SELECT count(*) AS n FROM outbox WHERE state = 'dead'", |it| it["n"] == 1).await;
+        }
+        world.receiver.wait_for(2, PATIENCE).await;
+        world.printed(&["wait", "--key", "bob"]).await;
+        for (query, dead, others) in [
+            ("q=evt_1", 1, 0),
+            ("q=evt_1&by=key&state=dead", 1, 0),
+            ("q=evt_1&by=key&state=done", 0, 0),
+            ("q=evt_2", 0, 1),
+            ("source=pay", 1, 1),
+            ("source=pay&state=dead", 1, 0),
+            ("source=pay&state=done", 0, 1),
+            ("", 1, 1),
+        ] {
+            let page = worker.get(&format!("/console/messages?{query}")).await.body;
+            let found = (page.matches(">Dead letter<").count(), page.matches("a class=\"message\"").count());
+            assert_eq!(found, (dead, dead + others), "{on_sent}, {query}: {page}");
+        }
+        let page = worker.get("/console/messages?source=pay").await.body;
+        assert!(page.contains("Given up <small>1<") && page.contains("Done <small>1<"), "{on_sent}: {page}");
+        for arguments in [&["explain", "evt_1"][..], &["explain", "--key", "evt_1"], &["explain", "ada"]] {
+            let explained = world.printed(arguments).await;
+            assert!(explained.contains("0 waiting, 1 dead") && explained.contains("no such sku"), "{explained}");
+        }
+        world.finish().await;
+    }
+}
+
+on_every_database!(webhook_has_the_state_of_its_delivery);
+
 /// Dead letters of two reasons; the larger group goes out again, and the other one is discarded.
 #[tokio::test]
 async fn dead_letters_are_repaired_by_reason_on_mysql() {

@@ -90,7 +90,7 @@ async fn a_webhook_is_followed_to_the_dead_letter_that_holds_its_copy(kind: Kind
     world.receiver.wait_for(5, PATIENCE).await;
     world.db.wait_states("outbox", &[("sent", 6)]).await;
     assert_says(&world.printed(&["explain", "--key", "ada"]).await, &["0 waiting, 0 dead", "was delivered"]);
-    assert_says(&world.printed(&["explain", "--key", "Ada"]).await, &["don't have this key"]);
+    assert_says(&world.printed(&["explain", "--key", "Ada"]).await, &["No message has this key"]);
     let (is_ok, _, log) = world.command(&["explain", "--id", "00000000-0000-0000-0000-000000000007"]).await;
     assert!(!is_ok && log.contains("there is no message"), "{log}");
     world.finish().await;

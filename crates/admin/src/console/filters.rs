@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use queuebox_api::checked::Route;
 use queuebox_core::{
-    message::{Consumption, State},
+    message::State,
     ports::{
         Scope,
         history::{EndpointFilter, HistoryFilter, HistoryRow},
@@ -13,11 +13,13 @@ use queuebox_core::{
 
 use super::{
     Console, Pairs,
+    deliveries::Deliveries,
     page::Problem,
     repair::{in_utc, value},
 };
 use crate::{
     admin,
+    explain::follow::is_forwarded,
     replay::{Filter, Matcher, Request, Verb},
 };
 
@@ -35,6 +37,7 @@ pub(super) struct Filters<'a> {
     source: Option<String>,
     routes: &'a [Route],
     keeps_sent: bool,
+    pub deliveries: Deliveries,
 }
 
 impl<'a> Filters<'a> {
@@ -48,7 +51,22 @@ impl<'a> Filters<'a> {
             source: value(pairs, "source").map(str::to_owned),
             routes: &console.parts.relay.routes,
             keeps_sent: console.parts.relay.outbox.on_sent != OnSent::Delete,
+            deliveries: Deliveries::default(),
         })
+    }
+
+    /// Must come before a list that may have forwarded messages of the inbox, which a search may find too.
+    pub async fn follow_deliveries(&mut self, console: &Console, is_search: bool) -> Result<(), Problem> {
+        let has_sources = !console.parts.relay.sources.is_empty();
+        if self.source.is_some() || (has_sources && (is_search || !self.keeps_sent)) {
+            self.deliveries = Deliveries::read(console.parts.history.as_ref(), self.source.as_deref()).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether a list may lack unfinished deliveries, and have their received messages instead.
+    pub fn lacks_deliveries(&self) -> bool {
+        self.deliveries.is_cut && (self.source.is_some() || !self.keeps_sent)
     }
 
     fn matcher(&self) -> Matcher<'_> {
@@ -61,8 +79,7 @@ impl<'a> Filters<'a> {
 
     /// Whether other rows of a list stand for this one: its copies, or the outbox row of a received message.
     pub fn is_listed_elsewhere(&self, row: &HistoryRow) -> bool {
-        let is_forwarded = row.state == State::Processed && row.consumption == Some(Consumption::Push);
-        row.is_copied() || (is_forwarded && self.keeps_sent && self.source.is_none())
+        row.is_copied() || (is_forwarded(row) && self.keeps_sent && self.source.is_none())
     }
 
     pub fn endpoint(&self) -> Option<EndpointFilter> {
@@ -74,10 +91,10 @@ impl<'a> Filters<'a> {
         if self.filter.endpoint.is_some() { ENDPOINT_WINDOW } else { WINDOW }
     }
 
-    /// Received messages have no destination, and the others have no source.
+    /// Received messages have no destination. The others have a source only if they were forwarded.
     pub fn may_match(&self, table: Scope) -> bool {
         match table {
-            Scope::Outbox => self.source.is_none(),
+            Scope::Outbox => self.source.is_none() || !self.deliveries.outbox.is_empty(),
             Scope::Inbox => self.filter.destination.is_none() && self.filter.endpoint.is_none(),
         }
     }
@@ -95,7 +112,8 @@ impl<'a> Filters<'a> {
     pub fn matches(&self, row: &HistoryRow) -> bool {
         self.filter.created_after_us.is_none_or(|after| row.created_at_us > after)
             && self.filter.created_before_us.is_none_or(|before| row.created_at_us < before)
-            && (self.source.is_none() || self.source == row.source)
+            && (self.source.is_none() || self.source == row.source || self.deliveries.outbox.contains(&row.id))
+            && !(is_forwarded(row) && self.deliveries.inbox.contains(&row.id))
             && self.matcher().matches(row)
     }
 }

@@ -3,15 +3,16 @@
 use std::cmp::Reverse;
 
 use queuebox_core::{
-    Fault, Uuid,
+    Fault,
     message::State,
     ports::{
         Scope,
-        history::{Direction, EndpointFilter, HistoryFilter, HistoryRow, Search, SearchResult},
+        history::{Direction, EndpointFilter, HistoryFilter, Search, SearchResult},
     },
 };
 
 use super::{Console, filters::Filters};
+use crate::explain::search::{by_sequence, last_in_order};
 
 /// The rows of a bounded part of the table: its newest ones, or those of the endpoint that the filters name.
 /// The caller applies the filters.
@@ -40,39 +41,12 @@ async fn of_endpoint(console: &Console, endpoint: &EndpointFilter, search: &Sear
         };
         for part in parts {
             let filter = HistoryFilter { states: vec![state], endpoint: Some(part), ..HistoryFilter::default() };
-            rows.extend(last_in_order(console, Scope::Outbox, &filter, search).await?);
+            rows.extend(last_in_order(console.parts.history.as_ref(), Scope::Outbox, &filter, search).await?);
         }
     }
     rows.sort_by_key(|row| Reverse((row.sequence, row.id)));
     // A row may have changed its state between two statements.
     rows.dedup_by_key(|row| row.id);
-    Ok(by_sequence(search, rows))
-}
-
-/// The messages with exactly the text as their key, aggregate id or idempotency key, however old they are.
-///
-/// They come in the order of their delivery. Their times don't show that order, because the rows of a transaction share the
-/// time at which it began.
-pub(super) async fn of_key(console: &Console, table: Scope, search: &Search) -> Result<SearchResult, Fault> {
-    let key = Some(search.text.clone());
-    let all = HistoryFilter { states: search.states.clone(), ..HistoryFilter::default() };
-    let mut filters = vec![HistoryFilter { key: key.clone(), ..all.clone() }];
-    if table == Scope::Inbox {
-        // The index of idempotency keys begins with the source.
-        let sources = console.parts.relay.sources.iter().map(|source| source.name.clone()).collect();
-        filters.push(HistoryFilter { idempotency_key: key, sources, ..all });
-    } else if let Ok(parent) = Uuid::parse_str(&search.text) {
-        // Copies can outlive the row whose id the application knows.
-        filters.push(HistoryFilter { parent_id: Some(parent), ..all });
-    }
-    let mut rows = Vec::<HistoryRow>::new();
-    for filter in &filters {
-        let mut page = last_in_order(console, table, filter, search).await?;
-        page.retain(|row| rows.iter().all(|known| known.id != row.id));
-        rows.extend(page);
-    }
-    // The copies of a message keep the order that the database gives to their ids.
-    rows.sort_by_key(|row| Reverse(row.place_by_sequence().created_at));
     Ok(by_sequence(search, rows))
 }
 
@@ -86,18 +60,4 @@ pub(super) async fn among_all(
     let filter = filters.in_database(search.states.clone());
     let rows = console.parts.history.page(table, &filter, Direction::NewestFirst, search.after, search.limit + 1);
     Ok(SearchResult::of(search, rows.await?.into_iter().map(|row| (row.cursor, row)).collect(), None))
-}
-
-/// Reads one row more than the limit, which shows whether there are more.
-async fn last_in_order(
-    console: &Console,
-    table: Scope,
-    filter: &HistoryFilter,
-    search: &Search,
-) -> Result<Vec<HistoryRow>, Fault> {
-    console.parts.history.page(table, filter, Direction::HighestSequenceFirst, search.after, search.limit + 1).await
-}
-
-fn by_sequence(search: &Search, rows: Vec<HistoryRow>) -> SearchResult {
-    SearchResult::of(search, rows.into_iter().map(|row| (row.place_by_sequence(), row)).collect(), None)
 }

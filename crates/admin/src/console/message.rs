@@ -128,7 +128,7 @@ async fn follow(console: &Console, table: Scope, entry: &Entry) -> Result<Journe
         None => None,
     };
     let sent = parent.unwrap_or_else(|| entry.clone());
-    let received = match inbox_id(&sent) {
+    let received = match inbox_id(&sent.entry) {
         Some(id) => replay::outline(history, Scope::Inbox, id).await?,
         None => None,
     };

@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use super::{
     Console, Pairs,
     access::Visitor,
+    deliveries::FOLLOWED_MAX,
     endpoints,
     filters::{self, Filters, WINDOW},
     format::{clock, short},
@@ -29,14 +30,15 @@ use super::{
     repair::value,
     tabs::{self, TABS, Tab},
 };
-use crate::replay::{Cursor, unknown_field};
+use crate::{
+    explain::search::{KEY_PATIENCE, of_key},
+    replay::{Cursor, unknown_field},
+};
 
 /// Messages of each table that a page shows.
 const SHOWN: u32 = 50;
 
-/// How long a page waits for the messages of a key. No index has the keys of delivered messages.
-const KEY_PATIENCE: Duration = Duration::from_secs(10);
-/// How long it waits for them if it has found the text among the newest messages, and so has something to show.
+/// How long a page waits for the messages of a key if it has found the text among the newest messages, and so has something to show.
 const SHORT_KEY_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Instead of a cursor: there is nothing more.
@@ -165,6 +167,7 @@ pub(super) async fn show(
     if let Some(path) = by_id(&console, &text).await? {
         return Ok(Redirect::to(&path).into_response());
     }
+    asked.filters.follow_deliveries(&console, !text.is_empty()).await?;
     let is_new_search = !text.is_empty() && asked.get("by").is_empty() && asked.is_first_page();
     let (endpoints, has_endpoints) =
         if is_new_search { endpoints::found(&console, &text).await } else { (html! {}, false) };
@@ -242,7 +245,7 @@ async fn find_in(console: &Console, asked: &Asked<'_>, way: Way, table: Scope) -
     };
     Ok(match way {
         Way::Newest => lookup::newest(console, table, &asked.filters, &search).await?,
-        Way::Key => lookup::of_key(console, table, &search).await?,
+        Way::Key => of_key(console.parts.history.as_ref(), &console.parts.relay, table, &search).await?,
         Way::AllMessages => lookup::among_all(console, table, &asked.filters, &search).await?,
     })
 }
@@ -277,6 +280,12 @@ async fn results(console: &Console, visitor: &Visitor, asked: &Asked<'_>, found:
             p.muted {
                 "These may not be the newest messages, because this large outbox has ids that don't begin with the time."
                 @if is_list { " " a href=(all) { "Sort all messages by time" } ", which reads the whole table." }
+            }
+        }
+        @if asked.filters.lacks_deliveries() {
+            p.muted {
+                "Many messages wait or are dead letters. Those beyond the newest " (FOLLOWED_MAX) " may be listed as Forwarded. "
+                "Open one to see its delivery."
             }
         }
         @if rows.is_empty() { (nothing(console, asked, searched_to.is_some())) }

@@ -22,6 +22,7 @@ mod attempts;
 mod binary;
 mod cancel;
 mod dead_letters;
+mod deliveries;
 mod edit;
 mod endpoint;
 mod endpoints;

@@ -176,6 +176,7 @@ pub(super) fn state_badge(row: &HistoryRow) -> Markup {
         Some(Ending::Dropped) => badge(Tone::Quiet, "Dropped"),
         Some(Ending::NoSubscriber) => badge(Tone::Quiet, "No subscriber"),
         Some(Ending::Delivered) => badge(Tone::Good, "Delivered"),
+        Some(Ending::Processed) if crate::explain::follow::is_forwarded(row) => badge(Tone::Quiet, "Forwarded"),
         Some(Ending::Processed) => badge(Tone::Good, "Processed"),
         Some(Ending::Dead(Some(DeadCode::Cancelled))) => badge(Tone::Quiet, "Cancelled"),
         Some(Ending::Dead(Some(DeadCode::Expired))) => badge(Tone::Quiet, "Expired"),

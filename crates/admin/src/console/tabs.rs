@@ -111,6 +111,11 @@ pub(super) async fn counts(console: &Console, filters: &Filters<'_>) -> Result<C
             }
         }
     }
+    for ((tab, ..), (rows, is_cut)) in TABS.iter().zip(&mut counts).filter(|_| filters.lacks_deliveries()) {
+        // Some of the messages that seem done are not.
+        *rows = if *tab == Tab::Done { 0 } else { *rows };
+        *is_cut = true;
+    }
     let tabs = counts.map(|count| match count {
         (rows, false) => number(rows),
         (0, true) => String::new(),

@@ -11,12 +11,15 @@ use queuebox_core::{
         waiting::{ROWS_MAX, WaitingQuery},
     },
 };
+use tokio::time::timeout;
 
-use super::{Diagnosis, Explainer, forwarded, own_reason, table_of};
+use super::{
+    Diagnosis, Explainer, Reason, forwarded, own_reason,
+    search::{KEY_PATIENCE, of_key, received_as},
+    table_of,
+};
 use crate::replay::{self, RequestError};
 
-/// No index has the keys of finished messages, so only this many of the newest rows of each table are searched.
-pub const FINISHED_SEARCHED: u32 = 2_000;
 /// The most messages of a key that are explained.
 const EXPLAINED_MAX: usize = 10;
 
@@ -29,6 +32,8 @@ pub struct KeyReport {
     pub dead_letters: usize,
     /// There may be more than were counted.
     pub is_cut: bool,
+    /// The search for a finished message has run out of time.
+    pub is_unknown: bool,
     /// The first of them for each destination and reason. If there are none, the newest finished one.
     pub messages: Vec<Diagnosis>,
 }
@@ -54,7 +59,7 @@ impl Explainer<'_> {
         Ok(found)
     }
 
-    /// Explains the messages with this key or aggregate id.
+    /// Explains the messages with this key, aggregate id or idempotency key.
     ///
     /// # Errors
     /// The database failed.
@@ -65,11 +70,9 @@ impl Explainer<'_> {
         }
         let dead_letters = rows.iter().filter(|it| it.row.state == State::Dead).count();
         let waiting = rows.len() - dead_letters;
-        let mut report = KeyReport { waiting, dead_letters, is_cut: rows.len() >= ROWS_MAX, messages: Vec::new() };
-        if rows.is_empty()
-            && let Some(row) = self.newest_of(key).await?
-        {
-            report.messages.extend(self.row(table_of(&row), row.id).await?);
+        let mut report = KeyReport { waiting, dead_letters, is_cut: rows.len() >= ROWS_MAX, ..KeyReport::default() };
+        if rows.is_empty() {
+            return self.without_waiting_key(key).await;
         }
         let mut kinds = HashSet::new();
         rows.retain(|it| kinds.insert((it.row.source.clone(), it.row.destination.clone(), own_reason(it))));
@@ -83,12 +86,31 @@ impl Explainer<'_> {
         Ok(report)
     }
 
+    /// The text may be a sender's id of an event, or a key whose messages are all finished.
+    async fn without_waiting_key(&self, key: &str) -> Result<KeyReport, RequestError> {
+        let mut report = KeyReport::default();
+        for received in received_as(self.history, self.relay, key).await? {
+            report.messages.extend(self.id(received.id).await?);
+        }
+        if report.messages.is_empty() {
+            let newest = timeout(KEY_PATIENCE, self.newest_of(key)).await;
+            report.is_unknown = newest.is_err();
+            if let Some(row) = newest.unwrap_or(Ok(None))? {
+                report.messages.extend(self.row(table_of(&row), row.id).await?);
+            }
+        }
+        let count = |reason| report.messages.iter().filter(|it| it.reason == reason).count();
+        let dead_letters = count(Reason::DeadLetter);
+        let waiting = report.messages.len() - dead_letters - count(Reason::Finished);
+        Ok(KeyReport { waiting, dead_letters, ..report })
+    }
+
     async fn newest_of(&self, key: &str) -> Result<Option<HistoryRow>, RequestError> {
-        let search = Search { window: FINISHED_SEARCHED, limit: FINISHED_SEARCHED, ..Search::default() };
-        let (outbox, inbox) =
-            tokio::try_join!(self.history.search(Scope::Outbox, &search), self.history.search(Scope::Inbox, &search))?;
-        let rows = outbox.rows.into_iter().chain(inbox.rows);
-        let of_key = rows.filter(|row| row.key.as_deref() == Some(key) && !row.is_copied());
-        Ok(of_key.min_by_key(|row| Reverse(row.created_at_us)))
+        let search = Search { text: key.to_owned(), limit: EXPLAINED_MAX as u32, ..Search::default() };
+        let in_table = |table| of_key(self.history, self.relay, table, &search);
+        let (outbox, inbox) = tokio::try_join!(in_table(Scope::Outbox), in_table(Scope::Inbox))?;
+        // Some databases ignore the case of a key.
+        let rows = outbox.rows.into_iter().chain(inbox.rows).filter(|row| row.key.as_deref() == Some(key));
+        Ok(rows.filter(|row| !row.is_copied()).min_by_key(|row| Reverse(row.created_at_us)))
     }
 }

@@ -7,7 +7,7 @@ use queuebox_core::{
     message::{Consumption, State},
     ports::{
         MessageHistory, Scope,
-        history::{HistoryRow, Search},
+        history::{HistoryEntry, HistoryRow, Search},
     },
 };
 use serde_json::Value;
@@ -79,7 +79,9 @@ pub(crate) async fn forwarded(
         originals.retain(|id| seen.insert(*id));
         for id in originals {
             let original = replay::outline(history, Scope::Outbox, id).await?;
-            entries.extend(original.filter(|it| it.entry.row.parent_id.is_none() && inbox_id(it) == Some(received.id)));
+            entries.extend(
+                original.filter(|it| it.entry.row.parent_id.is_none() && inbox_id(&it.entry) == Some(received.id)),
+            );
         }
         if !entries.is_empty() || (states.is_empty() && !found.is_cut) {
             return Ok((entries, false));
@@ -89,7 +91,7 @@ pub(crate) async fn forwarded(
 }
 
 /// The inbox row that an outbox row was made of.
-pub(crate) fn inbox_id(entry: &Entry) -> Option<Uuid> {
-    let headers: Value = serde_json::from_str(&entry.entry.headers).ok()?;
+pub(crate) fn inbox_id(entry: &HistoryEntry) -> Option<Uuid> {
+    let headers: Value = serde_json::from_str(&entry.headers).ok()?;
     Uuid::parse_str(headers.get("x-inbox-id")?.as_str()?).ok()
 }

@@ -3,12 +3,14 @@
 //!
 //! > A message waits for the first message of its queue. That one waits for its time, its next attempt, or an obstacle.
 //!
-//! The tables show the queues. Only workers know most [`Obstacles`]. No read grows with the size of a table.
+//! The tables show the queues. Only workers know most [`Obstacles`]. Only the search for a finished
+//! message of a key grows with the size of a table.
 
 mod find;
 pub mod follow;
 mod obstacles;
 mod queue;
+pub(crate) mod search;
 mod sentences;
 
 use std::time::Duration;
@@ -25,10 +27,7 @@ use queuebox_core::{
 };
 use serde::Serialize;
 
-pub use self::{
-    find::{FINISHED_SEARCHED, KeyReport},
-    obstacles::Obstacles,
-};
+pub use self::{find::KeyReport, obstacles::Obstacles};
 pub(crate) use self::{
     follow::{forwarded, inbox_id},
     obstacles::{DESTINATION_HOLDS, describe, stops_forwarding, stops_outbox},

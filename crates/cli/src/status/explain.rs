@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::{Args, builder::NonEmptyStringValueParser};
-use queuebox_admin::explain::{Diagnosis, Explainer, FINISHED_SEARCHED, KeyReport, Obstacles};
+use queuebox_admin::explain::{Diagnosis, Explainer, KeyReport, Obstacles};
 use queuebox_api::status::{Cause, NamedMessage, PullBacklog, WorkerStatus};
 use queuebox_core::{Uuid, ports::Scope};
 use serde_json::json;
@@ -28,11 +28,15 @@ pub struct Options {
     #[command(flatten)]
     common: super::Options,
 
+    /// Explain the messages with this ID, key, aggregate ID or sender's event ID. Needs the manifests, but no worker.
+    #[arg(value_name = "TEXT", conflicts_with_all = ["id", "key"], value_parser = NonEmptyStringValueParser::new())]
+    text: Option<String>,
+
     /// Explain the message with this ID, in either table. Needs the manifests, but no worker.
     #[arg(long, value_name = "UUID", conflicts_with = "key")]
     id: Option<Uuid>,
 
-    /// Explain the messages with this key or aggregate ID. Needs the manifests, but no worker.
+    /// Explain the messages with this key, aggregate ID or sender's event ID. Needs the manifests, but no worker.
     #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     key: Option<String>,
 }
@@ -44,11 +48,16 @@ pub struct Options {
 pub async fn run(options: &Options) -> anyhow::Result<()> {
     let (base, loaded) = base(&options.common)?;
     let common = &options.common;
-    if options.id.is_none() && options.key.is_none() {
+    let key = options.key.as_ref().or(options.text.as_ref());
+    if options.id.is_none() && key.is_none() {
         return Box::pin(explain_relay(&base, loaded.as_ref(), common)).await;
     }
     let Some(loaded) = loaded else {
-        bail!(WrongUsage("--id and --key read the database: name the manifests with -f".to_owned()));
+        let message = match options.text.as_deref().filter(|text| crate::is_manifest(text)) {
+            Some(path) => format!("unexpected argument {path}; use -f {path}"),
+            None => "--id, --key and TEXT read the database: name the manifests with -f".to_owned(),
+        };
+        bail!(WrongUsage(message));
     };
     let (store, causes) = tokio::join!(checked_store(&loaded), causes_of_worker(&base, &loaded, common));
     let store = store?;
@@ -57,12 +66,15 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     }
     let obstacles = &Obstacles::read(store.as_ref(), &loaded.relay, &causes.unwrap_or_default()).await?;
     let explainer = Explainer { history: store.as_ref(), relay: &loaded.relay, obstacles };
-    if let Some(id) = options.id {
-        print_message(id, &explainer.id(id).await?, common)?;
-    } else if let Some(key) = &options.key {
-        print_key(key, &explainer.key(key).await?, common)?;
+    if let Some(id) = options.id.or_else(|| options.text.as_ref()?.parse().ok()) {
+        let found = explainer.id(id).await?;
+        // Keys and the ids of events may be UUIDs too.
+        if !found.is_empty() || key.is_none() {
+            return print_message(id, &found, common);
+        }
     }
-    Ok(())
+    let key = key.map_or("", String::as_str);
+    print_key(key, &explainer.key(key).await?, common)
 }
 
 async fn causes_of_worker(base: &str, loaded: &Loaded, options: &super::Options) -> anyhow::Result<Vec<Cause>> {
@@ -89,18 +101,20 @@ fn print_message(id: Uuid, found: &[Diagnosis], options: &super::Options) -> any
 }
 
 fn print_key(key: &str, report: &KeyReport, options: &super::Options) -> anyhow::Result<()> {
-    let KeyReport { waiting, dead_letters, is_cut, messages } = report;
+    let KeyReport { waiting, dead_letters, is_cut, is_unknown, messages } = report;
     if options.output == Output::Json {
         let messages = Vec::from_iter(messages.iter().map(Diagnosis::to_json));
         print_json(
-            &json!({ "waiting": waiting, "deadLetters": dead_letters, "hasMore": is_cut, "messages": messages }),
+            &json!({ "waiting": waiting, "deadLetters": dead_letters, "hasMore": *is_cut || *is_unknown, "messages": messages }),
         )?;
         return Ok(());
     }
     let at_least = if *is_cut { "at least " } else { "" };
     outln!("Key {key:?}: {at_least}{waiting} waiting, {dead_letters} dead.");
-    if messages.is_empty() {
-        outln!("The newest {FINISHED_SEARCHED} messages of each table don't have this key. The console searches all.");
+    if *is_unknown {
+        outln!("The search for its finished messages takes too long. The console can search them all.");
+    } else if messages.is_empty() {
+        outln!("No message has this key or ID. Retention may have deleted it.");
     }
     out!("{}", with_manifests(&paragraphs(messages), &options.given));
     Ok(())
