@@ -5,6 +5,7 @@
 #[macro_use]
 pub mod output;
 
+pub mod advice;
 pub mod container;
 mod cpu_limit;
 pub mod demo;

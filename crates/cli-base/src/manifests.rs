@@ -282,6 +282,7 @@ pub fn load_for(given: &Given, target: Target) -> anyhow::Result<Loaded> {
         Ok(relay) => relay,
         Err(problems) => bail!("invalid manifests:\n{problems}"),
     };
+    crate::advice::choose_reader(given, target, &relay);
     let hash = Sha256::digest(format!("{relay:?}"));
     let hash: String = hash.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
     let version = format!("{}/{hash}", jiff::Timestamp::now().as_millisecond());

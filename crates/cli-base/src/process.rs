@@ -2,7 +2,7 @@
 
 use std::{process::ExitCode, time::Duration};
 
-use crate::{container, log, manifests, output};
+use crate::{advice, container, log, manifests, output};
 
 /// How long the end of the process waits for running threads.
 const THREADS_MAX: Duration = Duration::from_secs(1);
@@ -50,10 +50,8 @@ fn exit_code(outcome: anyhow::Result<()>) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(error) => {
-            log::finish(&format!(
-                "queuebox: {}\n",
-                output::printable(&without_secrets(&container::with_hint(&chain(&error))))
-            ));
+            let text = without_secrets(&container::with_hint(&chain(&error)));
+            log::finish(&format!("queuebox: {}\n", output::printable(&advice::in_text(&text))));
             ExitCode::from(if error.is::<manifests::WrongUsage>() { 2 } else { 1 })
         }
     }

@@ -446,7 +446,8 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
         outln!("{}", held_keys.describe());
         outln!("To free a key, delete its expired messages, or send them late:");
         for verb in ["discard", "replay"] {
-            outln!("  queuebox dead-letters {verb} --code expired --key KEY --destination NAME -f MANIFESTS");
+            let command = format!("`queuebox dead-letters {verb} --code expired --key KEY --destination NAME`");
+            outln!("  {}", crate::advice::in_text(&command));
         }
     }
     if outcome.left_rejected > 0 {

@@ -26,7 +26,7 @@ use queuebox_core::{
 };
 
 use crate::{
-    advice::with_manifests,
+    advice,
     manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
     serve::{forwards, lacking_column, token_login_fix},
@@ -63,8 +63,8 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         finding.detail = container::with_hint(&finding.detail);
     }
     match options.output {
-        Output::Json => print_json(&findings)?,
-        Output::Text => out!("{}", with_manifests(&lines(&findings), &options.given)),
+        Output::Json => print_json(&advice::in_json(&findings)?)?,
+        Output::Text => out!("{}", advice::in_lines(&lines(&findings))),
     }
     let errors = findings.iter().filter(|finding| finding.level == Level::Error).count();
     if errors > 0 {

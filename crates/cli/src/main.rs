@@ -5,7 +5,6 @@
 #[macro_use]
 extern crate queuebox;
 
-mod advice;
 #[cfg(feature = "brokers")]
 mod bench;
 mod caller;
@@ -34,7 +33,7 @@ mod wait;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use queuebox::{demo, listen, log, manifests, output, process, receiver, serve, signals};
+use queuebox::{advice, demo, listen, log, manifests, output, process, receiver, serve, signals};
 
 /// A message needs a few dozen small allocations on several threads. With the allocator of the C library they take
 /// about a fifth of the relay's own processor time (`design/performance.md`).
@@ -221,6 +220,20 @@ mod tests {
             let help = program.find_subcommand_mut(command).unwrap().render_long_help().to_string();
             assert!(!help.contains(old), "{help}");
         }
+    }
+
+    #[test]
+    fn advice_knows_every_command_that_acts_on_a_relay() {
+        fn takes_manifests(command: &clap::Command) -> bool {
+            command.get_arguments().any(|it| it.get_id() == "files") || command.get_subcommands().any(takes_manifests)
+        }
+        let program = program();
+        let mut names =
+            Vec::from_iter(program.get_subcommands().filter(|it| takes_manifests(it)).map(|it| it.get_name()));
+        // These read manifests, but advice names them with files of their own.
+        names.retain(|name| !["check", "diff", "generate"].contains(name));
+        names.sort_unstable();
+        assert_eq!(names, advice::COMMANDS);
     }
 
     #[test]

@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use self::identity::Worker;
 use crate::{
-    advice::with_manifests,
+    advice,
     manifests::{self, Given, Loaded, WrongUsage},
     output::{Output, print_json},
 };
@@ -91,8 +91,8 @@ pub async fn status(options: &Options) -> anyhow::Result<()> {
         Worker { base: &base, status: &status, is_chosen: options.url.is_some() }.confirm(loaded).await?;
     }
     match options.output {
-        Output::Json => outln!("{whole}"),
-        Output::Text => out!("{}", with_manifests(&overview(&status), &options.given)),
+        Output::Json => print_json(&advice::in_json(&whole)?)?,
+        Output::Text => out!("{}", advice::in_lines(&overview(&status))),
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use queuebox_core::ports::{
 };
 
 use crate::{
-    advice::with_manifests,
+    advice,
     manifests::{self, Given},
     output::{Output, print_json},
 };
@@ -102,7 +102,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
 
 fn print_list(tables: &[PublishedTable], options: &Options) -> anyhow::Result<()> {
     if options.output == Output::Json {
-        return print_json(&tables);
+        return print_json(&advice::in_json(&tables)?);
     }
     if tables.is_empty() {
         outln!("Found no triggers that publish into this outbox.");
@@ -113,7 +113,7 @@ fn print_list(tables: &[PublishedTable], options: &Options) -> anyhow::Result<()
         outln!("  Key:     {key_prefix}:<{}>", key_from.join(">:<"));
         outln!("  Columns: {}", columns.join(", "));
         if let (Some(problem), Some(fix)) = (problem, fix) {
-            outln!("  Problem: {problem}\n  Fix:     {}", with_manifests(fix, &options.given));
+            outln!("  Problem: {problem}\n  Fix:     {}", advice::in_text(fix));
         }
     }
     Ok(())

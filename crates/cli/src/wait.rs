@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
-    advice::with_manifests,
+    advice,
     manifests::{self, Given, WrongUsage},
     output::{Output, Progress, print_json},
     store::checked_store,
@@ -64,14 +64,13 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let progress = Progress::of_time("Waiting", options.output);
     let outcome = wait(store.as_ref(), store.as_ref(), &loaded.relay, &request).await?;
     drop(progress);
-    let message = with_manifests(&outcome.message, &options.given);
     match (options.output, outcome.status) {
-        (Output::Json, _) => print_json(&outcome)?,
-        (Output::Text, Status::Delivered) => outln!("{message}"),
+        (Output::Json, _) => print_json(&advice::in_json(&outcome)?)?,
+        (Output::Text, Status::Delivered) => outln!("{}", advice::in_text(&outcome.message)),
         (Output::Text, _) => {}
     }
     if outcome.status != Status::Delivered {
-        bail!(message);
+        bail!(outcome.message);
     }
     Ok(())
 }

@@ -102,7 +102,10 @@ async fn the_kubectl_plugin() {
 
     plugin(&["pause", "shop", "receiver"]).await.unwrap();
     says(&["explain", "shop"], |it| it.contains("Destination receiver paused")).await;
-    plugin(&["resume", "shop", "receiver"]).await.unwrap();
+    let explained = plugin(&["explain", "shop"]).await.unwrap();
+    let advised =
+        explained.split('`').find_map(|part| part.strip_prefix("kubectl queuebox resume ")).expect(&explained);
+    plugin(&Vec::from_iter(["resume"].into_iter().chain(advised.split(' ')))).await.unwrap();
     prober.delivered(50).await;
 
     // A message without a route is a dead letter. It is listed, and discarded on request.

@@ -96,8 +96,10 @@ async fn advised_commands_run_as_printed_on_sqlite() {
         said(&world, &worker, command, &["1 dead letter", "add -f with your manifests"]).await;
     }
     for command in ["explain", "status", "doctor"] {
-        let (_, text) = ask(&world, &worker, &[command]).await;
-        assert!(follow(&world, &text, "dead-letters list").await.contains("order.refused"), "{text}");
+        for output in ["text", "json"] {
+            let (_, text) = ask(&world, &worker, &[command, "--output", output]).await;
+            assert!(follow(&world, &text, "dead-letters list").await.contains("order.refused"), "{text}");
+        }
     }
 
     world.printed(&["pause", "receiver"]).await;
@@ -110,6 +112,17 @@ async fn advised_commands_run_as_printed_on_sqlite() {
     let (_, waited) = ask(&world, &worker, &["wait", "--topic", "order.paid", "--timeout", "0s"]).await;
     follow(&world, &waited, "resume").await;
     world.printed(&["wait", "--topic", "order.paid"]).await;
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn commands_in_the_log_run_as_printed_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await;
+    let worker = world.start().await;
+    world.printed(&["pause", "receiver"]).await;
+    worker.process.wait_output("messages wait: Destination receiver paused", PATIENCE).await;
+    follow(&world, &worker.process.output(), "resume").await;
+    worker.process.wait_output("over: Destination receiver paused", PATIENCE).await;
     world.finish().await;
 }
 

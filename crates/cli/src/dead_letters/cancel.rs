@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{Filters, TableName, count, open, print_dry_run};
 use crate::{
-    advice::with_manifests,
+    advice,
     caller::caller,
     manifests::WrongUsage,
     output::{Output, Progress, print_json},
@@ -65,9 +65,8 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         (_, done) => {
             let table = if filters.table == TableName::Inbox { " --table inbox" } else { "" };
             outln!("{} cancelled.", count(done, "message"));
-            let undo =
-                with_manifests(&format!("`queuebox dead-letters replay{table} --code cancelled`"), &filters.given);
-            outln!("To undo that, run {undo} with the same filters.");
+            let undo = format!("`queuebox dead-letters replay{table} --code cancelled`");
+            outln!("To undo that, run {} with the same filters.", advice::in_text(&undo));
         }
     }
     if *output != Output::Json {

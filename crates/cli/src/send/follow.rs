@@ -109,6 +109,6 @@ pub fn sentence(row: &HistoryRow) -> String {
         Some(Ending::Dead(_)) => format!("{topic}{to} is a dead letter: {error}"),
         Some(other) => format!("{topic}{to} was {}.", other.as_str()),
         None if row.last_error.is_some() => format!("{topic}{to} has failed, and will be retried: {error}"),
-        None => format!("{topic}{to} still waits. `queuebox explain` says why."),
+        None => format!("{topic}{to} still waits. {} says why.", crate::advice::in_text("`queuebox explain`")),
     }
 }

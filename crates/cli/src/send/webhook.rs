@@ -22,7 +22,7 @@ use super::{
     follow::{self, Mark},
 };
 use crate::{
-    advice::with_manifests,
+    advice,
     manifests::{Loaded, WrongUsage},
     output::{Output, print_json},
 };
@@ -82,7 +82,7 @@ impl Response {
 
     fn reason(&self) -> String {
         match self.json["error"].as_str().unwrap_or(self.text.trim()) {
-            "" => "the response has no reason, so see `queuebox explain`".to_owned(),
+            "" => advice::in_text("the response has no reason, so see `queuebox explain`").into_owned(),
             reason => reason.chars().take(REASON_CHARACTERS_MAX).collect(),
         }
     }
@@ -129,7 +129,7 @@ pub async fn run(options: &Options, name: &str, loaded: &Loaded) -> anyhow::Resu
         None => None,
     };
     if found.as_ref().is_some_and(|found| found.is_cut) {
-        let list = with_manifests("`queuebox dead-letters list`", &options.given);
+        let list = advice::in_text("`queuebox dead-letters list`");
         eprintln!("warning: not all rows were read, so this result may be incomplete; see {list}");
     }
     // An incomplete search without a result does not show that nothing was stored.
@@ -173,7 +173,8 @@ fn print_text(response: &Response, outcome: Outcome, rows: Option<&[HistoryRow]>
         (Outcome::Filtered, _) => outln!("Not stored: it does not pass the filter of the Source."),
     }
     if relay.outbox.on_sent == OnSent::Delete && rows.into_iter().flatten().any(is_forwarded) {
-        outln!("With outbox.onSent: Delete, no row shows whether it was delivered or dropped. `queuebox tail` does.");
+        let tail = advice::in_text("`queuebox tail`");
+        outln!("With outbox.onSent: Delete, no row shows whether it was delivered or dropped. {tail} does.");
     }
 }
 

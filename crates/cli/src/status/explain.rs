@@ -7,12 +7,12 @@ use clap::{Args, builder::NonEmptyStringValueParser};
 use queuebox_admin::explain::{Diagnosis, Explainer, KeyReport, Obstacles};
 use queuebox_api::status::{Cause, NamedMessage, PullBacklog, WorkerStatus};
 use queuebox_core::{Uuid, ports::Scope};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{ANSWER_MAX, Worker, base, causes, endpoints, explanation, groups, handlers, read, read_with_errors};
 use crate::{
-    advice::with_manifests,
+    advice,
     manifests::{Loaded, WrongUsage},
     output::{Output, print_json},
     store::checked_store,
@@ -94,8 +94,8 @@ fn print_message(id: Uuid, found: &[Diagnosis], options: &super::Options) -> any
         );
     }
     match options.output {
-        Output::Json => print_json(&json!({ "messages": Vec::from_iter(found.iter().map(Diagnosis::to_json)) }))?,
-        Output::Text => out!("{}", with_manifests(&paragraphs(found), &options.given)),
+        Output::Json => print_json(&json!({ "messages": as_json(found)? }))?,
+        Output::Text => out!("{}", advice::in_lines(&paragraphs(found))),
     }
     Ok(())
 }
@@ -103,7 +103,7 @@ fn print_message(id: Uuid, found: &[Diagnosis], options: &super::Options) -> any
 fn print_key(key: &str, report: &KeyReport, options: &super::Options) -> anyhow::Result<()> {
     let KeyReport { waiting, dead_letters, is_cut, is_unknown, messages } = report;
     if options.output == Output::Json {
-        let messages = Vec::from_iter(messages.iter().map(Diagnosis::to_json));
+        let messages = as_json(messages)?;
         print_json(
             &json!({ "waiting": waiting, "deadLetters": dead_letters, "hasMore": *is_cut || *is_unknown, "messages": messages }),
         )?;
@@ -116,8 +116,12 @@ fn print_key(key: &str, report: &KeyReport, options: &super::Options) -> anyhow:
     } else if messages.is_empty() {
         outln!("No message has this key or ID. Retention may have deleted it.");
     }
-    out!("{}", with_manifests(&paragraphs(messages), &options.given));
+    out!("{}", advice::in_lines(&paragraphs(messages)));
     Ok(())
+}
+
+fn as_json(messages: &[Diagnosis]) -> anyhow::Result<Value> {
+    advice::in_json(&Vec::from_iter(messages.iter().map(Diagnosis::to_json)))
 }
 
 fn paragraphs(messages: &[Diagnosis]) -> String {
@@ -144,13 +148,13 @@ async fn explain_relay(base: &str, loaded: Option<&Loaded>, options: &super::Opt
         Worker { base, status: &status, is_chosen: options.url.is_some() }.confirm(loaded).await?;
     }
     if options.output == Output::Json {
-        print_json(&causes(&status).collect::<Vec<_>>())?;
+        print_json(&causes(&status).map(advice::in_text).collect::<Vec<_>>())?;
         return Ok(());
     }
     if let Some(loaded) = loaded {
         optional("read the messages", describe_messages(&mut status, loaded)).await;
     }
-    out!("{}", with_manifests(&(explanation(&status) + &handlers(&status)), &options.given));
+    out!("{}", advice::in_lines(&(explanation(&status) + &handlers(&status))));
     if let Some(loaded) = loaded {
         out!("{}", optional("name the endpoints", endpoints::lines(loaded)).await);
         out!("{}", optional("name the groups", groups::lines(base, loaded)).await);
