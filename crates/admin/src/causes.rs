@@ -28,7 +28,7 @@ use tokio::time::Instant;
 
 use crate::{ManagementParts, Readiness, SourceStatus, database_check::DatabaseCheck};
 
-/// Time after which a destination without a response is named, even before its time-out.
+/// Time after which a destination without a success or a response is named, even before its time-out.
 const SILENT: Duration = Duration::from_secs(3);
 /// An older failure says nothing about a destination without waiting messages.
 const RECENT: Duration = Duration::from_secs(10);
@@ -417,7 +417,9 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
             let is_recent = seen.last_failure.as_ref().is_none_or(|(_, at)| at.elapsed() < RECENT);
             let cause =
                 Cause::new(CauseKind::DestinationFailing, format!("Destination {name} failing"), failures(seen)?);
-            (is_wanted || is_recent).then(|| cause.since(seen.failing.map(|(_, since)| since)))
+            // A bad message between good ones fails for a moment each time, and has a cause of its own.
+            let has_lasted = seen.failing.is_some_and(|(count, since)| count > 1 && since.elapsed() >= SILENT);
+            (has_lasted && (is_wanted || is_recent)).then(|| cause.since(seen.failing.map(|(_, since)| since)))
         }
         status::DestinationState::Up => {
             let since = seen.silent_since.filter(|since| since.elapsed() >= SILENT)?;

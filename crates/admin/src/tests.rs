@@ -360,12 +360,24 @@ async fn destination_that_always_fails_is_unhealthy_without_an_open_breaker() {
         let world = World::with(MANIFESTS, move || {
             let mut state = working();
             let hook = hook(&mut state);
-            hook.failing = Some((11, Instant::now()));
+            hook.failing = Some((11, ago(30)));
             hook.flow.always_fails = always_fails;
             state
         });
         assert_eq!(world.get("/health/ready").await.0, expected);
         assert_eq!(world.get("/status").await.1["causes"][0]["kind"], "DestinationFailing");
+    }
+}
+
+#[tokio::test]
+async fn failure_between_successes_is_no_failing_destination() {
+    for failing in [(1, ago(30)), (2, ago(0))] {
+        let world = World::with(MANIFESTS, move || {
+            let mut state = working();
+            hook(&mut state).failing = Some(failing);
+            state
+        });
+        assert_eq!(world.get("/status").await.1["causes"], json!([]));
     }
 }
 

@@ -105,7 +105,8 @@ async fn uncollected_messages_are_named(kind: Kind) {
     let world = World::on(kind).await.source("work", json!({ "consumption": "pull", "topic": null }));
     let worker = world.start().await;
     worker.post("work", r#"{"id":1}"#).await.accepted();
-    both_say(&world, &worker, &["Inbox messages of source work not collected for ", "no worker has pulled them"]).await;
+    both_say(&world, &worker, &["Inbox messages of source work not collected for ", "no consumer has pulled them"])
+        .await;
     world.finish().await;
 }
 

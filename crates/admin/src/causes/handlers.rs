@@ -42,7 +42,7 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
     }
     if age(running) >= SLOW {
         let why = format!(
-            "it has {}, its worker is alive and its aggregate waits; if it hangs, restart the worker and limit the time of handlers",
+            "it has {}, its consumer is alive and its aggregate waits; if it hangs, restart the consumer and limit the time of handlers",
             oldest(running)
         );
         found.push(
@@ -54,7 +54,7 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
     if age(abandoned) >= LATE {
         let what = format!("Inbox messages of source {source} abandoned");
         let why = format!(
-            "{} claimed by a worker that has ended, and no other worker has taken over; the oldest is {}",
+            "{} claimed by a consumer that has ended, and no other one has taken over; the oldest is {}",
             abandoned.count,
             oldest(abandoned)
         );
@@ -72,9 +72,9 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
     }
     if age(due) >= LATE {
         let why = match running.count {
-            0 => format!("{} due, and no worker has pulled them yet", due.count),
+            0 => format!("{} due, and no consumer has pulled them yet", due.count),
             count => format!(
-                "{} due and {count} running; the workers are busy, or their aggregates are; {} has been running the longest",
+                "{} due and {count} running; the consumers are busy, or their aggregates are; {} has been running the longest",
                 due.count,
                 oldest(running)
             ),
