@@ -103,8 +103,8 @@ async fn log_causes(parts: &ManagementParts) {
     let database = DatabaseCheck::new(parts.schema.clone());
     let mut readiness = parts.readiness.clone();
     while *readiness.borrow_and_update() != Readiness::Stopping {
-        parts.rates.sample(&parts.relay, &parts.metrics);
         let state = (parts.state)();
+        parts.rates.sample(&parts.relay, &parts.metrics, &state.lease.health);
         let rest = if state.lease.is_resting { queuebox_engine::lease::SURVEY_AT_REST } else { Duration::ZERO };
         let is_silent = state.lease.answered_at.is_none_or(|at| at.elapsed() >= rest + WORTH_A_LINE);
         let unreachable = if is_silent { database.run().await.err() } else { None };

@@ -12,7 +12,8 @@ use queuebox_api::{Secret, SecretResolver, checked};
 use serde_json::Value;
 
 use crate::{
-    manifests::{self, Given, WrongUsage},
+    advice,
+    manifests::{self, Given, Loaded, WrongUsage},
     output::Output,
     status::{self, identity::Worker},
 };
@@ -103,16 +104,22 @@ async fn place(options: &Options) -> anyhow::Result<(String, Option<(String, Sec
         }
         Ok((format!("{base}/tail"), None))
     };
-    if !options.given.has_manifests() {
-        return open(named.unwrap_or_else(|| status::USUAL_URL.to_owned()));
-    }
-    let loaded = manifests::load(&options.given)?;
-    let base = named.unwrap_or_else(|| loaded.management_url());
+    let loaded = options.given.has_manifests().then(|| manifests::load(&options.given)).transpose()?;
+    let base =
+        named.or_else(|| loaded.as_ref().map(Loaded::management_url)).unwrap_or_else(|| status::USUAL_URL.to_owned());
     // If the worker does not respond, the request for its outcomes will say so.
     if let Ok((status, _)) = status::read(&format!("{base}/status")).await {
-        Worker { base: &base, status: &status, is_chosen: options.url.is_some() }.confirm(&loaded).await?;
+        if let Some(loaded) = &loaded {
+            Worker { base: &base, status: &status, is_chosen: options.url.is_some() }.confirm(loaded).await?;
+        }
+        // The plugin follows every worker.
+        if status.workers > 1 && !advice::is_under_plugin() {
+            eprintln!("This shows one of {} workers. Follow each of the others with --url.", status.workers);
+        }
     }
-    let Some(admin) = &loaded.relay.admin else { return open(base) };
+    let Some((loaded, admin)) = loaded.as_ref().and_then(|it| Some((it, it.relay.admin.as_ref()?))) else {
+        return open(base);
+    };
     let credential = admin.auth.as_ref().map(|auth| credential("tail", auth, loaded.secrets.as_ref())).transpose()?;
     Ok((format!("{base}/admin/tail"), credential))
 }

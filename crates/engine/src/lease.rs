@@ -1,8 +1,13 @@
 //! What the lease manager of a worker publishes about its registration. Inbox and outbox only read it.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use queuebox_core::{Fault, ports::Fence};
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::late::LateMessages;
@@ -114,8 +119,39 @@ pub struct HealthState {
     pub delivered_before: BTreeSet<String>,
     /// The late messages of the other workers.
     pub late_elsewhere: Vec<LateMessages>,
+    /// The attempts of the other workers since their start, by worker and Destination. Earlier releases report none.
+    pub attempts_elsewhere: BTreeMap<String, BTreeMap<String, AttemptCounts>>,
     /// Its record for new workers on other tables. It needs no login, so it has the patterns of routes instead of topics.
     pub summary: Arc<str>,
+}
+
+/// Numbers of attempts at one Destination.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AttemptCounts {
+    /// Those that succeeded.
+    pub delivered: u64,
+    /// The others.
+    pub failed: u64,
+}
+
+impl AttemptCounts {
+    /// Those that were added since `earlier`.
+    pub fn since(self, earlier: Self) -> Self {
+        Self {
+            delivered: self.delivered.saturating_sub(earlier.delivered),
+            failed: self.failed.saturating_sub(earlier.failed),
+        }
+    }
+}
+
+impl std::iter::Sum for AttemptCounts {
+    fn sum<I: Iterator<Item = Self>>(counts: I) -> Self {
+        counts.fold(Self::default(), |sum, it| Self {
+            delivered: sum.delivered + it.delivered,
+            failed: sum.failed + it.failed,
+        })
+    }
 }
 
 /// A worker for which a destination fails that works for another one.

@@ -335,6 +335,15 @@ impl Metrics {
         }
     }
 
+    /// The attempts of this worker at a Destination since its start.
+    pub fn attempts(&self, destination: &str) -> crate::lease::AttemptCounts {
+        let total = |outcome| self.destination_messages.with_label_values(&[destination, outcome]).get();
+        crate::lease::AttemptCounts {
+            delivered: total("success"),
+            failed: total("failure") + total("endpoint_failure"),
+        }
+    }
+
     /// The text of a scrape.
     pub fn encode(&self) -> String {
         let mut text = String::new();

@@ -196,3 +196,24 @@ async fn dead_letter_is_understood_and_corrected() {
     }
     world.finish().await;
 }
+
+#[tokio::test]
+async fn figures_count_all_workers_and_tail_says_that_it_does_not_on_postgres() {
+    let world = local(Kind::Postgres).await;
+    let workers = [world.start().await, world.start().await];
+    world.spread_over(2).await;
+    // A worker's chart begins when it first reads the counts of the other one, so messages go on until then.
+    for worker in &workers {
+        queuebox_testkit::eventually("more deliveries than its own", PATIENCE, || async {
+            world.db.insert_all((0..20).map(|n| OutboxRow::new("order", n).key(&n.to_string()))).await;
+            let page = worker.get("/console").await.body;
+            let shown = page.split_once(" messages delivered in the last 10 minutes")?.0.rsplit('"').next()?;
+            let own = worker.metric("queuebox_outbox_destination_messages_total", &[("outcome", "success")]).await?;
+            (shown.replace(',', "").parse::<f64>().unwrap() > own).then_some(())
+        })
+        .await;
+    }
+    let (_, _, log) = world.command(&["tail", "--for", "1ms", "--url", &workers[0].management_url("")]).await;
+    assert!(log.contains("one of 2 workers"), "{log}");
+    world.finish().await;
+}

@@ -38,8 +38,10 @@ pub(super) async fn show(
     let given = |name: &str| pairs.iter().find(|(found, _)| found == name).map_or("", |(_, value)| value);
     let option =
         |value: &str, name: &str, chosen: &str| html! { option value=(value) selected[value == chosen] { (name) } };
+    let workers = (console.parts.state)().lease.workers;
     let content = html! {
         h1 { "Live" }
+        @if workers > 1 { p.note { "These are the messages of one of " (workers) " workers. The others deliver the remaining keys." } }
         form.filters.compact method="get" {
             label { "Outcome" select name=(FILTERS[0]) {
                 (option("", "All", given("status")))

@@ -16,7 +16,7 @@ use queuebox_core::{
     },
     redact::redact,
 };
-use queuebox_engine::worker::WorkerState;
+use queuebox_engine::{lease::AttemptCounts, worker::WorkerState};
 
 use super::{
     Console,
@@ -24,7 +24,7 @@ use super::{
     format::{count, counted, duration, number},
     messages::list_path,
     page::{Page, Section, Tone, badge},
-    rates::{Published, SLOTS, last_minute},
+    rates::{SLOTS, last_minute},
 };
 use crate::{
     causes::{self, Cause},
@@ -48,6 +48,7 @@ pub(super) async fn show(
         console.parts.relay.destinations.iter().all(|it| it.name != group.destination || it.endpoints().is_none())
     });
     let failing_endpoints = super::endpoints::section(&console).await;
+    let reporting = 1 + state.lease.health.attempts_elsewhere.values().filter(|it| !it.is_empty()).count();
     let content = html! {
         (super::verdict::section(&console, &state, &causes, waiting.as_ref().and_then(Waiting::total)))
         (figures(&console, &state, waiting.as_ref()))
@@ -56,8 +57,8 @@ pub(super) async fn show(
         (super::groups::section(&groups))
         (sources(&console, &state, &causes))
         (super::handlers::section(&state.backlog.pull))
-        @if state.lease.workers > 1 {
-            p.muted.note { "Rates are those of this worker, " (state.lease.fence.as_ref().map_or("", |fence| fence.worker.as_str())) ", one of " (state.lease.workers) "." }
+        @if reporting < state.lease.workers {
+            p.muted.note { "Rates are those of " (reporting) " of " (state.lease.workers) " workers. The others don't report theirs." }
         }
     };
     Page::new("Overview", Section::Overview, content).live().show(&console, &visitor)
@@ -66,16 +67,8 @@ pub(super) async fn show(
 fn figures(console: &Console, state: &WorkerState, waiting: Option<&Waiting>) -> Markup {
     let backlog = &state.backlog;
     let inbox_dead: u64 = backlog.inbox.iter().map(|source| source.dead).sum();
-    let minute = console
-        .parts
-        .relay
-        .destinations
-        .iter()
-        .map(|destination| last_minute(&console.parts.rates.of(&destination.name)));
-    let minute = minute.fold(Published::default(), |sum, one| Published {
-        delivered: sum.delivered + one.delivered,
-        failed: sum.failed + one.failed,
-    });
+    let names = console.parts.relay.destinations.iter().map(|destination| &destination.name);
+    let minute: AttemptCounts = names.map(|name| last_minute(&console.parts.rates.of(name))).sum();
     let oldest = Duration::from_micros(u64::try_from(backlog.outbox.oldest_due_age_us).unwrap_or_default()).as_secs();
     html! {
         dl.figures {
@@ -241,11 +234,11 @@ fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
 }
 
 /// One bar for each ten seconds, failures on top.
-fn chart(slots: &[Published]) -> Markup {
+fn chart(slots: &[AttemptCounts]) -> Markup {
     const HEIGHT: u64 = 24;
     let highest = slots.iter().map(|slot| slot.delivered + slot.failed).max().unwrap_or_default();
     let first = SLOTS - slots.len().min(SLOTS);
-    let bar = |index: usize, slot: &Published| {
+    let bar = |index: usize, slot: &AttemptCounts| {
         let scaled = |figure: u64| if figure == 0 { 0 } else { (figure * HEIGHT / highest).max(2) };
         let (delivered, failed) = (scaled(slot.delivered), scaled(slot.failed));
         let x = (first + index) * 2;

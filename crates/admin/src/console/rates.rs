@@ -1,4 +1,5 @@
-//! How many messages each destination took lately: what a counter said every few seconds, kept for ten minutes.
+//! How many messages each destination took lately: what the counters of all workers said every few seconds, kept for
+//! ten minutes.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -8,7 +9,10 @@ use std::{
 
 use parking_lot::Mutex;
 use queuebox_api::{checked::Relay, status::RecentAttempts};
-use queuebox_engine::metrics::Metrics;
+use queuebox_engine::{
+    lease::{AttemptCounts, HealthState},
+    metrics::Metrics,
+};
 use tokio::time::Instant;
 
 /// Time of one bar.
@@ -18,19 +22,26 @@ pub(super) const SLOTS: usize = 60;
 /// Bars of a minute.
 const MINUTE: usize = 6;
 
-/// What was published within one slot.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Published {
-    pub delivered: u64,
-    pub failed: u64,
+#[derive(Debug, Clone, Copy)]
+struct Slot {
+    /// The attempts of all workers within it.
+    added: AttemptCounts,
+    /// The counters of this worker when it began.
+    own_before: AttemptCounts,
+}
+
+#[derive(Debug, Default)]
+struct Series {
+    /// What the counters said when the present slot began: those of this worker, and of each other one.
+    own: AttemptCounts,
+    elsewhere: BTreeMap<String, AttemptCounts>,
+    slots: VecDeque<Slot>,
 }
 
 #[derive(Debug, Default)]
 struct Kept {
-    slot_began: Option<Instant>,
-    /// What the counters said when the slot began.
-    totals: BTreeMap<String, Published>,
-    slots: BTreeMap<String, VecDeque<Published>>,
+    slot_ends: Option<Instant>,
+    by_destination: BTreeMap<String, Series>,
 }
 
 /// See the module. Cloning shares it.
@@ -39,58 +50,48 @@ pub struct Rates(Arc<Mutex<Kept>>);
 
 impl Rates {
     /// Looks at the counters; to be called more often than a slot lasts.
-    pub(crate) fn sample(&self, relay: &Relay, metrics: &Metrics) {
+    pub(crate) fn sample(&self, relay: &Relay, metrics: &Metrics, health: &HealthState) {
         let mut kept = self.0.lock();
-        if kept.slot_began.is_some_and(|began| began.elapsed() < SLOT) {
+        if kept.slot_ends.is_some_and(|end| Instant::now() < end) {
             return;
         }
-        let is_first = kept.slot_began.replace(Instant::now()).is_none();
-        for destination in &relay.destinations {
-            let total = total(&destination.name, metrics);
-            let before = kept.totals.insert(destination.name.clone(), total).unwrap_or_default();
+        let is_first = kept.slot_ends.replace(Instant::now() + SLOT).is_none();
+        for name in relay.destinations.iter().map(|it| &it.name) {
+            let series = kept.by_destination.entry(name.clone()).or_default();
+            let others =
+                health.attempts_elsewhere.iter().filter_map(|(worker, it)| Some((worker.clone(), *it.get(name)?)));
+            let before = std::mem::replace(&mut series.elsewhere, others.collect());
+            let own_before = std::mem::replace(&mut series.own, metrics.attempts(name));
             if is_first {
                 continue;
             }
-            let slots = kept.slots.entry(destination.name.clone()).or_default();
-            if slots.len() == SLOTS {
-                slots.pop_front();
+            // The first counts of another worker may cover any time.
+            let others = series.elsewhere.iter().filter_map(|(worker, now)| Some(now.since(*before.get(worker)?)));
+            let added = others.chain([series.own.since(own_before)]).sum();
+            if series.slots.len() == SLOTS {
+                series.slots.pop_front();
             }
-            slots.push_back(Published {
-                delivered: total.delivered.saturating_sub(before.delivered),
-                failed: total.failed.saturating_sub(before.failed),
-            });
+            series.slots.push_back(Slot { added, own_before });
         }
     }
 
-    /// The attempts of all slots, and those since the last one.
+    /// The attempts of this worker in all slots, and since the last one.
     pub(crate) fn recent(&self, destination: &str, metrics: &Metrics) -> RecentAttempts {
         let kept = self.0.lock();
-        let Published { mut delivered, mut failed } = total(destination, metrics);
-        let full = kept.slots.get(destination).filter(|slots| slots.len() == SLOTS);
-        if let Some((slots, sampled)) = full.zip(kept.totals.get(destination)) {
-            delivered = delivered.saturating_sub(sampled.delivered) + slots.iter().map(|it| it.delivered).sum::<u64>();
-            failed = failed.saturating_sub(sampled.failed) + slots.iter().map(|it| it.failed).sum::<u64>();
-        }
+        let full = kept.by_destination.get(destination).filter(|it| it.slots.len() == SLOTS);
+        let before = full.and_then(|it| it.slots.front()).map(|it| it.own_before).unwrap_or_default();
+        let AttemptCounts { delivered, failed } = metrics.attempts(destination).since(before);
         RecentAttempts { delivered, failed }
     }
 
-    /// The slots of a destination, the newest last.
-    pub(super) fn of(&self, destination: &str) -> Vec<Published> {
+    /// The attempts of all workers in each slot, the newest last.
+    pub(super) fn of(&self, destination: &str) -> Vec<AttemptCounts> {
         let kept = self.0.lock();
-        kept.slots.get(destination).map(|slots| slots.iter().copied().collect()).unwrap_or_default()
+        kept.by_destination.get(destination).into_iter().flat_map(|it| &it.slots).map(|it| it.added).collect()
     }
 }
 
-fn total(destination: &str, metrics: &Metrics) -> Published {
-    let total = |outcome| metrics.destination_messages.with_label_values(&[destination, outcome]).get();
-    Published { delivered: total("success"), failed: total("failure") + total("endpoint_failure") }
-}
-
 /// What the last minute saw.
-pub(super) fn last_minute(slots: &[Published]) -> Published {
-    let last = &slots[slots.len().saturating_sub(MINUTE)..];
-    last.iter().fold(Published::default(), |sum, slot| Published {
-        delivered: sum.delivered + slot.delivered,
-        failed: sum.failed + slot.failed,
-    })
+pub(super) fn last_minute(slots: &[AttemptCounts]) -> AttemptCounts {
+    slots.iter().rev().take(MINUTE).copied().sum()
 }

@@ -202,8 +202,13 @@ impl Worker {
         let time_at_cpu_limit = health.time_at_cpu_limit.clone();
         let health = HealthOptions { check: Some(Arc::new(check)), ..health };
         let findings = Findings::new(&metrics);
-        let health =
-            HealthMonitor::new(config.relay.clone(), health, dispatcher.clone(), findings.surveyed.subscribe());
+        let health = HealthMonitor::new(
+            config.relay.clone(),
+            health,
+            dispatcher.clone(),
+            findings.surveyed.subscribe(),
+            metrics.clone(),
+        );
         let (state, lease) = watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });
         let dispatching = Dispatcher::new(dispatcher::Parts {
             config: config.relay.clone(),

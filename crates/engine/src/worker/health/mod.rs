@@ -52,7 +52,8 @@ use super::{
 use crate::{
     config::RelayConfig,
     late::LateMessages,
-    lease::{Admission, HealthState, ImpairedWorker, SURVEY_AT_REST},
+    lease::{Admission, AttemptCounts, HealthState, ImpairedWorker, SURVEY_AT_REST},
+    metrics::Metrics,
     outbox::{
         Share,
         dispatcher::{DispatcherState, TimeAtCpuLimit},
@@ -73,6 +74,8 @@ const PATIENCE_MIN: Duration = Duration::from_secs(15);
 const SILENT_AFTER: Duration = Duration::from_secs(5);
 /// A failure is current for this long.
 const JUST_NOW: Duration = Duration::from_secs(5);
+/// Each new count of attempts costs a write of the record.
+const COUNT_EVERY: Duration = Duration::from_secs(5);
 /// A record has the late messages of this many Destinations.
 const LATE_MAX: usize = 50;
 
@@ -105,6 +108,9 @@ pub(super) struct HealthMonitor {
     attempts: Arc<Mutex<Attempts>>,
     dispatcher: watch::Receiver<DispatcherState>,
     surveyed: watch::Receiver<Surveyed>,
+    metrics: Arc<Metrics>,
+    /// When the counts of attempts in the record are renewed next.
+    count_at: Instant,
     connections: Connections,
     peers: Peers,
     own: Health,
@@ -140,6 +146,7 @@ impl HealthMonitor {
         options: HealthOptions,
         dispatcher: watch::Receiver<DispatcherState>,
         surveyed: watch::Receiver<Surveyed>,
+        metrics: Arc<Metrics>,
     ) -> Self {
         let HealthOptions { check, template, is_candidate, remote_workers, .. } = options;
         let verdicts = template.as_ref().map(|template| Verdicts::new(&config, template));
@@ -150,6 +157,8 @@ impl HealthMonitor {
             dispatcher,
             connections: Connections::new(check.unwrap_or_else(|| config.clone())),
             surveyed,
+            metrics,
+            count_at: Instant::now(),
             peers: Peers::default(),
             text: own.to_text(),
             own,
@@ -227,6 +236,7 @@ impl HealthMonitor {
         own.shares = self.reserve_shares(&Workers { survey, own_name: name, lane_count, is_stored }, now);
         own.receivers = self.compare_receivers(now);
         own.late = self.late_messages();
+        own.attempts = self.count_attempts(now);
         if self.config.routes_in_database() {
             let known = self.peers.with_routes_of(survey, name).chain([&self.own]).map(|it| &it.checked_terms);
             let by_dispatcher = self.dispatcher.borrow().checked_lanes;
@@ -311,6 +321,14 @@ impl HealthMonitor {
         receivers
     }
 
+    fn count_attempts(&mut self, now: Instant) -> BTreeMap<String, AttemptCounts> {
+        if now < self.count_at || self.peers.all().next().is_none() {
+            return self.own.attempts.clone();
+        }
+        self.count_at = now + COUNT_EVERY;
+        self.config.destinations.keys().map(|name| (name.clone(), self.metrics.attempts(name))).collect()
+    }
+
     fn late_messages(&self) -> Vec<LateMessages> {
         let late = self.surveyed.borrow().late.clone();
         late.iter().take(LATE_MAX).map(|it| it.with_obstacle(&self.config, &self.dispatcher.borrow())).collect()
@@ -345,6 +363,7 @@ impl HealthMonitor {
             unproven: names(|it| it.is_unproven),
             delivered_before: names(|it| it.delivered_before),
             late_elsewhere: self.peers.running().flat_map(Health::late_messages).collect(),
+            attempts_elsewhere: self.peers.named().map(|(name, it)| (name.to_owned(), it.attempts.clone())).collect(),
             summary: self.summary.clone(),
         }
     }

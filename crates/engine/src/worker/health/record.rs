@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::checked::CheckedTerms;
 use crate::{
     late::{LateMessages, Obstacle, Overdue},
+    lease::AttemptCounts,
     outbox::evidence::{Digest, Evidence, consensus::Observations},
     worker::shares::Reservations,
 };
@@ -62,6 +63,9 @@ pub struct Health {
     /// Up to which term the rows of each lane are [known to fit](super::checked) its routes.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub checked_terms: CheckedTerms,
+    /// Its attempts since its start, by Destination. It renews them every few seconds, and only next to other workers.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub attempts: BTreeMap<String, AttemptCounts>,
     /// Its late messages, for each Destination that has any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub late: Vec<LateMessages>,
