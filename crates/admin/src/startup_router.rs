@@ -9,7 +9,7 @@ use std::sync::Arc;
 use axum::{Json, Router, extract::Request, http::StatusCode, response::IntoResponse, routing::get};
 use parking_lot::Mutex;
 use queuebox_api::status::{Cause, CauseKind, DatabaseStatus, WorkerStatus};
-use queuebox_core::redact::redact;
+use queuebox_core::{blame::Part, redact::redact};
 use tokio::time::Instant;
 use tower::ServiceExt as _;
 
@@ -38,7 +38,7 @@ enum Obstacle {
     Database(Vec<String>),
     RefusedLogin,
     /// Something fails that works for the running workers.
-    Rollout,
+    Rollout(Vec<Part>),
     /// The running workers use other tables.
     OtherTables,
 }
@@ -47,20 +47,20 @@ impl Waiting {
     fn message(&self) -> String {
         let (lasted, why) = (words(self.since.elapsed()), &self.why);
         match self.obstacle {
-            Obstacle::Rollout | Obstacle::OtherTables => format!("Rollout blocked for {lasted}: {why}"),
+            Obstacle::Rollout(_) | Obstacle::OtherTables => format!("Rollout blocked for {lasted}: {why}"),
             _ => format!("Database unreachable for {lasted} since the start: {why}"),
         }
     }
 
     fn component(&self) -> &'static str {
-        if matches!(self.obstacle, Obstacle::Rollout | Obstacle::OtherTables) { "process" } else { "database" }
+        if matches!(self.obstacle, Obstacle::Rollout(_) | Obstacle::OtherTables) { "process" } else { "database" }
     }
 
     fn status(&self) -> WorkerStatus {
         let (kind, missing) = match &self.obstacle {
             Obstacle::Database(missing) if !missing.is_empty() => (CauseKind::SecretMissing, missing.clone()),
             Obstacle::Database(_) | Obstacle::RefusedLogin => (CauseKind::DatabaseUnavailable, Vec::new()),
-            Obstacle::Rollout | Obstacle::OtherTables => (CauseKind::RolloutBlocked, Vec::new()),
+            Obstacle::Rollout(_) | Obstacle::OtherTables => (CauseKind::RolloutBlocked, Vec::new()),
         };
         let cause = Cause {
             kind,
@@ -68,8 +68,12 @@ impl Waiting {
             reason: self.why.clone(),
             for_seconds: Some(self.since.elapsed().as_secs_f64().floor()),
             components: vec![self.component().to_owned()],
-            messages: Vec::new(),
-            name: None,
+            blames: match &self.obstacle {
+                Obstacle::Rollout(parts) => parts.clone(),
+                Obstacle::OtherTables => vec![Part::Database],
+                Obstacle::Database(_) | Obstacle::RefusedLogin => Vec::new(),
+            },
+            ..Cause::default()
         };
         let failing = (kind != CauseKind::RolloutBlocked).then(|| self.why.clone());
         let other_tables = self.obstacle == Obstacle::OtherTables;
@@ -92,8 +96,7 @@ fn starting(step: Option<String>) -> impl IntoResponse {
         reason,
         for_seconds: None,
         components: vec!["process".to_owned()],
-        messages: Vec::new(),
-        name: None,
+        ..Cause::default()
     };
     let version = env!("CARGO_PKG_VERSION").to_owned();
     let mut body = serde_json::json!(WorkerStatus { version, causes: vec![cause], ..WorkerStatus::default() });
@@ -119,8 +122,8 @@ impl StartupRouter {
     }
 
     /// The same while something fails for this worker that works for the running ones.
-    pub fn block_rollout(&self, why: &str) {
-        self.wait_for(Obstacle::Rollout, why);
+    pub fn block_rollout(&self, why: &str, blamed: &[Part]) {
+        self.wait_for(Obstacle::Rollout(blamed.to_vec()), why);
     }
 
     /// The same while the running workers use other tables.

@@ -79,6 +79,7 @@ pub(crate) fn cause(cause: &Cause) -> queuebox_api::status::Cause {
         for_seconds: cause.lasted().map(rounded),
         components: cause.components.clone(),
         messages: cause.messages.clone(),
+        blames: Vec::new(),
     }
 }
 

@@ -12,6 +12,7 @@
 
 pub mod amqp;
 pub mod attempts;
+pub mod blame;
 pub mod cloud_events;
 pub mod ending;
 pub mod fault;

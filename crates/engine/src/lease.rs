@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use queuebox_core::{Fault, ports::Fence};
+use queuebox_core::{Fault, blame::Part, ports::Fence};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -111,6 +111,8 @@ pub enum Admission {
 pub struct HealthState {
     /// The rollout check of this worker.
     pub admission: Admission,
+    /// What that check blames, if it knows all of it.
+    pub blamed: Vec<Part>,
     /// The ready workers that do worse than another one. This one may be among them.
     pub impaired: Vec<ImpairedWorker>,
     /// The Destinations that no message has reached since the rollout of this worker's template.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use queuebox_core::blame::Part;
 use serde::{Deserialize, Serialize};
 
 /// One thing that keeps messages from moving, or needs a user.
@@ -23,6 +24,9 @@ pub struct Cause {
     /// Some of the messages behind it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<NamedMessage>,
+    /// For a blocked rollout, the parts of the manifests at fault, if the worker knows them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub blames: Vec<Part>,
 }
 
 /// A message that a cause names. Its sentences have keys and whole errors only for callers with a login.

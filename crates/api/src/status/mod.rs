@@ -16,6 +16,7 @@ mod flow;
 
 use std::{collections::BTreeMap, time::Duration};
 
+pub use queuebox_core::blame::Part;
 use serde::{Deserialize, Serialize};
 
 pub use self::flow::{GroupStatus, WindowStatus};

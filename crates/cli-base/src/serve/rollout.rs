@@ -38,7 +38,7 @@ pub(super) async fn prove(
     }
     let worker = prepared.start_worker(true, left_workers.unwrap_or_default());
     let admitted = worker.admitted(|lease| match (&lease.health.admission, &lease.failing) {
-        (Admission::Blocked(why), _) => startup.block_rollout(why),
+        (Admission::Blocked(why), _) => startup.block_rollout(why, &lease.health.blamed),
         (_, Some(fault)) => startup.wait_for_database(&fault.detail, &[]),
         _ => startup.report_step(COMPARING),
     });

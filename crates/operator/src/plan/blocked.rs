@@ -56,7 +56,8 @@ impl RelayView<'_> {
     pub(super) fn find_stall(&self, now: Timestamp) -> Option<Stall> {
         let live = self.deployment.as_ref().filter(|it| it.is_observed())?;
         if let Some(why) = self.reported_verdict(now).or_else(|| self.failed_start(now)) {
-            return Some(Stall::new(StallKind::Blocked, &why, live.rollout_id()));
+            let parts = self.blocking_cause(now).map(|it| it.blames.clone()).unwrap_or_default();
+            return Some(Stall { parts, ..Stall::new(StallKind::Blocked, &why, live.rollout_id()) });
         }
         let why = self.why_not_running().unwrap_or_else(|| "new workers don't become ready".to_owned());
         (live.is_overdue() && live.has_old_pods()).then(|| Stall::new(StallKind::Overdue, &why, live.rollout_id()))
@@ -81,9 +82,12 @@ impl RelayView<'_> {
 
     /// The result of a new worker's rollout check.
     fn reported_verdict(&self, now: Timestamp) -> Option<String> {
+        self.blocking_cause(now).map(|it| cause::readable(&it.reason))
+    }
+
+    fn blocking_cause(&self, now: Timestamp) -> Option<&queuebox_api::status::Cause> {
         self.deployment.as_ref().filter(|it| it.is_observed() && it.updated_pods() > 0)?;
-        let found = self.waiting_reports(now).into_iter().find_map(|it| it.cause(CauseKind::RolloutBlocked))?;
-        Some(cause::readable(&found.reason))
+        self.waiting_reports(now).into_iter().find_map(|it| it.cause(CauseKind::RolloutBlocked))
     }
 
     /// Why new workers don't get as far as their check, although the old ones have their database.

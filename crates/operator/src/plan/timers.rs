@@ -38,19 +38,16 @@ impl ProblemTimers {
     /// What the status of a Relay reports has lasted long enough, so another operator process does not take it back.
     pub fn resume(relay: &ObjectView) -> Self {
         let conditions = relay.conditions();
-        let said = |kind| conditions::find(&conditions, kind).map_or(("", ""), |it| (&*it.reason, &*it.message));
-        let (delivering, message) = said(ConditionType::Delivering);
-        let mut problems = match delivering {
+        let reason_of = |kind| conditions::find(&conditions, kind).map_or("", |it| &*it.reason);
+        let mut problems = match reason_of(ConditionType::Delivering) {
             reason::NOT_REPORTING => vec![Problem::Silence],
             reason::DATABASE_UNAVAILABLE => vec![Problem::Database],
-            reason::DESTINATION_FAILING => {
-                let is_named = |name: &String| message.contains(&format!("Destination {name}:"));
-                named(relay.spec()).into_iter().filter(is_named).map(Problem::Destination).collect()
-            }
+            // The first reports of the workers end the timers of those that work.
+            reason::DESTINATION_FAILING => named(relay.spec()).into_iter().map(Problem::Destination).collect(),
             _ => Vec::new(),
         };
         problems
-            .extend((said(ConditionType::Stalled).0 == reason::NO_READY_WORKERS).then_some(Problem::NoReadyWorkers));
+            .extend((reason_of(ConditionType::Stalled) == reason::NO_READY_WORKERS).then_some(Problem::NoReadyWorkers));
         Self(problems.into_iter().map(|problem| (problem, Timestamp::UNIX_EPOCH)).collect())
     }
 

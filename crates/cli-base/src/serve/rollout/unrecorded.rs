@@ -47,7 +47,7 @@ pub(super) async fn compare(prepared: &Prepared, others: &OtherWorkers, is_movin
             logged.clone_from(&why);
         }
         if comparison.is_confirmed() {
-            startup.block_rollout(&why);
+            startup.block_rollout(&why, &[]);
             sleep(LONG_PAUSE).await;
         } else {
             startup.report_step(&format!("{COMPARING}: {why}"));

@@ -119,6 +119,10 @@ impl Candidate {
         self.compared_at.map(|_| self.obstacles.verdict())
     }
 
+    pub fn blamed(&self) -> Vec<queuebox_core::blame::Part> {
+        self.obstacles.blamed()
+    }
+
     pub fn withheld(&self) -> BTreeSet<Digest> {
         self.obstacles.withheld()
     }

@@ -359,6 +359,7 @@ impl HealthMonitor {
         };
         HealthState {
             admission: self.admission.clone(),
+            blamed: self.candidate.blamed(),
             impaired: impaired.collect(),
             unproven: names(|it| it.is_unproven),
             delivered_before: names(|it| it.delivered_before),

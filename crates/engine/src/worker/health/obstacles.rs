@@ -14,6 +14,8 @@ use std::{
     time::Duration,
 };
 
+use queuebox_core::blame::Part;
+
 use super::{candidate::Situation, record::Connector, verdicts::Verdict};
 use crate::outbox::{
     evidence::{Connection, Deliveries, Digest, Evidence, attempts::TOPICS_MAX, digest, endings::MESSAGES_MAX},
@@ -54,6 +56,8 @@ pub struct Obstacles {
     excused: BTreeSet<Subject>,
     /// A destination that refused everything has accepted a message. That explains the dead letters of single topics.
     has_recovered: bool,
+    /// The topic of [`Subject::Routes`].
+    lost_topic: Option<String>,
     updated_at: Duration,
 }
 
@@ -146,6 +150,22 @@ impl Obstacles {
             self.open.iter().filter(|(_, it)| it.is_confirmed() == are_confirmed).map(|(it, _)| it.digest()).collect()
         };
         Verdict { subjects: subjects(true), suspected: subjects(false), text: texts.join("; ") }
+    }
+
+    /// The parts of the manifests that the open subjects are about.
+    pub fn blamed(&self) -> Vec<Part> {
+        let part = |subject: &Subject| match subject.clone() {
+            Subject::Routes => self.lost_topic.clone().map(Part::Routes),
+            Subject::Connection(connector) | Subject::Deliveries(connector) => Some(match connector {
+                Connector::Source(name) => Part::Source(name),
+                Connector::Destination(name) => Part::Destination(name),
+            }),
+            Subject::Topic(NonDelivery::Dropped | NonDelivery::Unroutable, topic) => Some(Part::Routes(topic)),
+            Subject::Topic(NonDelivery::Undeliverable, topic) => Some(Part::Delivery(topic)),
+            Subject::Stored(_) => None,
+        };
+        // Of a subject that another pod has stored, only the text may be known. An incomplete list would hide it.
+        self.open.keys().map(part).collect::<Option<_>>().unwrap_or_default()
     }
 
     /// The messages about whose endings the running workers are asked.
@@ -246,6 +266,7 @@ impl Obstacles {
             other.delivered_topics().find(|topic| routes.loses(topic))
         });
         if let Some(topic) = lost {
+            self.lost_topic.get_or_insert_with(|| topic.clone());
             let text = format!("no route for topic {topic:?}, which the running workers deliver ({TO_DROP})");
             self.open.entry(Subject::Routes).or_insert(Obstacle {
                 text,

@@ -1,11 +1,10 @@
 //! What the rollout check has blamed for a stall. Only a change of that corrects the manifests.
 //!
-//! Workers of all releases report their verdict as a text, which names each Source, Destination and topic at fault.
+//! Workers list the parts at fault. Those of earlier releases, and those that fail before their check, have only a text.
 
 use std::collections::BTreeMap;
 
-use queuebox_api::{Kind, Manifests, Target, check, checked::Route};
-use serde::{Deserialize, Serialize};
+use queuebox_api::{Kind, Manifests, Target, check, checked::Route, status::Part};
 use serde_json::{Value, json};
 
 use super::{Stall, StallKind};
@@ -14,25 +13,18 @@ use crate::plan::{names, object_view::sorted};
 /// A verdict with one of these is about the database. The stores name their server in every error of a connection.
 const OF_DATABASE: [&str; 5] = ["spec.database", "database refuses", "PostgreSQL", "MySQL", "SQL Server"];
 
-/// A part of a Relay's manifests.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Part {
-    Database,
-    Source(String),
-    /// With the routes that lead to it.
-    Destination(String),
-    /// The routes that match a topic.
-    Routes(String),
-    /// The same with their Destinations, which have transforms and tenants too.
-    Delivery(String),
-}
-
 /// Parts with their digests.
 pub type Digests = Vec<(Part, String)>;
 
 /// The parts of these manifests that a stall blames. There are none if the pods did not get as far as a verdict.
 pub fn blamed(stall: &Stall, manifests: &str) -> Digests {
-    let (specs, why) = (Specs::read(manifests), &stall.why);
+    let specs = Specs::read(manifests);
+    let parts = if stall.parts.is_empty() { mentioned(&stall.why, &specs) } else { stall.parts.clone() };
+    parts.iter().filter(|_| stall.kind == StallKind::Blocked).map(|part| (part.clone(), specs.digest(part))).collect()
+}
+
+/// The parts that the text of a verdict names.
+fn mentioned(why: &str, specs: &Specs) -> Vec<Part> {
     let mut parts = Vec::new();
     for (kind, name) in specs.connectors.keys().filter(|(kind, name)| why.contains(&format!("{kind} {name}: "))) {
         parts.push(if *kind == Kind::Source { Part::Source(name.clone()) } else { Part::Destination(name.clone()) });
@@ -44,7 +36,7 @@ pub fn blamed(stall: &Stall, manifests: &str) -> Digests {
     if parts.is_empty() && OF_DATABASE.iter().any(|words| why.contains(words)) {
         parts.push(Part::Database);
     }
-    parts.iter().filter(|_| stall.kind == StallKind::Blocked).map(|part| (part.clone(), specs.digest(part))).collect()
+    parts
 }
 
 /// Whether these manifests have changed or removed every blamed part.
@@ -83,7 +75,7 @@ impl Specs {
             Part::Destination(name) => vec![connector(Kind::Destination, name)],
             Part::Routes(_) | Part::Delivery(_) => Vec::new(),
         };
-        for (index, route) in self.routes.iter().enumerate().filter(|(_, route)| part.has(route)) {
+        for (index, route) in self.routes.iter().enumerate().filter(|(_, route)| has_route(part, route)) {
             values.push(self.relay["routes"].get(index));
             if matches!(part, Part::Delivery(_)) {
                 values.extend(route.destinations.iter().map(|name| connector(Kind::Destination, name)));
@@ -93,13 +85,11 @@ impl Specs {
     }
 }
 
-impl Part {
-    fn has(&self, route: &Route) -> bool {
-        match self {
-            Self::Database | Self::Source(_) => false,
-            Self::Destination(name) => route.destinations.contains(name),
-            Self::Routes(topic) | Self::Delivery(topic) => route.topics.iter().any(|it| it.matches(topic)),
-        }
+fn has_route(part: &Part, route: &Route) -> bool {
+    match part {
+        Part::Database | Part::Source(_) => false,
+        Part::Destination(name) => route.destinations.contains(name),
+        Part::Routes(topic) | Part::Delivery(topic) => route.topics.iter().any(|it| it.matches(topic)),
     }
 }
 
@@ -111,6 +101,13 @@ mod tests {
         let spec = json!({"database": {"postgres": {"host": host}}, "drainTimeout": drain_timeout});
         json!({"apiVersion": "queuebox.io/v1alpha1", "kind": "Relay", "metadata": {"name": "shop"}, "spec": spec})
             .to_string()
+    }
+
+    #[test]
+    fn listed_parts_are_blamed_in_any_words() {
+        let stall = Stall { parts: vec![Part::Database], ..Stall::new(StallKind::Blocked, "in other words", "1") };
+        let blamed = blamed(&stall, &manifests("bd", "30s"));
+        assert!(!is_corrected(&blamed, &manifests("bd", "40s")) && is_corrected(&blamed, &manifests("db", "30s")));
     }
 
     #[test]

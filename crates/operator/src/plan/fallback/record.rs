@@ -1,5 +1,6 @@
 //! What a Deployment records during a rollout. Later operators read it, so only add optional fields.
 
+use queuebox_api::status::Part;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -34,6 +35,9 @@ pub struct Stall {
     pub rollout: Option<String>,
     /// The Relay has had no ready worker, and none has delivered since. So its workers know no topics to compare.
     pub awaits_delivery: bool,
+    /// The parts of the manifests that the worker has listed with its verdict.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<Part>,
     /// What the check has blamed, as it was then. It is noted at the first change of the manifests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blamed: Option<Digests>,
@@ -65,7 +69,14 @@ impl Template {
 
 impl Stall {
     pub fn new(kind: StallKind, why: &str, rollout: &str) -> Self {
-        Self { kind, why: why.to_owned(), rollout: Some(rollout.to_owned()), awaits_delivery: false, blamed: None }
+        Self {
+            kind,
+            why: why.to_owned(),
+            rollout: Some(rollout.to_owned()),
+            awaits_delivery: false,
+            parts: Vec::new(),
+            blamed: None,
+        }
     }
 
     pub fn is_of(&self, rollout: &str) -> bool {

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use queuebox_api::{Kind, condition::ConditionType as Type, spec::status::RelayStatus, status::CauseKind};
+use queuebox_api::{
+    Kind, condition::ConditionType as Type, problem::Reason, spec::status::RelayStatus, status::CauseKind,
+};
 
 use super::{Progress, hands_off, numbers::numbers, pause, refs, set_health};
 use crate::plan::{
@@ -114,7 +116,8 @@ fn warning(view: &RelayView<'_>, now: Timestamp) -> Option<Cause> {
 /// Users who delete a Destination expect that it gets no more messages.
 fn with_deleted(fault: Cause, view: &RelayView<'_>, outcome: &Outcome) -> Cause {
     let is_deleted = |key: &&Key| {
-        let is_missed = fault.message.contains(&format!("Destination {:?} not found", key.1));
+        let is_missed =
+            fault.reason == Reason::DestinationNotFound.as_str() && named(view.seen.spec()).contains(&key.1);
         key.0 == Kind::Destination && is_missed && !outcome.problems.contains_key(key)
     };
     let Some((_, name)) = view.configuration.and_then(|it| it.last_good.iter().find(is_deleted)) else { return fault };
