@@ -450,6 +450,10 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
             outln!("  {}", crate::advice::in_text(&command));
         }
     }
+    if outcome.maybe_saved > 0 {
+        let skipped = count(outcome.maybe_saved, "message");
+        outln!("Skipped {skipped} whose handler may have saved its writes. Check each, then use --id to send it.");
+    }
     if outcome.left_rejected > 0 {
         let rejected = count(outcome.left_rejected, "message");
         outln!("Skipped {rejected} that QueueBox rejected on arrival. Use --include-rejected to include them.");

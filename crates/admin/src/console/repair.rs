@@ -145,6 +145,9 @@ pub(super) async fn preview(
                 a href={ "?" (super::query(&pairs)) "&includeRejected=true" } { "include them" } "."
             }
         }
+        @if outcome.maybe_saved > 0 {
+            p.note { "This skips " (count(outcome.maybe_saved, "message")) " whose handler may have saved its writes. Check each, and send it from its own page." }
+        }
         @if outcome.skipped > 0 {
             p.note { "This skips " (count(outcome.skipped, if asked.table == Scope::Outbox { "cancelled or expired message" } else { "cancelled or doubtful message" })) ". To send those, choose their group among the dead letters." }
         }

@@ -485,3 +485,15 @@ fn long_headers_are_shown_whole_and_without_credentials() {
     let value = shown["x-context"].as_str().unwrap();
     assert!(value.starts_with(&long) && !value.contains("hunter2"), "{value}");
 }
+
+#[tokio::test]
+async fn handler_that_has_committed_is_repeated_only_by_its_id() {
+    let committed = HistoryRow {
+        last_error: Some("handler: ended the worker's transaction, so its writes may be saved".to_owned()),
+        ..inbox_row(1, State::Dead, "shop", "handler")
+    };
+    let memory = Memory::of(Scope::Inbox, [committed, inbox_row(2, State::Dead, "shop", "handler")]);
+    let replay = async |fields| run(&memory, Scope::Inbox, Verb::Replay, &[], fields).await;
+    assert_eq!(replay(json!({"source": "shop", "code": "handler"})).await, json!({"moved": 1, "maybeSaved": 1}));
+    assert_eq!(replay(json!({"ids": [id(1)]})).await, json!({"moved": 1}));
+}

@@ -58,6 +58,8 @@ pub struct Outcome {
     pub dry_run: Option<DryRun>,
     /// Inbox rows that matched but were not moved, since `includeRejected` was not set.
     pub left_rejected: u64,
+    /// Inbox rows that matched but were not moved, since their handler may have saved its writes.
+    pub maybe_saved: u64,
     /// Outbox rows that matched but were not moved, since no route leads them to `to` or to the filter's destination.
     pub without_route: u64,
     /// [Stopped](DeadCode::STOPPED) messages that matched but were not moved, since neither their code nor their id was named.
@@ -89,6 +91,9 @@ impl Outcome {
         }
         if let Some(answer) = answer.as_object_mut().filter(|_| self.skipped > 0) {
             answer.insert("skipped".to_owned(), self.skipped.into());
+        }
+        if self.maybe_saved > 0 {
+            answer["maybeSaved"] = self.maybe_saved.into();
         }
         if let Some(held_keys) = &self.held_keys {
             answer["heldKeys"] = serde_json::json!(held_keys);
@@ -161,6 +166,7 @@ struct Walk<'a> {
     verb: Verb,
     states: Vec<State>,
     left_rejected: u64,
+    maybe_saved: u64,
     without_route: u64,
     skipped: u64,
     held_keys: Keys,
@@ -197,6 +203,7 @@ impl<'a> Walk<'a> {
             verb,
             states,
             left_rejected: 0,
+            maybe_saved: 0,
             without_route: 0,
             skipped: 0,
             held_keys: Keys::default(),
@@ -230,6 +237,7 @@ impl<'a> Walk<'a> {
             done: journal.done,
             dry_run,
             left_rejected: self.left_rejected,
+            maybe_saved: self.maybe_saved,
             without_route: self.without_route,
             skipped: self.skipped,
             held_keys: StillHeld::of(self.held_keys),
@@ -401,6 +409,10 @@ impl<'a> Walk<'a> {
             if is_rejected && !request.include_rejected {
                 return Some(LeftBecause::Rejected);
             }
+            let has_ended_transaction = row.last_error.as_deref().is_some_and(|it| it.contains(ENDED_TRANSACTION));
+            if has_ended_transaction && row.code() == Some(DeadCode::Handler) && request.filter.ids.is_empty() {
+                return Some(LeftBecause::MaybeSaved);
+            }
             if has_stopped_code(row) && request.filter.code.is_none() && request.filter.ids.is_empty() {
                 return Some(LeftBecause::Stopped);
             }
@@ -415,6 +427,7 @@ impl<'a> Walk<'a> {
             LeftBecause::NoRoute => self.without_route += 1,
             LeftBecause::Failed => self.not_stopped.dead_letters += 1,
             LeftBecause::Rejected => self.left_rejected += 1,
+            LeftBecause::MaybeSaved => self.maybe_saved += 1,
             LeftBecause::Stopped => {
                 self.skipped += 1;
                 if is_expired_holder(row, self.matcher.routes) {
@@ -425,6 +438,9 @@ impl<'a> Walk<'a> {
     }
 }
 
+/// All client libraries store these words in `last_error`, also those of earlier releases.
+const ENDED_TRANSACTION: &str = "ended the worker's transaction";
+
 enum LeftBecause {
     NoMatch,
     /// A worker would make a dead letter of the row, because its topic has no route to the requested destination.
@@ -433,6 +449,8 @@ enum LeftBecause {
     Failed,
     /// The body was never accepted, and the request does not include such rows (contract 11, rule 7).
     Rejected,
+    /// Its handler has committed by itself, so another attempt may take effect twice.
+    MaybeSaved,
     /// The message was stopped on purpose, and the replay names neither its code nor its id.
     Stopped,
 }
