@@ -224,3 +224,20 @@ on_sqlserver!(
     a_pulled_message_keeps_its_place_until_it_is_given_up,
     a_key_goes_on_without_waiting_for_the_next_attempt
 );
+
+#[tokio::test]
+async fn retries_of_one_destination_are_tried_now_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await.routes(&[("mail", &["mail"]), ("**", &["receiver"])]);
+    let url = world.receiver.url_for("/mail");
+    let world = world.destination("mail", json!({ "http": { "url": url } }));
+    world.migrate().await;
+    let later = |topic, attempt| {
+        OutboxRow::new(topic, 1).set("attempt", attempt).set("scheduled_at", &world.db.in_seconds(3_600))
+    };
+    world.db.insert_all([later("mail", "1"), later("mail", "2"), later("mail", "0"), later("order", "1")]).await;
+    assert!(!world.command(&["dead-letters", "try-now", "--destination", "male"]).await.0);
+    assert_eq!(world.printed(&["dead-letters", "try-now", "--destination", "mail"]).await, "2 messages due now.\n");
+    let _worker = world.start().await;
+    world.db.wait_states("outbox", &[("sent", 2), ("pending", 2)]).await;
+    world.finish().await;
+}

@@ -36,7 +36,7 @@ pub use self::{
     groups::{GROUPS_MAX, Group, Groups, groups},
     keys::StillHeld,
     request::{Filter, Request, Verb},
-    retrying::{Decided, Decision, decide, try_endpoint_now},
+    retrying::{Decided, Decision, decide, try_destination_now, try_endpoint_now},
     walk::{Caller, DryRun, Outcome, Progress, cancel_matching, discard, replay},
     webhooks::WebhookCounts,
 };

@@ -7,13 +7,15 @@ use queuebox_core::{
     ports::{
         MessageHistory, Scope,
         endpoints::Recipient,
-        history::{Edit, HistoryRow},
+        history::{Edit, HistoryFilter, HistoryRow},
     },
     redact::redact,
+    routing::Router,
 };
+use queuebox_engine::pages::Pages;
 use serde::Serialize;
 
-use super::{Caller, RequestError, edit::copies, outlast_reads};
+use super::{Caller, RequestError, edit::copies, outlast_reads, routing::destinations};
 
 /// What becomes of the message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,5 +112,31 @@ pub async fn try_endpoint_now(
         }
     }
     tracing::info!(caller = redact(&caller.0), endpoint, rows = changed, "retries of the endpoint made due");
+    Ok(Decided { changed })
+}
+
+/// Makes all retries for one Destination due.
+///
+/// # Errors
+/// The Relay has no such Destination, or the database failed.
+pub async fn try_destination_now(
+    history: &dyn MessageHistory,
+    relay: &Relay,
+    destination: &str,
+    caller: &Caller,
+) -> Result<Decided, RequestError> {
+    let name = relay.routes.current_name(destination);
+    if relay.destinations.iter().all(|it| it.name != name) {
+        return Err(RequestError::Invalid(format!("destination: no route of this Relay names {destination:?}")));
+    }
+    let pending = HistoryFilter { states: vec![State::Pending], ..HistoryFilter::default() };
+    let (mut pages, mut changed) = (Pages::new(Scope::Outbox, pending, false), 0);
+    while let Some(rows) = pages.next(history).await? {
+        for row in rows.iter().filter(|row| is_retrying(row) && destinations(row, &relay.routes).contains(&name)) {
+            changed +=
+                u64::from(history.edit(Scope::Outbox, row.id, Edit::TryNow { payload: None, headers: None }).await?);
+        }
+    }
+    tracing::info!(caller = redact(&caller.0), destination, rows = changed, "retries of the destination made due");
     Ok(Decided { changed })
 }

@@ -70,12 +70,16 @@ pub struct TryNow {
     table: TableName,
 
     /// ID of the message.
-    #[arg(required_unless_present = "endpoint")]
+    #[arg(required_unless_present_any = ["endpoint", "destination"])]
     id: Option<Uuid>,
 
     /// All retries of this endpoint of endpointsFrom, instead of one message.
     #[arg(long, value_name = "ID", conflicts_with_all = ["id", "table"])]
     endpoint: Option<String>,
+
+    /// All retries for this destination, instead of one message.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["id", "table", "endpoint"])]
+    destination: Option<String>,
 
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
@@ -102,11 +106,18 @@ pub struct Retrying {
 
 pub(super) async fn try_now(options: &TryNow) -> anyhow::Result<()> {
     let (relay, store) = open(&options.given).await?;
-    let done = match (&options.endpoint, options.id.unwrap_or_default()) {
+    let done = match (&options.endpoint, &options.destination) {
+        (_, Some(name)) => replay::try_destination_now(store.as_ref(), &relay, name, &caller()).await?,
         (Some(endpoint), _) => replay::try_endpoint_now(store.as_ref(), &relay, endpoint, &caller()).await?,
-        (None, id) => replay::decide(store.as_ref(), options.table.scope(), id, Decision::TryNow, &caller())
-            .await
-            .map_err(|error| with_other_table(error, options.table))?,
+        (None, None) => replay::decide(
+            store.as_ref(),
+            options.table.scope(),
+            options.id.unwrap_or_default(),
+            Decision::TryNow,
+            &caller(),
+        )
+        .await
+        .map_err(|error| with_other_table(error, options.table))?,
     };
     print_decided(done, "due now", options.output)
 }
