@@ -14,6 +14,8 @@ use anyhow::bail;
 use clap::Args;
 use futures::future::join_all;
 use queuebox::{container, last_relay};
+use queuebox_admin::explain::Obstacles;
+use queuebox_api::checked::Relay;
 use queuebox_catalog::{BrokerSource, Catalog, open_store};
 use queuebox_core::{
     Fault, FaultCode,
@@ -90,6 +92,7 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
         if store.check().await.is_ok() {
             // Missing permissions and a damaged file are problems that have already been reported.
             findings.extend(messages(store.as_ref()).await.unwrap_or_default());
+            findings.extend(pauses(&loaded.relay, store.as_ref()).await);
             findings.extend(inbox_owner(store.as_ref()).await);
             let inherited = last_relay::find_inherited(store.as_ref(), &loaded.relay).await.unwrap_or_default();
             findings.extend(inherited.map(|it| finding("other Relay", Level::Warning, &it, Some(last_relay::FIX))));
@@ -164,6 +167,13 @@ async fn triggers(store: &dyn Store) -> Vec<Finding> {
     };
     let fix = "if you publish the changes of tables, try `queuebox trigger --list`";
     vec![finding("triggers", Level::Warning, &format!("not checked: {reason}"), Some(fix))]
+}
+
+/// One warning for each Destination whose messages wait although it may be reachable.
+async fn pauses(relay: &Relay, store: &dyn Store) -> Vec<Finding> {
+    let obstacles = Obstacles::new(relay, &store.pauses().await.unwrap_or_default());
+    let paused = relay.destinations.iter().filter_map(|it| obstacles.at(&[&it.name]));
+    paused.map(|why| finding("pauses", Level::Warning, why, None)).collect()
 }
 
 async fn inbox_owner(store: &dyn Store) -> Option<Finding> {

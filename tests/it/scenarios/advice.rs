@@ -121,6 +121,7 @@ async fn commands_in_the_log_run_as_printed_on_sqlite() {
     let worker = world.start().await;
     world.printed(&["pause", "receiver"]).await;
     worker.process.wait_output("messages wait: Destination receiver paused", PATIENCE).await;
+    assert!(world.printed(&["doctor"]).await.contains("warning  pauses: destination receiver is paused"));
     follow(&world, &worker.process.output(), "resume").await;
     worker.process.wait_output("over: Destination receiver paused", PATIENCE).await;
     world.finish().await;

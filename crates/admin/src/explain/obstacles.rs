@@ -138,7 +138,7 @@ impl Obstacles {
     }
 
     /// Returns what holds back the messages of one of these Destinations.
-    pub(crate) fn at(&self, destinations: &[&str]) -> Option<&String> {
+    pub fn at(&self, destinations: &[&str]) -> Option<&String> {
         destinations.iter().find_map(|name| self.by_destination.get(*name)).or(self.outbox.as_ref())
     }
 }
