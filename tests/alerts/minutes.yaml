@@ -258,3 +258,23 @@ tests:
       - {series: 'queuebox_condition{kind="Relay",type="Warning",status="True",reason="Unproven"}', values: 1x40}
     promql_expr_test:
       - {eval_time: 35m, expr: *firing, exp_samples: []}
+  - name: a late message is named with its cause, and with a command for its installation
+    interval: 1m
+    input_series:
+      - {series: 'queuebox_outbox_oldest_due_age_seconds{namespace="team", relay="shop"}', values: 600x10}
+      - {series: 'queuebox_cause{namespace="team", relay="shop", kind="DestinationPaused", name="mail"}', values: 1x10}
+      - {series: 'queuebox_outbox_oldest_due_age_seconds{relay="local"}', values: 600x10}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: QueueBoxDeliveryLate
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: team, relay: shop}
+            exp_annotations:
+              runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeliverylate
+              summary: Relay shop in team has a message that should have gone 10m 0s ago
+              description: DestinationPaused at mail. `kubectl queuebox explain shop -n team` names what holds it.
+          - exp_labels: {severity: critical, relay: local}
+            exp_annotations:
+              runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeliverylate
+              summary: Relay local in  has a message that should have gone 10m 0s ago
+              description: "`queuebox explain -f MANIFESTS` names what holds it."

@@ -92,7 +92,8 @@ groups:
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeliverylate
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} has a message that should have gone {{ $value | humanizeDuration }} ago"
-          description: "`kubectl queuebox explain {{ $labels.relay }}` names what holds it: the database, a destination, too few workers."
+          description: >-
+            {{ range printf "max by (kind, name) (queuebox_cause{namespace=%q, relay=%q})" $labels.namespace $labels.relay | query | sortByLabel "name" | sortByLabel "kind" }}{{ .Labels.kind }}{{ with .Labels.name }} at {{ . }}{{ end }}. {{ end }}`{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` names what holds it.
       - alert: QueueBoxTriggerBroken
         expr: max by (namespace, relay) (queuebox_triggers_broken) > 0
         for: 1m
@@ -100,7 +101,7 @@ groups:
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxtriggerbroken
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} misses changes of a published table"
-          description: "`kubectl queuebox explain {{ $labels.relay }}` names the table, and the command that repairs its triggers."
+          description: "`{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` names the table, and the command that repairs its triggers."
       - alert: QueueBoxDeadLetters
         # More than at some time in the last 15 minutes, or than at the last count before. No worker may have run in between.
         expr: |
@@ -113,7 +114,7 @@ groups:
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeadletters
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} has new dead letters"
-          description: "`kubectl queuebox dead-letters {{ $labels.relay }}` lists them with their reason; `replay` sends them again."
+          description: "`{{ if $labels.namespace }}kubectl queuebox dead-letters {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox dead-letters list -f MANIFESTS{{ end }}` lists them with their reason; `replay` sends them again."
       - alert: QueueBoxKeysHeld
         expr: max by (namespace, relay) (queuebox_outbox_messages_held) > 0
         for: 15m
@@ -209,7 +210,7 @@ groups:
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxwebhooksrejected
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} rejects webhooks with {{ $labels.status }}"
-          description: "Many senders don't repeat them. `kubectl queuebox explain {{ $labels.relay }}` or the log names the reason."
+          description: "Many senders don't repeat them. `{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` or the log names the reason."
       - alert: QueueBoxWebhooksGivenUp
         expr: |
           sum by (namespace, relay, source) (
@@ -220,7 +221,7 @@ groups:
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxwebhooksgivenup
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} could not store webhooks"
-          description: "`kubectl queuebox explain {{ $labels.relay }}` names the period that the sender must redeliver."
+          description: "`{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` names the period that the sender must redeliver."
       - alert: QueueBoxDoubtfulRepeats
         expr: |
           sum by (namespace, relay, source) (
@@ -231,7 +232,7 @@ groups:
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdoubtfulrepeats
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} gets messages with a known key that may be new events"
-          description: "They are kept, but not delivered. `kubectl queuebox explain {{ $labels.relay }}` names the fields that differ. Choose a key that differs for each event and replay the code doubtful_repeat, or set trustIdempotencyKey."
+          description: "They are kept, but not delivered. `{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` names the fields that differ. Choose a key that differs for each event and replay the code doubtful_repeat, or set trustIdempotencyKey."
       - alert: QueueBoxSourceSilent
         expr: |
           min by (namespace, relay, source) (queuebox_source_silence_seconds)
@@ -262,7 +263,7 @@ groups:
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxinboxlate
           summary: "A message of source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} waits for {{ $value | humanizeDuration }}"
-          description: "Push: it is not forwarded. Pull: no worker of the application takes it."
+          description: "Push: it is not forwarded. Pull: no consumer takes it."
       - alert: QueueBoxHandlerStuck
         expr: max by (namespace, relay, source, state) (queuebox_inbox_pull_oldest_age_seconds{state=~"running|retrying|abandoned|held"}) > 600
         for: 5m
@@ -270,7 +271,7 @@ groups:
         annotations:
           runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxhandlerstuck
           summary: "A message of source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} has been {{ $labels.state }} for {{ $value | humanizeDuration }}"
-          description: "A handler of the application fails, hangs or has died. `kubectl queuebox explain {{ $labels.relay }}` has its error."
+          description: "A handler of the application fails, hangs or has died. `{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` has its error."
       - alert: QueueBoxInboxDeadLetters
         expr: |
           max by (namespace, relay, source) (queuebox_inbox_source_dead)

@@ -27,6 +27,13 @@ pub(crate) fn text(parts: &ManagementParts) -> String {
     let state = (parts.state)();
     let causes = causes::find(parts, &state, None);
     metrics.triggers_broken.set(causes.iter().map(|it| i64::from(it.kind == CauseKind::TriggerBroken)).sum());
+    metrics.cause.reset();
+    for cause in causes.iter().filter(|it| it.is_timed) {
+        metrics
+            .cause
+            .with_label_values(&[&format!("{:?}", cause.kind), cause.name.as_deref().unwrap_or_default()])
+            .set(1);
+    }
     let has_secrets =
         |kind: Kind, name: &str| !missing.iter().any(|it| it.kind == kind && it.name == name && it.is_needed());
     for source in &parts.relay.sources {

@@ -89,6 +89,7 @@ metrics! {
     PULL_MESSAGES = "queuebox_inbox_pull_messages" "gauge" ["source", "state"] "Messages of a pull Source that are due, scheduled, running, retrying, abandoned or held";
     PULL_OLDEST = "queuebox_inbox_pull_oldest_age_seconds" "gauge" ["source", "state"] "Longest time that a message of a pull Source has been in this state";
     SOURCE_UP = "queuebox_source_up" "gauge" ["source"] "1 = receiving. 0 = down, stalled, paused or without its secret";
+    CAUSE = "queuebox_cause" "gauge" ["kind", "name"] "1 for each cause that keeps messages from moving, with its Source or Destination";
     TRIGGERS_BROKEN = "queuebox_triggers_broken" "gauge" [] "Published tables whose triggers are gone or no longer fit them";
     CLEANUP_DELETED = "queuebox_cleanup_messages_deleted_total" "counter" ["table"] "Finished messages that were deleted";
     CLEANUP_DURATION = "queuebox_cleanup_duration_seconds" "histogram" ["table"] "Duration of one cleanup";
@@ -170,6 +171,7 @@ pub struct Metrics {
     pub pull_messages: IntGaugeVec,
     pub pull_oldest: GaugeVec,
     pub source_up: IntGaugeVec,
+    pub cause: IntGaugeVec,
     pub triggers_broken: IntGauge,
     pub cleanup_deleted: IntCounterVec,
     pub cleanup_duration: HistogramVec,
@@ -284,6 +286,7 @@ impl Metrics {
             pull_messages: to.int_gauges(PULL_MESSAGES)?,
             pull_oldest: to.gauges(PULL_OLDEST)?,
             source_up: to.int_gauges(SOURCE_UP)?,
+            cause: to.int_gauges(CAUSE)?,
             triggers_broken: to.int_gauge(TRIGGERS_BROKEN)?,
             cleanup_deleted: to.counters(CLEANUP_DELETED)?,
             cleanup_duration: to.histograms(CLEANUP_DURATION, &DURATIONS)?,

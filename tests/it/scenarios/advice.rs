@@ -122,6 +122,8 @@ async fn commands_in_the_log_run_as_printed_on_sqlite() {
     world.printed(&["pause", "receiver"]).await;
     worker.process.wait_output("messages wait: Destination receiver paused", PATIENCE).await;
     assert!(world.printed(&["doctor"]).await.contains("warning  pauses: destination receiver is paused"));
+    let labels = [("kind", "DestinationPaused"), ("name", "receiver")];
+    assert_eq!(worker.metric("queuebox_cause", &labels).await, Some(1.0));
     follow(&world, &worker.process.output(), "resume").await;
     worker.process.wait_output("over: Destination receiver paused", PATIENCE).await;
     world.finish().await;
