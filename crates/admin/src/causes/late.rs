@@ -130,7 +130,8 @@ fn without_obstacle(found: &[Cause], to: &Destination, overdue: Overdue, first: 
         }
         _ if found.iter().any(|it| it.is(&[CauseKind::DestinationSilent], &to.name)) => None,
         Some(id) if overdue.is_in_flight => Some(format!("the receiver has not responded to message {id} yet")),
-        _ => Some("the workers are delivering a backlog".to_owned()),
+        // One message is no backlog, and may just have been delivered.
+        _ => (overdue.queues > 1 || overdue.is_blocked).then(|| "the workers are delivering a backlog".to_owned()),
     }
 }
 

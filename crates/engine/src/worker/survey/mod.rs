@@ -44,7 +44,7 @@ use super::{
 use crate::{
     budget,
     late::LATE,
-    outbox::{SurveyedRow, endpoints::Directories, expiry::duration},
+    outbox::{DestinationState, SurveyedRow, endpoints::Directories, expiry::duration},
 };
 
 const TICK: Duration = Duration::from_secs(1);
@@ -141,9 +141,7 @@ impl OutboxSurvey {
             || outbox.oldest_due_age_us >= OVERDUE_US
             || (outbox.pending >= COUNT_BOUND && self.first_free_row.median().is_some());
         // A row that waits for its retry is not due. New lanes may have such rows too.
-        let mut retries = self.context.dispatcher.borrow().destinations.iter().filter_map(|it| it.retries_until).max();
-        retries.take_if(|until| until.elapsed() >= LOOK_REST_MAX);
-        let may_retry = retries.is_some()
+        let may_retry = self.context.dispatcher.borrow().destinations.iter().any(has_retries)
             || is_requested
             || self.lanes != self.context.lanes()
             || !self.results.borrow().late.is_empty();
@@ -197,10 +195,12 @@ impl OutboxSurvey {
             rows.extend(self.reader.next_page(&mut pass, PAGE - FIRST_PAGE, is_in_doubt).await?);
         }
         pass.noted = Noted::default();
+        let mut failed = Vec::new();
         if let Some(end) = pass.after {
             rows.extend(self.reader.read_again(&self.noted, pass.lanes, end).await?);
+            failed = self.reader.read_again(&self.unseen_failures(&rows), pass.lanes, end).await?;
         }
-        self.publish(&rows, pass.after);
+        self.publish(rows, failed, pass.after);
 
         let took = began.elapsed();
         let mut pause = if self.reader.may_end_rows() { LOOK_EVERY } else { CALM_PAUSE };
@@ -215,14 +215,30 @@ impl OutboxSurvey {
         Some(if pass.after.is_none() || begins_sweep { Some(pass) } else { self.sweep.take() })
     }
 
-    /// `front_end` is the last row of the front, if more follow.
-    fn publish(&mut self, rows: &[SurveyedRow], front_end: Option<Position>) {
+    /// Returns failed messages of the destinations that have none among `rows`. The next sweep would find them too late.
+    fn unseen_failures(&self, rows: &[SurveyedRow]) -> Noted {
+        let mut noted = Noted::default();
+        for (to, state) in self.context.dispatcher.borrow().destinations.iter().enumerate() {
+            let (failed, is_down) =
+                (&state.flow.last_failed, state.held_because.is_some() || state.flow.unavailable.is_some());
+            let has_failed = |it: &SurveyedRow| it.row.version.attempt > 0 || failed.contains(&it.row.position.id);
+            let is_seen = || rows.iter().any(|it| it.destination == Some(to) && has_failed(it));
+            if (has_retries(state) || is_down) && !is_seen() {
+                noted.rows.extend(failed);
+            }
+        }
+        noted
+    }
+
+    /// `front_end` is the last row of the front, if more follow. The `failed` rows need not be the first of their queues.
+    fn publish(&mut self, mut rows: Vec<SurveyedRow>, failed: Vec<SurveyedRow>, front_end: Option<Position>) {
         self.lanes = self.context.lanes();
         let (routes, mut held) = (&self.reader.routes, held::Tally::default());
-        held.add(rows, routes);
+        held.add(&rows, routes);
         let held = if front_end.is_some() { held.finish().with_counts_of(&self.swept) } else { held.finish() };
-        let stall = self.stalls.compare(rows, front_end, routes);
-        let late = late::find(rows, self.lanes, front_end.is_some(), routes);
+        let stall = self.stalls.compare(&rows, front_end, routes);
+        rows.extend(failed);
+        let late = late::find(&rows, self.lanes, front_end.is_some(), routes);
         self.results.send_modify(|results| {
             results.stall = stall;
             results.late = late;
@@ -252,6 +268,10 @@ impl OutboxSurvey {
         self.swept = pass.held.finish();
         None
     }
+}
+
+fn has_retries(destination: &DestinationState) -> bool {
+    destination.retries_until.is_some_and(|until| until.elapsed() < LOOK_REST_MAX)
 }
 
 fn rest_after(rows: u64, took: Duration) -> Duration {

@@ -126,7 +126,7 @@ pub struct Noted {
 
 impl Noted {
     pub fn is_empty(&self) -> bool {
-        self.kinds.is_empty()
+        self.queues.is_empty() && self.rows.is_empty()
     }
 
     pub fn add(&mut self, rows: &[SurveyedRow]) {

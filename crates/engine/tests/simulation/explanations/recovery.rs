@@ -5,8 +5,8 @@ use queuebox_core::message::State;
 use tokio::time::sleep;
 
 use super::{
-    Pod, judge, publish, rows_for,
-    world::{NAMES, SECOND, Trouble, World},
+    Pod, judge, judge_causes, publish, rows_for, truth,
+    world::{ATTEMPTS_OF_THE_FIRST, NAMES, SECOND, Trouble, World, main_key},
 };
 use crate::{
     database::{Database, Row},
@@ -71,3 +71,27 @@ fn causes_of_a_fleet_are_true_and_end_with_their_fault(tier: Tier) {
 }
 
 in_tiers!(all: causes_of_a_fleet_are_true_and_end_with_their_fault);
+
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn begin_behind_a_backlog(trouble: Trouble) {
+    let plain = World { fans_out: false, has_batches: false, has_groups: false, has_endpoints: false, ..generate(0) };
+    let world =
+        World { troubles: [Trouble::Paused, trouble], workers: 3, delay_us: 50_000, has_max_age: false, ..plain };
+    let (database, relay, name) = (database(), world.relay(), NAMES[1]);
+    database.payload.set("1".into()).unwrap();
+    let pods = Vec::from_iter((0..world.workers).map(|it| Pod::start(it, &world, &relay, &database, true)));
+    sleep(10 * SECOND).await;
+    database.commit((0..3 * PILE).map(|n| row(&database, "east.order".into(), Some(format!("k{n}")))).collect());
+    sleep(25 * SECOND).await;
+    let max_attempts = Some(ATTEMPTS_OF_THE_FIRST);
+    database.commit(vec![Row { max_attempts, ..row(&database, format!("{name}.order"), Some(main_key(name))) }]);
+    sleep(20 * SECOND).await;
+    for pod in pods {
+        judge_causes(&pod.causes("/status").await, name, trouble, &truth(&database, name, trouble)).unwrap();
+    }
+}
+
+#[test]
+fn every_worker_names_a_failure_that_begins_behind_a_backlog() {
+    [Trouble::Poison, Trouble::Unreachable].into_iter().for_each(begin_behind_a_backlog);
+}

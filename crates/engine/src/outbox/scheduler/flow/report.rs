@@ -15,6 +15,8 @@ use crate::outbox::{endpoints::CommonFailure, evidence::consensus::Findings};
 const LIMITED_FOR: Duration = Duration::from_secs(5);
 /// This many of the groups that fail most are named, and as many of those that have waited longest.
 const NAMED_GROUPS: usize = 10;
+/// The number of failed messages that are remembered.
+const FAILED_MAX: usize = 3;
 
 /// How much a destination gets from one worker.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -45,6 +47,8 @@ pub struct FlowState {
     pub has_paused_batch: bool,
     /// All attempts have failed for `breaker.openFor`.
     pub always_fails: bool,
+    /// The messages that have failed last. Some may have finished since.
+    pub last_failed: Vec<Uuid>,
     /// What the worker tells the others.
     pub findings: Findings,
     /// Decides the share of the limits that the worker asks the others for.
@@ -185,6 +189,8 @@ pub struct History {
     pub last_failure: Option<(String, Instant)>,
     /// What may be said of it without a login.
     public_failure: String,
+    /// The messages whose last attempt has failed, the newest first.
+    failed: Vec<Uuid>,
     responded_at: Option<Instant>,
     /// When the last retry that this worker has scheduled comes due.
     retries_until: Option<Instant>,
@@ -197,11 +203,14 @@ impl History {
     pub fn record(&mut self, message: Uuid, fault: Option<&Fault>, timeout: Duration, now: Instant) {
         self.responded_at = Some(now);
         self.unavailable.record(message, fault, timeout, now);
+        self.failed.retain(|id| *id != message);
         let Some(fault) = fault else {
             (self.failing, self.last_failure, self.receiver_failures) = (None, None, 0);
             return;
         };
         self.note(fault, now);
+        self.failed.truncate(FAILED_MAX - 1);
+        self.failed.insert(0, message);
         if fault.class != Class::NotConnected {
             let (failures, since) = self.failing.unwrap_or((0, now));
             self.failing = Some((failures.saturating_add(1), since));
@@ -365,6 +374,7 @@ impl Flow {
             unavailable: self.history.unavailable.fault(now).cloned(),
             public_failure: self.history.public_failure.clone(),
             always_fails: self.always_fails(),
+            last_failed: self.history.failed.clone(),
             findings: Findings {
                 recoveries: self.recoveries,
                 pace: limiter.rate().map(|rate| rate / self.share_of_lanes),
