@@ -149,3 +149,17 @@ async fn the_read_only_token_may_look_but_not_change_on_sqlite() {
     }
     world.finish().await;
 }
+
+#[tokio::test]
+async fn routes_that_the_worker_has_not_loaded_get_a_warning_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await;
+    let worker = world.start().await;
+    let log = async |world: &World| {
+        let folder = world.write_manifests(worker.http, worker.management);
+        world.program(&["explain", "ada", "-f"]).arg(folder).run(PATIENCE).await.2
+    };
+    assert_eq!(log(&world).await, "");
+    let world = world.routes(&[("order", &["receiver"])]);
+    assert_says(&log(&world).await, &["has loaded other manifests"]);
+    world.finish().await;
+}

@@ -80,10 +80,14 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
 async fn causes_of_worker(base: &str, loaded: &Loaded, options: &super::Options) -> anyhow::Result<Vec<Cause>> {
     let response = timeout(WORKER_PATIENCE, read(&format!("{base}/status"))).await;
     let (status, _) = response.with_context(|| format!("no response from {base}"))??;
-    match (Worker { base, status: &status, is_chosen: options.url.is_some() }).difference(loaded).await {
-        Some(difference) => bail!(difference),
-        None => Ok(status.causes),
+    let worker = Worker { base, status: &status, is_chosen: options.url.is_some() };
+    if let Some(difference) = worker.difference(loaded).await {
+        bail!(difference);
     }
+    if worker.has_other_content(loaded) {
+        eprintln!("warning: {base} has loaded other manifests, so it may route differently. SIGHUP reloads them");
+    }
+    Ok(status.causes)
 }
 
 fn print_message(id: Uuid, found: &[Diagnosis], options: &super::Options) -> anyhow::Result<()> {

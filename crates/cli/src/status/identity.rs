@@ -68,6 +68,14 @@ impl Worker<'_> {
         }
     }
 
+    /// Whether its manifests differ from these. The hashes of the operator and of other releases are not comparable.
+    pub fn has_other_content(&self, loaded: &Loaded) -> bool {
+        let running = self.status.config.as_deref().and_then(|it| it.split_once('/'));
+        let Some(((time, hash), (now, own_hash))) = running.zip(loaded.version.split_once('/')) else { return false };
+        let is_local_run = time.len() == now.len();
+        is_local_run && self.status.version == env!("CARGO_PKG_VERSION") && hash != own_hash
+    }
+
     /// Whether it has given up its registration since it responded, as it does in a stop or a reload.
     async fn has_left(&self) -> bool {
         sleep(LEAVING).await;
