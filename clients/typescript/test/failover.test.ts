@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { suite } from "node:test";
 
 import { eventually, settled, type TestDatabase } from "./databases.ts";
-import { effects, exists, inbox, insert, keys, type Step, servers, shortLeaseMs, testEach, testFrameworks, type Worker } from "./processes.ts";
+import { addPgBouncer } from "./pgbouncer.ts";
+import { effects, exists, inbox, insert, type Kind, keys, type Step, servers, shortLeaseMs, testEach, testFrameworks, type Worker } from "./processes.ts";
 import { SilentProxy, silentAtCommit, silentAtNextStatement } from "./proxy.ts";
 
 const sql = (text: string): Step => ({ do: "sql", text });
@@ -11,6 +12,7 @@ const hangsInHandler = [sql(silentAtNextStatement), sql("SELECT 1")];
 const hangsInCompletion = [sql(silentAtNextStatement)];
 const hangsInCommit = [sql(silentAtCommit)];
 const hangsInRollback: Step[] = [sql(silentAtNextStatement), { do: "fail", text: "no stock", attempt: 0 }];
+const failedOrRenewedForLong = `attempt > 0 OR lease_expires_at > claimed_at + INTERVAL '${(2 * shortLeaseMs) / 1000}' SECOND`;
 
 function testAll(name: string, body: Parameters<typeof testEach>[2], exceptions?: Parameters<typeof testEach>[3]): void {
   testEach(name, servers, body, exceptions);
@@ -94,11 +96,28 @@ suite("fail-over", { concurrency: 18 }, () => {
     await insert(database, [{ steps: [sql("COMMIT"), { do: "wait" }] }]);
     const worker = start({ maxConcurrency: 1, leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
     await worker.waiting();
-    await exists(database, `SELECT 1 FROM inbox WHERE attempt > 0 OR lease_expires_at > claimed_at + INTERVAL '${(2 * shortLeaseMs) / 1000}' SECOND`);
+    await exists(database, `SELECT 1 FROM inbox WHERE ${failedOrRenewedForLong}`);
     worker.send("go");
     await settled(database, "dead");
     assert.deepEqual(await effects(database), ["k0"]);
     assert.match(String(await inbox(database, "last_error")), /ended the worker's transaction/);
+  });
+
+  const behindPooler: Kind[] = process.env.QUEUEBOX_TEST_NO_PGBOUNCER ? [] : ["postgresql"];
+  testEach("22 a handler that commits is not repeated when other attempts take its pooler's sessions", behindPooler, async ({ database, start }) => {
+    await addPgBouncer(database);
+    await insert(database, [{ steps: [sql("COMMIT"), { do: "wait" }] }]);
+    const worker = start({ pooled: true, maxConcurrency: 8, leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
+    await worker.waiting();
+    // A worker's first attempts change the `application_name` of the sessions that they get.
+    // These write nothing, because in Rust the commit leaves a prepared statement behind, whose name theirs could have.
+    await insert(database, Array(7).fill({ steps: [{ do: "skip" }, { do: "wait" }] }), 1);
+    await worker.waiting(8);
+    await exists(database, `SELECT 1 FROM inbox WHERE idempotency_key = 'k0' AND (${failedOrRenewedForLong})`);
+    assert.deepEqual(await database.sql("SELECT last_error FROM inbox WHERE attempt > 0"), []);
+    worker.send("go");
+    await exists(database, "SELECT 1 FROM inbox HAVING bool_and(state = CASE idempotency_key WHEN 'k0' THEN 'dead' ELSE 'processed' END)");
+    assert.deepEqual(await effects(database), ["k0"]);
   });
 
   testEach("44 a worker stops although its connections are silent", servers, async ({ database, start }) => {
