@@ -25,7 +25,7 @@ func (d deadLetter) Unwrap() error { return d.error }
 var (
 	errLost = errors.New("another worker has taken over the message; nothing of this attempt was saved")
 	// A pool that the worker cannot look into, such as that of stdlib.OpenDBFromPool, may be too small.
-	errNotRenewed = errors.New("the lease of the message was not renewed in time; nothing of this attempt was saved: " +
+	errNotRenewed = errors.New("the lease of the message was not renewed in time: " +
 		"check that the database responds, and that the pool has more connections than MaxConcurrency")
 	errStopped = errors.New("the worker stops")
 )

@@ -14,7 +14,7 @@ internal sealed class Attempt(InboxTable table, ClaimedRow row, InboxOptions opt
 
     private const string LostMessage = "another worker has taken over the message; nothing of this attempt was saved";
 
-    private const string NotRenewed = "the lease of the message was not renewed in time; nothing of this attempt was saved: "
+    private const string NotRenewed = "the lease of the message was not renewed in time: "
         + "check that the database responds, and that the pool has more connections than MaxConcurrency";
 
     private const string RenewedMeanwhile =

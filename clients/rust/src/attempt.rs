@@ -30,7 +30,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 const ROLLBACK_TIME: Duration = Duration::from_secs(1);
 
 const LOST: &str = "another worker has taken over the message; nothing of this attempt was saved";
-const NOT_RENEWED: &str = "the lease of the message was not renewed in time; nothing of this attempt was saved: \
+const NOT_RENEWED: &str = "the lease of the message was not renewed in time: \
     check that the database responds, and that the pool has more connections than max_concurrency";
 const ENDED: &str =
     "ended the worker's transaction, so its writes may be saved; check them before you replay the message";

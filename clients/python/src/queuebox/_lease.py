@@ -11,7 +11,7 @@ from ._inbox import Inbox
 
 TICKS = 3
 NOT_RENEWED = (
-    "the lease of the message was not renewed in time; nothing of this attempt was saved: "
+    "the lease of the message was not renewed in time: "
     "check that the database responds, and that the pool has more connections than max_concurrency"
 )
 

@@ -73,7 +73,7 @@ final class Lease {
             return;
         }
         cancel.accept(new AttemptException(Kind.NOT_RENEWED,
-                "the lease of the message was not renewed in time; nothing of this attempt was saved: "
+                "the lease of the message was not renewed in time: "
                         + "check that the database responds, and that the pool has more connections than maxConcurrency", null));
     }
 
