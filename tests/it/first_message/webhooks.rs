@@ -144,6 +144,6 @@ async fn without_a_worker_the_error_has_the_url_but_not_its_token() {
     let world = World::on(Kind::Sqlite).await.env("SECRET", testkit::CANARY);
     let world = world.source("hooks", json!({ "topic": "paid", "http": { "auth": auth } }));
     let (is_ok, _, log) = world.command(&["send", "--source", "hooks"]).await;
-    assert!(!is_ok && log.contains("/inbox/hooks (start `queuebox run`") && !log.contains(testkit::CANARY), "{log}");
+    assert!(!is_ok && log.contains("/inbox/hooks (start `queuebox run -f ") && !log.contains(testkit::CANARY), "{log}");
     world.finish().await;
 }
