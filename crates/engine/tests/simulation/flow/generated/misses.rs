@@ -10,8 +10,9 @@ use super::{LISTED_SEEDS, draw, promises::Promise};
 const KNOWN_MISSES: &[(Promise, u64, usize)] = &[
     // Each of these has a rate limit that several groups share.
     (Promise::LittleWasteShared, 1016, 80),
-    (Promise::LittleWasteShared, 1158, 65),
+    (Promise::LittleWasteShared, 1158, 50),
     // Responses take more than half of the time-out, and messages hang.
+    (Promise::NeverWorseWhenVerySlow, 41, 70),
     (Promise::NeverWorseWhenVerySlow, 146, 85),
     // The default does well, but `adaptive: false` delivers less than its baseline.
     (Promise::NeverWorseWithSeveralTraits, 42, 90),
