@@ -162,6 +162,8 @@ fn is_cheap(world: &World, load: Load, one: &Work, six: &Work) -> bool {
         Load::Rest => return f64::from(six.statements) <= 15.0 * six.took.as_secs_f64(),
         _ if has_copies => 2.5,
         Load::Stream { per_second: ..100 } => 2.3,
+        // Each worker surveys the retries of its lanes, and passes those of the others meanwhile.
+        Load::Stream { per_second: ..1_000 } if world.waiting_rows > 0 => 1.85,
         Load::Stream { per_second: ..1_000 } => 1.8,
         Load::Stream { .. } => 1.3,
         // So few keys take ten seconds, in which each worker goes on scanning.
