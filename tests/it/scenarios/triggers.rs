@@ -73,10 +73,13 @@ impl Shop {
         let [table] = self.list().await.try_into().unwrap();
         assert!(table["state"] == state && text(&table, "problem").contains(problem), "{problem}: {table}");
         let command = text(&table, "fix").rsplit('`').nth(1).unwrap();
-        self.trigger(&command.split(' ').skip(2).collect::<Vec<_>>()).await;
+        let (status, script, log) =
+            self.world.program(&Vec::from_iter(command.split(' ').skip(1))).run(crate::support::PATIENCE).await;
+        assert!(status.success(), "{command}: {log}");
+        self.run(&script).await.unwrap_or_else(|error| panic!("{error}\n{script}"));
         let after = self.list().await;
         assert!(after.iter().all(|table| table["state"] == "Publishing"), "{after:?}");
-        assert_eq!(after.len(), usize::from(!command.ends_with("--remove")));
+        assert_eq!(after.len(), usize::from(!command.contains(" --remove")));
     }
 
     async fn run(&self, script: &str) -> Result<(), String> {
