@@ -75,7 +75,7 @@ impl<'a> Command<'a> {
     }
 }
 
-/// Notes which manifests this process has loaded. Whoever reads the log of a pod has the plugin, and not the pod's files.
+/// Records which manifests this process has loaded. The reader of a pod's log has the plugin, and not the pod's files.
 pub(crate) fn choose_reader(given: &Given, target: Target, relay: &Relay) {
     let plugin = |options| Reader::Plugin { relay: relay.name.clone(), options };
     READER.get_or_init(|| match std::env::var(PLUGIN_VARIABLE) {
