@@ -14,7 +14,7 @@ use crate::{
     transform::iso_8601,
 };
 
-/// Longer than that of a transform, because a condition is not tried again: a busy machine must not make dead letters.
+/// Longer than that of a transform, because a condition is not tried again.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A compiled condition. Cheap to clone.

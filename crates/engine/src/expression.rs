@@ -3,9 +3,9 @@
 //! Invariants:
 //! - An evaluation runs on a thread of the blocking pool, not on one that drives sockets. Only conditions that compare a
 //!   path of a small input with constants run in place: they have no loop and no call.
-//! - It ends within its time-out and depth. A single built-in call over a large input cannot be interrupted. Its caller waits
-//!   for it, so that the message counts a crash if the call ends the process. `$pad` is bounded: its result does not depend on
-//!   the size of the input.
+//! - It ends within its processor [`time`] and depth. A single built-in call over a large input cannot be interrupted. Its
+//!   caller waits for it, so that the message counts a crash if the call ends the process. `$pad` is bounded: its result does
+//!   not depend on the size of the input.
 //! - Its input, its [`strings`] and its [`memory`] are bounded by the memory limit of the process.
 //! - Each expression has its own few slots, so that one that never ends keeps only its own messages waiting. Conditions
 //!   that are tested together use those of the first one.
@@ -18,16 +18,14 @@ mod input;
 mod memory;
 mod raw_json;
 mod strings;
+mod time;
 
 use std::{
     cell::Cell,
     fmt,
     num::NonZeroUsize,
     rc::Rc,
-    sync::{
-        Arc, LazyLock,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
@@ -50,23 +48,18 @@ use crate::{
 /// No sequence of an evaluation is longer, and `$pad` makes no longer text. It bounds the memory of a mistake such as `[1..10000000]`.
 const SEQUENCE_MAX: usize = 1_000_000;
 
-/// The time-out runs also while a busy machine gives the evaluation no processor. A message must not lose its key for that, so each
-/// evaluation has this many tries.
-const TRIES: u32 = 3;
-
-/// How long a caller waits behind the time-out for the library to notice it.
-const GRACE: Duration = Duration::from_millis(250);
-
-/// How long a caller waits for a cancelled evaluation to end. After that only its slot stays taken.
+/// How long a caller waits for a call that cannot be interrupted. After that only its slot stays taken.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
 /// Evaluations of all expressions at a time, and so their threads.
-static THREADS: Semaphore = Semaphore::const_new(32);
+const THREADS_MAX: u32 = 32;
+
+static THREADS: Semaphore = Semaphore::const_new(THREADS_MAX as usize);
 
 /// Bounds of one evaluation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
-    /// Longest time of an evaluation.
+    /// Processor time of an evaluation.
     pub timeout: Duration,
     /// Deepest nesting of calls and sub-expressions.
     pub max_depth: u32,
@@ -132,7 +125,10 @@ pub struct EvaluationError {
 /// The resource that an evaluation ran out of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Exceeded {
+    /// What the worker allows one evaluation.
     Memory,
+    /// What the worker has left at the moment.
+    FreeMemory,
     Time,
 }
 
@@ -153,9 +149,14 @@ impl EvaluationError {
         self.exceeded == Some(Exceeded::Memory)
     }
 
-    /// The evaluation ran out of time, so another try may succeed when the machine is less busy.
+    /// The evaluation has used up its processor time.
     pub fn is_too_slow(&self) -> bool {
         self.exceeded == Some(Exceeded::Time)
+    }
+
+    /// The evaluation was ended for lack of time or free memory, so it may have a result on another occasion.
+    pub fn is_unfinished(&self) -> bool {
+        matches!(self.exceeded, Some(Exceeded::Time | Exceeded::FreeMemory))
     }
 }
 
@@ -256,17 +257,6 @@ impl Expression {
         bounds: Bounds,
         work: impl FnOnce(&Program, CancelToken) -> Result<T, EvaluationError> + Send + 'static,
     ) -> Result<T, EvaluationError> {
-        self.run_in_steps(input_bytes, bounds, &AtomicUsize::new(0), work).await
-    }
-
-    /// The work gets its time again whenever it changes `step`.
-    async fn run_in_steps<T: Send + 'static>(
-        &self,
-        input_bytes: usize,
-        bounds: Bounds,
-        step: &AtomicUsize,
-        work: impl FnOnce(&Program, CancelToken) -> Result<T, EvaluationError> + Send + 'static,
-    ) -> Result<T, EvaluationError> {
         let slot = Arc::clone(&self.slots).acquire_owned().await.map_err(|_| EvaluationError::new("stopping"))?;
         let reserved = memory::reserve(input_bytes, bounds.memory).await;
         let thread = THREADS.acquire().await;
@@ -279,22 +269,20 @@ impl Expression {
             drop((slot, reserved, thread));
             result
         });
-        let error = tokio::select! {
+        // The evaluation has had its time by then, even if all threads share one core.
+        let patience = bounds.timeout.saturating_mul(THREADS_MAX).saturating_add(ENDS_WITHIN);
+        tokio::select! {
             biased;
-            result = &mut task => {
-                return result.map_err(|_| crashed())?;
-            }
-            () = memory::runs_out(bounds.memory) => EvaluationError::new(
-                "the worker ran out of memory during the expression: give it more memory, or simplify the expression",
-            ),
-            () = stands_still(step, bounds.timeout * TRIES + GRACE) => too_slow(bounds),
-        };
+            result = &mut task => return result.map_err(|_| crashed())?,
+            () = time::runs_for(patience) => return Err(too_slow(bounds)),
+            () = memory::runs_out(bounds.memory) => {}
+        }
         drop(cancel_on_drop);
         match tokio::time::timeout(ENDS_WITHIN, task).await {
             Ok(Ok(Ok(result))) => Ok(result),
-            // A cancelled evaluation ends as too slow. Any other error is its own, and would come on a quiet machine too.
+            // A cancelled evaluation ends as too slow. Any other error is its own, and would come with free memory too.
             Ok(Ok(Err(own))) if !own.is_too_slow() => Err(own),
-            _ => Err(error),
+            _ => Err(out_of_memory()),
         }
     }
 }
@@ -342,24 +330,18 @@ impl Variables {
     }
 }
 
-/// Resolves when work that began with step 0 has been in one step for at least `length`.
-async fn stands_still(step: &AtomicUsize, length: Duration) {
-    let mut last = 0;
-    loop {
-        tokio::time::sleep(length).await;
-        let now = step.load(Ordering::Relaxed);
-        if std::mem::replace(&mut last, now) == now {
-            return;
-        }
-    }
-}
-
 fn crashed() -> EvaluationError {
     EvaluationError::new("the expression crashed the evaluator; simplify it")
 }
 
+fn out_of_memory() -> EvaluationError {
+    let sentence =
+        "the worker ran out of memory during the expression: give it more memory, or simplify the expression";
+    EvaluationError { sentence: sentence.to_owned(), exceeded: Some(Exceeded::FreeMemory) }
+}
+
 fn too_slow(bounds: Bounds) -> EvaluationError {
-    let sentence = format!("the expression took longer than {}ms", bounds.timeout.as_millis());
+    let sentence = format!("the expression took longer than {}ms of processor time", bounds.timeout.as_millis());
     EvaluationError { sentence, exceeded: Some(Exceeded::Time) }
 }
 
@@ -381,12 +363,9 @@ fn evaluate_on(
     cancel: CancelToken,
 ) -> Result<JValue, EvaluationError> {
     let exceeded = Rc::new(Cell::new(false));
-    let mut result = try_once(program, data, variables, bounds, cancel.clone(), &exceeded);
-    for _ in 1..TRIES {
-        if result.as_ref().is_err_and(|error| error.code() == Some("D1012")) {
-            result = try_once(program, data, variables, bounds, cancel.clone(), &exceeded);
-        }
-    }
+    let result = time::within_processor_time(bounds.timeout, |wall_time| {
+        try_once(program, data, variables, Bounds { timeout: wall_time, ..bounds }, cancel.clone(), &exceeded)
+    });
     result.map_err(|error| match error.code() {
         _ if exceeded.get() => EvaluationError::too_large("a string would have", bounds.memory.string_max()),
         Some("D1012" | "U1003") => too_slow(bounds),
@@ -397,6 +376,7 @@ fn evaluate_on(
     })
 }
 
+/// Here, `bounds.timeout` is wall time.
 fn try_once(
     program: &Program,
     data: &JValue,
@@ -420,6 +400,8 @@ fn try_once(
     evaluator.register_fn_override("pad", pad)?;
     evaluator.register_fn_override("random", random)?;
     evaluator.register_fn("rawJson", raw_json::mark)?;
+    #[cfg(test)]
+    evaluator.register_fn("holdUp", tests::hold_up)?;
     strings::register(&program.checked, &mut evaluator, bounds.memory.string_max() as usize, exceeded)?;
     evaluator.evaluate(&program.ast, data)
 }

@@ -106,11 +106,7 @@ async fn act_as(worker: &Worker, sender: &Value, requests: &Value) {
         }
     }
     for request in requests["events"].as_array().unwrap() {
-        let mut answer = send(worker, request, text(request, "body")).await;
-        // On a busy machine, an expression can exceed its time. A sender then tries again.
-        if answer.status == 503 && answer.body.contains("the expression took longer") {
-            answer = send(worker, request, text(request, "body")).await;
-        }
+        let answer = send(worker, request, text(request, "body")).await;
         let is_accepted = sender.get("status").map_or(answer.status / 100 == 2, |status| *status == answer.status);
         assert!(is_accepted, "{request}: {answer:?}");
     }

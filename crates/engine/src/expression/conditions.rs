@@ -94,7 +94,7 @@ pub async fn first_true(
         let work = move |_: &Program, cancel| {
             Tests::new(input, variables, bounds, cancel).first_true(programs.iter(), &reached)
         };
-        first.run_in_steps(bytes, bounds, &place, work).await
+        first.run(bytes, bounds, work).await
     };
     result.map_err(|error| (place.load(Ordering::Relaxed), error))
 }

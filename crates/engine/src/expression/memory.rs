@@ -5,12 +5,10 @@
 
 use std::time::Duration;
 
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::Instant,
-};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
+use super::time::Stopwatch;
 use crate::memory::{self, GROWS, MemoryLimit};
 
 /// What the library needs for a value in its container, for a member besides its name and value,
@@ -46,12 +44,12 @@ pub(super) async fn reserve(bytes: usize, limit: MemoryLimit) -> Option<Semaphor
 
 /// Resolves when the evaluation that begins now has to end because the process runs out of memory.
 pub(super) async fn runs_out(limit: MemoryLimit) {
-    let (began, mut first) = (Instant::now(), None);
+    let (mut stopwatch, mut first) = (None, None);
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let Some(now) = memory::in_use() else { return std::future::pending().await };
         let first = *first.get_or_insert(now);
-        let is_over = must_end(limit, first, now, began.elapsed());
+        let is_over = must_end(limit, first, now, stopwatch.get_or_insert_with(Stopwatch::start).elapsed());
         if (is_over || now.saturating_sub(first) > limit.0 / 16) && GROWS.try_with(CancellationToken::cancel).is_ok() {
             // The caller hears of it before the evaluation can end.
             tokio::task::yield_now().await;

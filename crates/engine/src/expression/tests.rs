@@ -44,7 +44,7 @@ proptest! {
     }
 }
 
-/// The default bounds, with time for a busy machine.
+/// The default bounds, with time for an unoptimised build.
 fn patient() -> Bounds {
     Bounds { timeout: Duration::from_secs(60), ..Bounds::default() }
 }
@@ -110,13 +110,38 @@ async fn transform_limits() {
     }
 }
 
-/// As on a machine that gives the first try no processor.
+/// `$holdUp(MILLISECONDS)` takes time but no processor, like a thread that waits for its turn on a busy machine.
+pub(super) fn hold_up(arguments: &[JValue]) -> Result<JValue, EvaluatorError> {
+    std::thread::sleep(Duration::from_secs_f64(arguments[0].as_f64().unwrap() / 1000.0));
+    Ok(JValue::Null)
+}
+
 #[tokio::test]
-async fn an_evaluation_that_was_held_up_is_tried_again() {
-    let now: u64 = eval("$millis()", "{}").await.unwrap().parse().unwrap();
-    let slow_at_first = format!("($f := function(){{$millis() > {} ? 'key' : $f()}}; $f())", now + 1_100);
-    let bounds = Bounds { timeout: Duration::from_secs(1), ..Bounds::default() };
-    assert_eq!(eval_within(bounds, &slow_at_first, "{}").await.as_deref(), Ok("\"key\""));
+async fn an_evaluation_that_is_held_up_in_every_try_has_its_result() {
+    let held_up = |result| Expression::compile(&format!("($holdUp(150); {result})")).unwrap();
+    let (key, condition, input) = (held_up("$lowercase('KEY')"), held_up("$not(false)"), Bytes::from_static(b"{}"));
+    let (conditions, bounds) = ([&condition], Bounds::default());
+    let began = std::time::Instant::now();
+    let results = tokio::join!(
+        key.attribute(input.clone(), bounds),
+        key.json(input.clone(), Variables::default(), bounds),
+        first_true(&conditions, Ok(Some(input)), Variables::default(), bounds),
+    );
+    assert_eq!(results, (Ok(Some("key".to_owned())), Ok(Bytes::from("\"key\"")), Ok(Some(0))));
+    assert!(began.elapsed() >= Duration::from_millis(300), "the library has not ended the first try");
+}
+
+#[test]
+fn waiting_for_a_thread_does_not_count() {
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_time().build().unwrap();
+    runtime.spawn_blocking(|| std::thread::sleep(Duration::from_secs(1)));
+    assert_eq!(runtime.block_on(eval_within(Bounds::default(), "1 + 1", "{}")).as_deref(), Ok("2"));
+}
+
+#[tokio::test]
+async fn an_endless_expression_ends_although_it_is_held_up() {
+    let endless = eval_within(Bounds::default(), "($holdUp(150); $f := function(){$f()}; $f())", "{}").await;
+    assert!(endless.as_ref().unwrap_err().contains("100ms"), "{endless:?}");
 }
 
 /// The width may come from a message, and a call of a built-in function cannot be interrupted.
@@ -274,14 +299,15 @@ async fn an_evaluation_ends_when_the_memory_is_full() {
 
 /// An outcome written earlier would reset the crashes of a message whose evaluation then ends the process.
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "the memory in use is known only on Linux")]
 async fn a_caller_waits_until_its_evaluation_has_ended() {
     let expression = Expression::compile("1").unwrap();
     let slots = expression.slots.available_permits();
-    let bounds = Bounds { timeout: Duration::ZERO, ..Bounds::default() };
+    let bounds = Bounds { memory: MemoryLimit(1), ..Bounds::default() };
     let result: Result<(), _> = expression
         .run(0, bounds, |_, cancel| {
             while !cancel.is_cancelled() {
-                std::thread::sleep(Duration::from_millis(1));
+                std::hint::spin_loop();
             }
             Err(EvaluationError::new("late"))
         })
