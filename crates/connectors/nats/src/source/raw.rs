@@ -39,22 +39,19 @@ impl Raw {
     }
 }
 
-/// The headers that can be read, and the first thing that the client library would reject. A value that is not UTF-8
-/// becomes `base64:…`. A header with an invalid name is left out, since it could not be sent on.
+/// The headers that can be read, and the first thing that the client library would reject. So lines and white space
+/// are what they are to that library. A value that is not UTF-8, or has a carriage return, becomes `base64:…`. A header
+/// with an invalid name is left out, since it could not be sent on.
 fn parse_headers(block: &[u8]) -> (Vec<(String, String)>, Option<String>) {
-    let mut lines = block.split(|byte| *byte == b'\n');
-    let version = lines.next().unwrap_or_default().trim_ascii_end();
-    let mut problem = (!block.is_empty() && version != b"NATS/1.0")
-        .then(|| "its headers do not begin with the line NATS/1.0".to_owned());
-    let mut unfolded: Vec<Vec<u8>> = Vec::new();
-    for line in lines.filter(|line| !line.trim_ascii().is_empty()) {
-        match unfolded.last_mut() {
-            Some(last) if line.first().is_some_and(u8::is_ascii_whitespace) => last.extend(line.trim_ascii_end()),
-            _ => unfolded.push(line.trim_ascii_end().to_vec()),
-        }
-    }
+    let mut lines = block.split_inclusive(|byte| *byte == b'\n').map(without_line_end).peekable();
+    let has_other_version = lines.next().is_some_and(|line| String::from_utf8_lossy(line).trim_end() != "NATS/1.0");
+    let mut problem = has_other_version.then(|| "its headers do not begin with the line NATS/1.0".to_owned());
     let mut headers = Vec::new();
-    for line in &unfolded {
+    while let Some(line) = lines.find(|line| !line.is_empty()) {
+        let mut folded = Vec::new();
+        while let Some(more) = lines.next_if(|next| String::from_utf8_lossy(next).starts_with(char::is_whitespace)) {
+            folded.extend_from_slice(more);
+        }
         let colon = line.iter().position(|byte| *byte == b':');
         let Some((name, value)) =
             colon.map(|at| line.split_at(at)).filter(|(name, _)| name.iter().all(u8::is_ascii_graphic))
@@ -65,14 +62,25 @@ fn parse_headers(block: &[u8]) -> (Vec<(String, String)>, Option<String>) {
             });
             continue;
         };
-        let (name, value) = (String::from_utf8_lossy(name).into_owned(), value[1..].trim_ascii());
-        let value = String::from_utf8(value.to_vec()).unwrap_or_else(|_| {
-            problem.get_or_insert_with(|| format!("the header {name} is not UTF-8"));
-            format!("base64:{}", STANDARD.encode(value))
+        let (name, value) = (String::from_utf8_lossy(name).into_owned(), &value[1..]);
+        let value = parse_value(value, &folded).unwrap_or_else(|reason| {
+            problem.get_or_insert_with(|| format!("the header {name} {reason}"));
+            format!("base64:{}", STANDARD.encode([value, &folded].concat().trim_ascii()))
         });
         headers.push((name, value));
     }
     (headers, problem)
+}
+
+fn without_line_end(line: &[u8]) -> &[u8] {
+    line.strip_suffix(b"\r\n").or_else(|| line.strip_suffix(b"\n")).unwrap_or(line)
+}
+
+/// Joins the start of a value and its further lines, or says what is wrong with them.
+fn parse_value(start: &[u8], folded: &[u8]) -> Result<String, &'static str> {
+    let (Ok(start), Ok(folded)) = (str::from_utf8(start), str::from_utf8(folded)) else { return Err("is not UTF-8") };
+    let value = [start.trim_start(), folded].concat().trim_end().to_owned();
+    if value.contains('\r') { Err("contains a carriage return") } else { Ok(value) }
 }
 
 /// Whether `subject` matches `filter`, which may have the wildcards `*` and `>`.
@@ -87,6 +95,9 @@ pub(super) fn matches(filter: &str, subject: &str) -> bool {
     }
     tokens.next().is_none()
 }
+
+#[cfg(test)]
+mod property_tests;
 
 #[cfg(test)]
 mod tests {
